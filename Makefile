@@ -16,7 +16,7 @@ TEST_JOBS ?= 4
 TEST ?=
 # Slow files come first, so that the fast ones fill the end of the run.
 TEST_FILES := $(if $(TEST),'build/test/$(TEST).test.js','build/test/sim/**/*.test.js' \
-  'build/test/{scenarios,processes}/**/*.test.js' 'build/test/!(sim|scenarios|processes|linux|interop)/**/*.test.js' 'build/test/*.test.js')
+  'build/test/{scenarios,processes}/**/*.test.js' 'build/test/!(sim|scenarios|processes|linux|interop|page)/**/*.test.js' 'build/test/*.test.js')
 # These hold limits of time, so they run alone.
 TIMED_TESTS := processes/kill-replica processes/kill-leader processes/busy-machine processes/greedy-clients \
   $(addprefix scenarios/omnipaxos/,election-timeouts steady)
@@ -48,7 +48,7 @@ SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if 
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build run test test-all test-linux interop scenarios sim sim-long mutants fuzz bench lint format gen clean
+.PHONY: help build run test test-all test-linux test-page interop scenarios sim sim-long mutants fuzz bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
@@ -87,6 +87,9 @@ test-all: build ## run all tests in full, and the scenarios of the Paxos labs on
 
 test-linux: build ## fill a real disk, start containers and cut networks; needs Linux, unshare and ip
 	unshare -rmn $(SHELL) -c "ip link set lo up && exec $(BIN)/mocha 'build/test/linux/**/*.test.js'"
+
+test-page: build ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
+	$(BIN)/mocha 'build/test/page/*.test.js'
 
 # Each command does nothing if the pinned version is there already.
 interop: build ## call clusters from other languages and by etcdctl, and test the gRPC server; needs Go, Python 3, Maven, curl and etcdctl 3.4
