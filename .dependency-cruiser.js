@@ -18,7 +18,9 @@ const layers = {
   'engines/primary-backup': ['replicated-log', 'rpc', 'runtime'],
   replica: ['engines', 'kv', 'mvcc', 'storage', 'replicated-log', 'rpc', 'runtime'],
   etcd: ['replica', 'kv', 'mvcc', 'rpc', 'runtime'],
+  status: ['rpc', 'runtime'],
   server: [
+    'status',
     'etcd',
     'access',
     'replica',
@@ -52,6 +54,7 @@ const layers = {
     'check',
     'client',
     'server',
+    'status',
     'access',
     'replica',
     'storage',

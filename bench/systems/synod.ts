@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { StatusClient } from '../../src/cli/status/client.js';
+import { StatusClient } from '../../src/status/client.js';
 import { untilServing } from '../load/raw-client.js';
 import type { Cluster, System } from './system.js';
 import type { Workspace } from './workspace.js';

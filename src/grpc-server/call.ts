@@ -81,7 +81,16 @@ export type MethodHandler = (
 ) & {
   /** The largest message that is accepted. Default: the limit of the server. */
   readonly receiveLimitBytes?: number;
+  readonly observer?: CallObserver;
 };
+
+/** Observes the calls of one method, however they end. Must not throw. */
+export interface CallObserver {
+  /** Returns the time, which is passed to `onEnd`. */
+  onStart(call: ServerCall): number;
+  /** @param code the status code; CANCELLED if the client cancelled or disconnected before there was one */
+  onEnd(code: number, startMs: number, call: ServerCall): void;
+}
 
 /** A fault to inject into one call. */
 export interface CallFault {

@@ -79,6 +79,8 @@ export class GrpcCall extends Stream implements ServerCall {
   /** Parts of a reply are missing. */
   private isWithinMessage = false;
   private deadline: NodeJS.Timeout | undefined;
+  private startMs: number | undefined;
+  private code: number = statusCode.cancelled;
 
   constructor(
     id: number,
@@ -107,6 +109,7 @@ export class GrpcCall extends Stream implements ServerCall {
 
   start(): void {
     const { timeoutMs, handler } = this.head;
+    this.startMs = handler.observer?.onStart(this);
     if (timeoutMs !== undefined) this.deadline = setTimeout(expire, Math.min(timeoutMs, maxTimerMs), this);
     if (handler.request === 'single') return;
     try {
@@ -216,6 +219,7 @@ export class GrpcCall extends Stream implements ServerCall {
   cancel(status: CallStatus): void {
     const { onCancel } = this;
     this.onCancel = undefined;
+    this.code = status.code;
     // A client that does not take what is queued would not receive the status either.
     if (this.isHeldBack || this.isWithinMessage) this.reset(errorCode.cancel);
     else this.end(status);
@@ -284,6 +288,7 @@ export class GrpcCall extends Stream implements ServerCall {
     // Only errors may come without separate headers.
     if (status.code === statusCode.ok) this.sendMetadata([]);
     const fields = statusFields(status);
+    this.code = status.code;
     this.onCancel = undefined;
     if (this.areHeadersSent) this.finish(encodeFields(fields));
     else this.finish(encodeFields([...responseFields, ...fields]));
@@ -310,6 +315,7 @@ export class GrpcCall extends Stream implements ServerCall {
     offset = this.writeMessage(buffer, offset, message);
     this.writeBlock(buffer, offset, lastBlock, frameFlag.endHeaders | frameFlag.endStream);
     this.onCancel = undefined;
+    this.code = statusCode.ok;
     this.close();
   }
 
@@ -345,6 +351,7 @@ export class GrpcCall extends Stream implements ServerCall {
   }
 
   protected onEnded(): void {
+    if (this.startMs !== undefined) this.head.handler.observer?.onEnd(this.code, this.startMs, this);
     if (this.deadline !== undefined) clearTimeout(this.deadline);
     this.host.requestBytes -= this.heldBytes;
     this.heldBytes = 0;

@@ -1,5 +1,5 @@
 import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../kv/limits.js';
-import type { Result, Session } from '../kv/operation.js';
+import type { Operation, Result, Session } from '../kv/operation.js';
 import type {
   ReceivedFrame,
   ReceivedOperation,
@@ -16,7 +16,15 @@ const streamLimitOperations = 4096;
 /** A response frame is sent when its values reach this size. */
 const responseFrameBytes = 1024 * 1024;
 
+/** Observes the operations within streams. */
+export interface OperationObserver {
+  /** Returns the time, which is passed to `onEnd`. */
+  onStart(kind: Operation['kind']): number;
+  onEnd(kind: Operation['kind'], outcome: Result | Error, startMs: number): void;
+}
+
 export interface PipelineServerOptions {
+  readonly observer?: OperationObserver | undefined;
   readonly execute: (request: KeyValueRequest) => Promise<Result>;
   readonly send: (frame: ResultFrame) => void;
   /** The address of the leader, if that is another server. */
@@ -87,14 +95,21 @@ export class PipelineServer {
 
   #begin(frame: ReceivedFrame, { tag, sequence, operation }: TaggedOperation<ReceivedOperation>): void {
     if (this.#inFlight.has(tag)) {
-      this.#answer(tag, invalidArgument('BAD_REQUEST', `tag ${tag} is already in flight on this stream`));
+      this.#refuse(
+        tag,
+        operation,
+        invalidArgument('BAD_REQUEST', `tag ${tag} is already in flight on this stream`),
+      );
     } else if (this.#inFlight.size >= streamLimitOperations) {
-      this.#answer(tag, streamFull());
+      this.#refuse(tag, operation, streamFull());
     } else if (operation === undefined) {
       this.#answer(tag, invalidArgument('BAD_REQUEST', 'the kind of the operation is unknown'));
     } else {
       this.#inFlight.add(tag);
+      const { kind } = operation;
+      const startMs = this.#options.observer?.onStart(kind) ?? 0;
       const end = (outcome: Result | Error) => {
+        this.#options.observer?.onEnd(kind, outcome, startMs);
         this.#inFlight.delete(tag);
         this.#answer(tag, outcome);
         if (this.#inFlight.size === 0) this.#onIdle();
@@ -108,6 +123,12 @@ export class PipelineServer {
         )
         .then(end, (error: unknown) => end(toCallError(error)));
     }
+  }
+
+  #refuse(tag: number, operation: ReceivedOperation, error: CallError): void {
+    const { observer } = this.#options;
+    if (operation !== undefined) observer?.onEnd(operation.kind, error, observer.onStart(operation.kind));
+    this.#answer(tag, error);
   }
 
   #answer(tag: number, outcome: Result | Error): void {

@@ -302,6 +302,7 @@ export class Replica<Opened extends Engine = Engine> {
       log: this.engine.log,
       helloProtocol: this.helloProtocol,
       serving: this.serving,
+      inContact: this.registry.activeReplicas(2 * this.#settings.helloIntervalMs),
       directory: this.#settings.directory,
       agreedCheckpoint: this.#divergenceDetector.agreed,
       unavailableReason: this.#unavailableReason(),

@@ -19,6 +19,8 @@ export interface PeerStatus {
   readonly applied: Slot | undefined;
   /** Undefined for the replica itself and for a peer without contact since the start. */
   readonly lastHeardMsAgo: number | undefined;
+  /** Whether it counts as reached; true for the replica itself. */
+  readonly inContact: boolean;
   readonly refusal: string;
 }
 
@@ -111,6 +113,7 @@ export interface StatusSources {
   readonly log: Pick<ReplicatedLog<unknown>, 'lastSlot' | 'applied' | 'status'>;
   readonly helloProtocol: Pick<HelloProtocol, 'lastHello'>;
   readonly serving: boolean;
+  readonly inContact: readonly ReplicaId[];
   readonly directory: DataDirectory | undefined;
   readonly agreedCheckpoint: Checkpoint | undefined;
   readonly unavailableReason: string;
@@ -171,7 +174,7 @@ function storageStatus({ log, snapshots }: DataDirectory): StorageStatus {
 }
 
 function peerStatus(
-  { registry, log, helloProtocol }: StatusSources,
+  { registry, log, helloProtocol, inContact }: StatusSources,
   id: ReplicaId,
   peerAddress: string,
 ): PeerStatus {
@@ -187,6 +190,7 @@ function peerStatus(
     reach: self ? log.lastSlot : hello?.lastSlot,
     applied: self ? log.applied : hello?.applied,
     lastHeardMsAgo: peer.lastContactMsAgo,
+    inContact: inContact.includes(id),
     refusal: peer.refusal,
   };
 }

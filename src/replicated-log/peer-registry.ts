@@ -413,15 +413,16 @@ export class PeerRegistry {
 
   /** Counts the voters that were in contact within the last `ms` milliseconds and accept calls, this replica included. */
   countActive(ms: number): number {
-    return countVoters(this.epochs.current, this.#activeReplicas(ms));
+    return countVoters(this.epochs.current, this.activeReplicas(ms));
   }
 
   /** Whether a majority of the voters is active; see `countActive`. */
   hasActiveMajority(ms: number): boolean {
-    return includesMajority(this.epochs.current, this.#activeReplicas(ms));
+    return includesMajority(this.epochs.current, this.activeReplicas(ms));
   }
 
-  #activeReplicas(ms: number): ReplicaId[] {
+  /** This replica, and the peers that accept its calls and have sent a message within `ms`. */
+  activeReplicas(ms: number): ReplicaId[] {
     const isActive = (id: ReplicaId) =>
       (this.peer(id).lastContactMsAgo ?? Infinity) <= ms && this.#records.get(id)?.refusesCalls !== true;
     return [this.me, ...this.peers.filter(isActive)];

@@ -4,7 +4,7 @@ import { lstat, unlink } from 'node:fs/promises';
 import { createServer as createHttpServer, type RequestListener } from 'node:http';
 import { createServer, type ListenOptions, type Server as NetServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { InjectFault, MethodHandler } from '../grpc-server/call.js';
+import type { CallObserver, InjectFault, MethodHandler } from '../grpc-server/call.js';
 import { GrpcServer } from '../grpc-server/server.js';
 import { statusCode } from '../grpc-server/status-code.js';
 import { errorMessage } from '../runtime/errors.js';
@@ -70,6 +70,7 @@ export class Server {
   readonly #grpc: GrpcServer;
   readonly #listeners: NetServer[] = [];
   #handshakes = Infinity;
+  #observerFor: ((path: string) => CallObserver) | undefined;
 
   /** @param guard restricts the handler of each method */
   constructor(
@@ -100,9 +101,16 @@ export class Server {
     });
   }
 
+  /** Observes the calls of all methods that are added from now on. */
+  observeCalls(observerFor: (path: string) => CallObserver): void {
+    this.#observerFor = observerFor;
+  }
+
   /** Serves a method. @param path `/package.Service/Method` */
   add(path: string, handler: MethodHandler): void {
-    this.#grpc.add(path, this.guard?.(path, handler) ?? handler);
+    const guarded = this.guard?.(path, handler) ?? handler;
+    const observer = this.#observerFor?.(path);
+    this.#grpc.add(path, observer === undefined ? guarded : { ...guarded, observer });
   }
 
   /**

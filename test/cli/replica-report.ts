@@ -1,4 +1,4 @@
-import type { PeerReport, ReachableStatus } from '../../src/cli/status/report.js';
+import type { PeerReport, ReachableStatus } from '../../src/status/report.js';
 
 /** A healthy peer. */
 export const peerReport = (id: number, changes: Partial<PeerReport> = {}): PeerReport => ({
@@ -10,6 +10,7 @@ export const peerReport = (id: number, changes: Partial<PeerReport> = {}): PeerR
   reach: 42,
   applied: 42,
   lastHeardMsAgo: 250,
+  inContact: true,
   refusal: '',
   ...changes,
 });

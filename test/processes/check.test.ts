@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CheckReport } from '../../src/cli/check/report.js';
-import { StatusClient } from '../../src/cli/status/client.js';
+import { StatusClient } from '../../src/status/client.js';
 import { freePorts } from '../support/free-ports.js';
 import { lyingStore } from '../support/lying-store.js';
 import { until } from '../support/until.js';

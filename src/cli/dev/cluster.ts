@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { realClock } from '../../nodejs/clock.js';
 import { CommandFailure, exitCodes, type FailureKind } from '../errors.js';
-import { StatusClient } from '../status/client.js';
+import { StatusClient } from '../../status/client.js';
 import type { DevPlan } from './plan.js';
 import { ServerProcess } from './server-process.js';
 import { SupervisedProcess, type ProcessExit, type NextAction } from './supervisor.js';

@@ -5,7 +5,7 @@ import { majorityOf } from '../../server/members.js';
 import { CommandFailure } from '../errors.js';
 import { defaultPort, defaultReplicaCount, loopbackAddresses, viewServiceAddress } from '../flags.js';
 import type { LogLevel } from '../logger.js';
-import type { EndpointStatus, ReachableStatus } from '../status/report.js';
+import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 import { replicaDirectory } from './directory.js';
 import { defaultDirectory } from './flags.js';
 import { faultToleranceText, nextSteps } from './messages.js';

@@ -1,7 +1,8 @@
 import type { ClerkTarget } from '../../client/clerk.js';
 import type { ClerkError, EndpointFailure } from '../../client/errors.js';
 import { CommandFailure, type FailureDetails, type FailureKind } from '../errors.js';
-import { describeCallError, formatDuration } from '../format.js';
+import { describeCallError } from '../../rpc/describe-error.js';
+import { formatDuration } from '../format.js';
 
 export interface FailedCall {
   readonly command: string;

@@ -9,7 +9,7 @@ import { unaryCall } from '../../rpc/channel.js';
 import { openClientChannel } from '../../rpc/client-channel.js';
 import { clientCredentials } from '../credentials.js';
 import { CommandFailure } from '../errors.js';
-import { describeCallError } from '../format.js';
+import { describeCallError } from '../../rpc/describe-error.js';
 import type { Terminal } from '../terminal.js';
 import type { ChangeFlags } from './flags.js';
 import { majorityOf, type MembersReport } from './members.js';

@@ -1,4 +1,4 @@
-import type { EndpointStatus, PeerReport, ReachableStatus, VotersReport } from '../status/report.js';
+import type { EndpointStatus, PeerReport, ReachableStatus, VotersReport } from '../../status/report.js';
 
 export interface MemberReport {
   readonly id: number;

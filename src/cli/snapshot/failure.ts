@@ -3,7 +3,8 @@ import { SnapshotError } from '../../server/snapshot-save-restore.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
 import { CommandFailure } from '../errors.js';
-import { describeCallError, describeSystemError, formatDuration } from '../format.js';
+import { describeCallError } from '../../rpc/describe-error.js';
+import { describeSystemError, formatDuration } from '../format.js';
 import { startFailure } from '../serve/failure.js';
 
 export interface FailedSave {

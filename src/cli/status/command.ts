@@ -4,8 +4,8 @@ import { clientCredentials } from '../credentials.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../kv/commands.js';
 import { printJson, type Terminal } from '../terminal.js';
-import { StatusClient } from './client.js';
-import type { EndpointStatus, UnreachableStatus } from './report.js';
+import { StatusClient } from '../../status/client.js';
+import type { EndpointStatus, UnreachableStatus } from '../../status/report.js';
 import { statusTable } from './table.js';
 import { fetchViewStatus, viewLine, viewProblems } from './view-client.js';
 

@@ -1,6 +1,6 @@
 import { printable } from '../../runtime/printable.js';
 import { formatDuration, formatSize } from '../format.js';
-import type { EndpointStatus, ReachableStatus } from './report.js';
+import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 
 const headings = [
   'ID',

@@ -5,7 +5,7 @@ import { unaryCall } from '../../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../../rpc/client-channel.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { CommandFailure } from '../errors.js';
-import { describeCallError } from '../format.js';
+import { describeCallError } from '../../rpc/describe-error.js';
 
 /** The `view` of `status --json`. */
 export interface ViewReport {

@@ -9,6 +9,7 @@ import type { Server } from '../../rpc/server.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { ListenerTls } from '../../tls/listener.js';
 import { version } from '../defaults.js';
+import { CallCounters } from '../monitoring/call-counters.js';
 import type { ReplicaTls } from '../tls.js';
 import { etcdServices, serveEtcd } from './etcd.js';
 import { etcdOperatorServices, serveEtcdOperations } from './etcd-operations.js';
@@ -86,10 +87,13 @@ export async function serveClientServices(
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
 ): Promise<Health> {
   const hooks = handlerHooks(logger);
+  const calls = new CallCounters();
+  server.observeCalls((path) => calls.add(path));
+  const operations = calls.addPipeline(`/${keyValueService}/Pipeline`);
   const leader = () => replica.leaderAddress;
   const checkFor = checkOn(replica, access);
   const execute = executeOn(replica, checkFor);
-  serveKeyValue(server, execute, { ...hooks, leader }, () => replica.membersHash);
+  serveKeyValue(server, execute, { ...hooks, leader, operations }, () => replica.membersHash);
   const { engine } = replica.status();
   const offersEtcd = engine !== 'primary-backup';
   if (offersEtcd) {

@@ -21,6 +21,7 @@ const peerToWire = (peer: PeerStatus): PeerMessage => ({
   reach: peer.reach,
   applied: peer.applied,
   lastHeardMsAgo: peer.lastHeardMsAgo === undefined ? undefined : Math.round(peer.lastHeardMsAgo),
+  inContact: peer.inContact,
   refusal: peer.refusal,
 });
 

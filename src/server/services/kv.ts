@@ -10,10 +10,10 @@ import {
   type WriteRequest,
 } from '../../kv/wire.js';
 import { parseField } from '../../rpc/decoding.js';
-import { serveUnary, type CallContext, type HandlerHooks } from '../../rpc/handlers.js';
+import { serveUnary, type CallContext } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
 import { executeOnce, type ExecuteFor } from './execute.js';
-import { servePipeline } from './pipeline.js';
+import { servePipeline, type PipelineHooks } from './pipeline.js';
 
 export const keyValueService = 'synod.kv.v1.KVService';
 
@@ -27,7 +27,7 @@ const noBytes = Buffer.alloc(0);
 export function serveKeyValue(
   server: Server,
   executeFor: ExecuteFor<KeyValueRequest>,
-  hooks: HandlerHooks,
+  hooks: PipelineHooks,
   membersHash: () => number = () => 0,
 ): void {
   const executeCall = executeOnce(executeFor);

@@ -1,16 +1,20 @@
 import { readOperationFrame } from '../../kv/pipeline-wire.js';
-import { PipelineServer } from '../../replica/pipeline.js';
+import { PipelineServer, type OperationObserver } from '../../replica/pipeline.js';
 import { serveStream, type HandlerHooks } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
 import type { KeyValueRequest } from '../../kv/wire.js';
 import type { ExecuteFor } from './execute.js';
 import { pipelineMethod } from './pipeline-wire.js';
 
+export interface PipelineHooks extends HandlerHooks {
+  readonly operations?: OperationObserver;
+}
+
 /** Serves the streams of the Pipeline RPC. */
 export function servePipeline(
   server: Server,
   executeFor: ExecuteFor<KeyValueRequest>,
-  hooks: HandlerHooks,
+  hooks: PipelineHooks,
   members: () => number,
 ): void {
   serveStream(
@@ -22,6 +26,7 @@ export function servePipeline(
         send,
         leader: () => hooks.leader?.(),
         members,
+        observer: hooks.operations,
       });
       return { onMessage: (frame) => stream.receive(frame), onHalfClose: () => stream.idle() };
     },

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { apiVersion } from '../../etcd/maintenance.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
-import { Metrics } from '../metrics.js';
+import { Metrics } from '../monitoring/metrics.js';
 
 interface Page {
   readonly status?: number;

@@ -6,7 +6,7 @@ import {
 } from '../../../src/cli/dev/messages.js';
 import { primaryBackupPlan, votingPlan } from '../../../src/cli/dev/plan.js';
 import { loopbackAddresses } from '../../../src/cli/flags.js';
-import type { EndpointStatus, ReachableStatus } from '../../../src/cli/status/report.js';
+import type { EndpointStatus, ReachableStatus } from '../../../src/status/report.js';
 import { replicaReport } from '../replica-report.js';
 
 const replica = { name: 'replica 1', pid: 123 };

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { StorageReport } from '../../../src/cli/status/report.js';
+import type { StorageReport } from '../../../src/status/report.js';
 import { statusTable } from '../../../src/cli/status/table.js';
 import { peerReport as peer, replicaReport as replica } from '../replica-report.js';
 

@@ -208,6 +208,11 @@ export interface Peer {
   refusal: string;
   /** Address for the other replicas. */
   peerAddress: string;
+  /**
+   * Whether a message has arrived within two Hello intervals, and the peer accepts
+   * calls. True for this replica.
+   */
+  inContact: boolean;
 }
 
 export interface Instance {
@@ -1282,6 +1287,7 @@ function createBasePeer(): Peer {
     lastHeardMsAgo: undefined,
     refusal: "",
     peerAddress: "",
+    inContact: false,
   };
 }
 
@@ -1313,6 +1319,9 @@ export const Peer: MessageFns<Peer> = {
     }
     if (message.peerAddress !== "") {
       writer.uint32(74).string(message.peerAddress);
+    }
+    if (message.inContact !== false) {
+      writer.uint32(80).bool(message.inContact);
     }
     return writer;
   },
@@ -1400,6 +1409,14 @@ export const Peer: MessageFns<Peer> = {
             }
 
             message.peerAddress = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.inContact = reader.bool();
             continue;
           }
         }

@@ -6,13 +6,13 @@ import {
   type Storage as StorageMessage,
   type View as ViewMessage,
   type Voters as VotersMessage,
-} from '../../../gen/synod/inspect/v1/inspect.js';
-import { parseAddress } from '../../rpc/address.js';
-import type { CallOptions } from '../../rpc/call.js';
-import { unaryCall } from '../../rpc/channel.js';
-import { openClientChannel, type ClientCredentials } from '../../rpc/client-channel.js';
-import { errorMessage } from '../../runtime/errors.js';
-import { describeCallError } from '../format.js';
+} from '../../gen/synod/inspect/v1/inspect.js';
+import { parseAddress } from '../rpc/address.js';
+import type { CallOptions } from '../rpc/call.js';
+import { unaryCall } from '../rpc/channel.js';
+import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
+import { errorMessage } from '../runtime/errors.js';
+import { describeCallError } from '../rpc/describe-error.js';
 import type {
   EndpointStatus,
   LeaderReport,
@@ -32,6 +32,7 @@ const peerFromWire = (peer: PeerMessage): PeerReport => ({
   reach: peer.reach ?? null,
   applied: peer.applied ?? null,
   lastHeardMsAgo: peer.lastHeardMsAgo ?? null,
+  inContact: peer.inContact,
   refusal: peer.refusal,
 });
 
@@ -63,7 +64,7 @@ const votersFromWire = ({ replicaIds, ...voters }: VotersMessage): VotersReport 
   ids: replicaIds,
 });
 
-const reportFromWire = (status: GetStatusResponse): ReplicaReport => ({
+export const reportFromWire = (status: GetStatusResponse): ReplicaReport => ({
   id: status.replicaId,
   address: status.address,
   peerAddress: status.peerAddress,

@@ -134,6 +134,8 @@ export interface PeerReport {
   readonly applied: number | null;
   /** Also null for the replica itself. */
   readonly lastHeardMsAgo: number | null;
+  /** Whether a message has arrived within two Hello intervals; true for the replica itself. */
+  readonly inContact: boolean;
   /** The reason if the last message from or to this peer was rejected; otherwise empty. */
   readonly refusal: string;
 }

@@ -1,6 +1,6 @@
 import type { Gauge, Registry } from 'prom-client';
-import type { ServiceBackend } from '../replica/service-backend.js';
-import type { ReplicaStatus } from '../replica/status.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ReplicaStatus } from '../../replica/status.js';
 
 type ReadMetric = (status: ReplicaStatus) => number;
 

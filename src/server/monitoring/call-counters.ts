@@ -1,0 +1,92 @@
+import { status } from '@grpc/grpc-js';
+import type { CallObserver } from '../../grpc-server/call.js';
+import type { OperationObserver } from '../../replica/pipeline.js';
+import { toCallError } from '../../rpc/call-error.js';
+import { durationBoundsMs, Histogram } from '../../runtime/histogram.js';
+
+const statusCodes = 17;
+
+/** Counts the calls of one method since the start. */
+export class MethodCounters implements CallObserver {
+  started = 0;
+  /** Calls that have ended, indexed by the status code of gRPC. */
+  readonly ended = new Float64Array(statusCodes);
+  readonly durationsMs = new Histogram();
+
+  constructor(
+    readonly service: string,
+    readonly method: string,
+  ) {}
+
+  onStart(): number {
+    this.started += 1;
+    return performance.now();
+  }
+
+  onEnd(code: number, startMs: number): void {
+    this.ended[code] = (this.ended[code] ?? 0) + 1;
+    this.durationsMs.record(performance.now() - startMs);
+  }
+}
+
+/** Operations on keys that have ended since the start, through both APIs. */
+export interface OperationTotals {
+  readonly reads: number;
+  /** Includes all transactions. */
+  readonly writes: number;
+  /** Reads and writes with another status than OK. */
+  readonly failures: number;
+  /** Reads and writes in each bucket of `durationBoundsMs`; see `quantile`. */
+  readonly durationCounts: readonly number[];
+}
+
+const reading = /^(Pipeline\.)?(Get|Range)$/;
+const writing = /^(Pipeline\.)?(Put|Append|PutHash|DeleteRange|Txn)$/;
+
+/** Counts the calls of clients by method and status code. */
+export class CallCounters {
+  readonly #methods: MethodCounters[] = [];
+
+  get methods(): readonly MethodCounters[] {
+    return this.#methods;
+  }
+
+  /** Adds the counters of `/package.Service/Method`. */
+  add(path: string): MethodCounters {
+    const [, service = '', method = ''] = path.split('/');
+    const counters = new MethodCounters(service, method);
+    this.#methods.push(counters);
+    return counters;
+  }
+
+  /** Adds counters for the operations within Pipeline streams, as the methods `Pipeline.Get`, `Pipeline.Put` and so on. */
+  addPipeline(path: string): OperationObserver {
+    const byKind = {
+      get: this.add(`${path}.Get`),
+      put: this.add(`${path}.Put`),
+      append: this.add(`${path}.Append`),
+      'put-hash': this.add(`${path}.PutHash`),
+    };
+    return {
+      onStart: (kind) => byKind[kind].onStart(),
+      onEnd: (kind, outcome, startMs) =>
+        byKind[kind].onEnd(outcome instanceof Error ? status[toCallError(outcome).code] : status.OK, startMs),
+    };
+  }
+
+  totals(): OperationTotals {
+    const reads = this.#methods.filter(({ method }) => reading.test(method));
+    const writes = this.#methods.filter(({ method }) => writing.test(method));
+    const all = [...reads, ...writes];
+    return {
+      reads: sum(reads.map(({ ended }) => sum(ended))),
+      writes: sum(writes.map(({ ended }) => sum(ended))),
+      failures: sum(all.map(({ ended }) => sum(ended.subarray(1)))),
+      durationCounts: Array.from({ length: durationBoundsMs.length + 1 }, (_, bucket) =>
+        sum(all.map(({ durationsMs }) => durationsMs.counts[bucket] ?? 0)),
+      ),
+    };
+  }
+}
+
+const sum = (values: Iterable<number>): number => [...values].reduce((total, value) => total + value, 0);

@@ -1,0 +1,113 @@
+import { areLinked, hasFullDisk, isCatchingUp, leaderOf, type MemberState } from './members.js';
+
+/** What is wrong in a cluster that serves, and what to do. */
+export interface Finding {
+  readonly state: 'down' | 'unreachable' | 'cut-off' | 'disk-full' | 'catching-up' | 'trouble' | 'link-cut';
+  readonly detail: string;
+}
+
+/** `replica 1`, or `replicas 1, 2 and 3`. */
+export function nameReplicas(members: readonly MemberState[]): string {
+  const ids = members.map(({ id }) => id);
+  const last = ids.pop() ?? '';
+  return ids.length === 0 ? `replica ${last}` : `replicas ${ids.join(', ')} and ${last}`;
+}
+
+/** The start of a sentence, with the verb in the right number. */
+const subject = (members: readonly MemberState[], singular: string, plural: string): string =>
+  `R${nameReplicas(members).slice(1)} ${members.length === 1 ? singular : plural}`;
+
+function formatSilence(silentMs: number): string {
+  const seconds = Math.round(silentMs / 1000);
+  if (seconds < 120) return `${seconds} s`;
+  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
+}
+
+/** Whether a member has answered, or has contact with one that has. */
+export const isRunning = (member: MemberState, all: readonly MemberState[]): boolean =>
+  member.report !== undefined || all.some((other) => areLinked(member, other));
+
+export const isInMemory = (all: readonly MemberState[]): boolean =>
+  all.some(({ report }) => report?.storage === null);
+
+type Check = (members: readonly MemberState[], all: readonly MemberState[]) => Finding | undefined;
+
+const down: Check = (members, all) => {
+  const found = members.filter((member) => !isRunning(member, all));
+  const [first] = found;
+  if (first === undefined) return undefined;
+  const silentMs = Math.min(...found.map((member) => member.silentMs ?? Infinity));
+  const since = silentMs === Infinity ? '' : ` for ${formatSilence(silentMs)}`;
+  const command = `\`synod member ${first.isVoter ? 'replace' : 'remove'} ${first.id}\``;
+  const advice = isInMemory(all)
+    ? `A replica in memory cannot start again. If it has ended: ${command}`
+    : `Start ${found.length === 1 ? 'it' : 'each'} again with its data directory. If that is lost: ${command}`;
+  return { state: 'down', detail: `${subject(found, 'has', 'have')} not answered${since}. ${advice}` };
+};
+
+const unreachable: Check = (members) => {
+  const found = members.filter(({ report }) => report === undefined);
+  if (found.length === 0) return undefined;
+  const detail = `${subject(found, 'does', 'do')} not answer here, but had contact with other replicas a moment ago.`;
+  return { state: 'unreachable', detail };
+};
+
+const cutOff: Check = (members, all) => {
+  const leader = leaderOf(all);
+  const found = members.filter((member) =>
+    leader === undefined
+      ? member.report?.serving === false &&
+        all.some((other) => other !== member && other.isVoter && !areLinked(member, other))
+      : member !== leader && !areLinked(member, leader),
+  );
+  if (found.length === 0) return undefined;
+  const target = leader === undefined ? 'a majority' : `the leader, replica ${leader.id}`;
+  return {
+    state: 'cut-off',
+    detail: `${subject(found, 'cannot', 'cannot')} reach ${target}. Restore the network between them.`,
+  };
+};
+
+const diskFull: Check = (members) => {
+  const found = members.filter(hasFullDisk);
+  if (found.length === 0) return undefined;
+  const fact = subject(found, 'has a full disk and does', 'have full disks and do');
+  return { state: 'disk-full', detail: `${fact} not vote. Free space there; no restart is needed.` };
+};
+
+export const trouble: Check = (members) => {
+  const report = members
+    .flatMap((member) => member.report ?? [])
+    .find((other) => (other.trouble !== '' || !other.serving) && !isCatchingUp(other));
+  return (
+    report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble || 'does not serve yet'}.` }
+  );
+};
+
+const linkCut: Check = (members) => {
+  for (const member of members) {
+    const others = members.filter((other) => other !== member && other.isVoter && !areLinked(member, other));
+    if (others.length === 0) continue;
+    const detail = `Replica ${member.id} cannot reach ${nameReplicas(others)}. Restore the network between them.`;
+    return { state: 'link-cut', detail };
+  }
+  return undefined;
+};
+
+const catchingUp: Check = (members) => {
+  const found = members.filter(({ report }) => report !== undefined && isCatchingUp(report));
+  if (found.length === 0) return undefined;
+  return { state: 'catching-up', detail: `${subject(found, 'catches', 'catch')} up. Nothing to do.` };
+};
+
+/** The worst finding. Those of voters come before those of learners. */
+export function worstFinding(all: readonly MemberState[]): Finding | undefined {
+  for (const isVoter of [true, false]) {
+    const members = all.filter((member) => member.isVoter === isVoter);
+    for (const check of [down, unreachable, cutOff, diskFull, trouble, linkCut, catchingUp]) {
+      const finding = check(members, all);
+      if (finding !== undefined) return finding;
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,199 @@
+import { expect } from 'chai';
+import { mayFail } from '../../src/status/quorum.js';
+import type { ReachableStatus } from '../../src/status/report.js';
+import { summarize } from '../../src/status/summary.js';
+import { peerReport, replicaReport } from '../cli/replica-report.js';
+
+const storage = {
+  bootCounter: 1,
+  durableLsn: 1,
+  logBytes: 1,
+  snapshotThrough: null,
+  snapshotBytes: 0,
+  hasSpace: true,
+};
+const full = { storage: { ...storage, hasSpace: false }, trouble: 'the disk is full' };
+const isolated = { serving: false, trouble: 'no contact with a majority of the replicas' };
+
+interface Shape {
+  voters?: number;
+  learners?: number;
+  down?: number[];
+  cuts?: string[];
+  all?: Partial<ReachableStatus>;
+  each?: Record<number, Partial<ReachableStatus>>;
+}
+
+function cluster({
+  voters = 3,
+  learners = 0,
+  down = [],
+  cuts = [],
+  all,
+  each = {},
+}: Shape): ReachableStatus[] {
+  const ids = Array.from({ length: voters + learners }, (_, index) => index + 1);
+  const isSilent = (a: number, b: number) => down.includes(b) || cuts.includes([a, b].sort().join('-'));
+  return ids
+    .filter((id) => !down.includes(id))
+    .map((id) =>
+      replicaReport(id, {
+        storage,
+        leader: { id: 1, ballot: '1.1', phase: '', lateHeartbeats: 0, longestStallMs: 0 },
+        voters: { ...replicaReport(1).voters!, ids: ids.slice(0, voters) },
+        peers: ids.map((peer) =>
+          peerReport(peer, isSilent(id, peer) ? { inContact: false, lastHeardMsAgo: 12_000 } : {}),
+        ),
+        ...all,
+        ...each[id],
+      }),
+    );
+}
+
+const server = (id: number, backup: string | null = '127.0.0.1:7102') =>
+  replicaReport(id, {
+    peers: [],
+    voters: null,
+    view: {
+      viewService: 'v:1',
+      viewNumber: 2,
+      primary: '127.0.0.1:7101',
+      backup,
+      acknowledged: true,
+      role: '',
+    },
+  });
+
+const cases: [name: string, answers: ReachableStatus[], start: string][] = [
+  ['a healthy cluster', cluster({}), 'ok: 3 of 3 replicas serve. One may fail. Nothing to do.'],
+  ['a single replica', cluster({ voters: 1 }), 'ok: 1 of 1 replica serves. None may fail. Nothing'],
+  ['repeated endpoints', [...cluster({}), ...cluster({})], 'ok: 3 of 3'],
+  ['no answer', [], 'critical: No replica answers.'],
+  [
+    'a stopped voter',
+    cluster({ down: [3] }),
+    'warning: 2 of 3 replicas serve. None may fail now. Replica 3 has not answered for 12 s. Start it again with its data directory. If that is lost: `synod member replace 3`',
+  ],
+  [
+    'a stopped voter in memory',
+    cluster({ down: [3], all: { storage: null } }),
+    'warning: 2 of 3 replicas serve. None may fail now. Replica 3 has not answered for 12 s. A replica in memory cannot',
+  ],
+  [
+    'a learner',
+    cluster({ learners: 1 }),
+    'ok: 3 of 3 replicas serve. One may fail. Nothing to do. Without a vote: replica 4.',
+  ],
+  [
+    'a stopped learner',
+    cluster({ learners: 1, down: [4] }),
+    'warning: 3 of 3 replicas serve. One may fail. Replica 4 has not',
+  ],
+  [
+    'voters that only their peers reach',
+    cluster({}).slice(0, 1),
+    'warning: At least 1 of 3 replicas serves. Replicas 2 and 3 do not answer here',
+  ],
+  [
+    'a lost majority, which learners do not replace',
+    cluster({ voters: 5, learners: 2, down: [1, 2, 3], all: isolated }),
+    'critical: The store does not serve. Only 2 of 5 replicas answer; it takes 3. Start one of replicas 1, 2 and 3 again',
+  ],
+  [
+    'a split network',
+    cluster({ cuts: ['1-2', '1-3', '2-3'], all: isolated }),
+    'critical: The store does not serve. 3 of 3 replicas run, but no 2',
+  ],
+  [
+    'an isolated voter',
+    cluster({ cuts: ['1-3', '2-3'], each: { 3: isolated } }),
+    'warning: 2 of 3 replicas serve. None may fail now. Replica 3 cannot reach the leader, replica 1.',
+  ],
+  [
+    'an isolated voter without leaders',
+    cluster({ cuts: ['1-3', '2-3'], all: { leader: null }, each: { 3: isolated } }),
+    'warning: 2 of 3 replicas serve. None may fail now. Replica 3 cannot reach a majority.',
+  ],
+  [
+    'a cut between followers',
+    cluster({ cuts: ['2-3'] }),
+    'warning: 3 of 3 replicas serve. None may fail now. Replica 2 cannot reach replica 3.',
+  ],
+  [
+    'an election',
+    cluster({ down: [1], all: { serving: false, trouble: 'no leader that can commit' } }),
+    'warning: A new leader is being chosen.',
+  ],
+  [
+    'a full disk',
+    cluster({ each: { 2: full } }),
+    'warning: 2 of 3 replicas serve. None may fail now. Replica 2 has a full disk',
+  ],
+  [
+    'a full disk and a stopped voter',
+    cluster({ down: [3], each: { 2: full } }),
+    'critical: The store answers reads only: disks are full. Free space for replica 2.',
+  ],
+  [
+    'a damaged log',
+    cluster({ each: { 2: { trouble: 'its log is damaged' } } }),
+    'warning: 3 of 3 replicas serve. None may fail now. Replica 2: its log is damaged.',
+  ],
+  [
+    'a voter that catches up',
+    cluster({ each: { 2: { peers: [1, 2, 3].map((id) => peerReport(id, { applied: 9000 })) } } }),
+    'ok: 2 of 3 replicas serve. One may fail. Replica 2 catches up.',
+  ],
+  [
+    'two clusters',
+    cluster({ each: { 2: { clusterId: 'other' } } }),
+    'critical: The replicas belong to different clusters.',
+  ],
+  [
+    'primary and backup',
+    [server(1), server(2), server(3)],
+    'ok: The primary and its backup serve. One may fail.',
+  ],
+  [
+    'a primary alone',
+    [server(1, null)],
+    'warning: The primary serves without a backup. None may fail now. Start another',
+  ],
+  [
+    'a backup alone',
+    [server(2)],
+    'critical: The store does not serve. The primary, 127.0.0.1:7101, does not answer. The backup takes',
+  ],
+];
+
+describe('the summary of a cluster', () => {
+  for (const [name, answers, start] of cases) {
+    it(`describes ${name}`, () => {
+      const { severity, headline, tolerance, detail } = summarize(answers);
+      const text = [`${severity}:`, headline, tolerance, detail].filter(Boolean).join(' ');
+      expect(text.slice(0, start.length)).to.equal(start);
+    });
+  }
+
+  it('counts the failures that any choice of voters survives', () => {
+    const five = [1, 2, 3, 4, 5];
+    expect(mayFail(five, 3, () => true)).to.equal(2);
+    expect(
+      mayFail(five, 3, (a, b) => a + b !== 3),
+      'one cut',
+    ).to.equal(2);
+    expect(
+      mayFail(five, 3, (a, b) => [1, 4].includes(Math.abs(a - b))),
+      'ring',
+    ).to.equal(1);
+    expect(
+      mayFail(five, 3, (a, b) => a === 1 || b === 1),
+      'star',
+    ).to.equal(0);
+    expect(mayFail(five, 3, () => false)).to.equal(-1);
+    expect(
+      mayFail([...Array(17).keys()], 9, (a, b) => a * b > 0),
+      'one of many isolated',
+    ).to.equal(7);
+  });
+});
