@@ -2,14 +2,14 @@ import type { Command } from 'commander';
 import type { AnyEngineName } from '../replica/engine.js';
 import { CommandFailure } from './errors.js';
 
-/** Flags set explicitly on the command line, by attribute name: `dataDir`. */
+/** Flags set on the command line or in a configuration file, by attribute name: `dataDir`. */
 export type GivenFlags = ReadonlySet<string>;
 
 export const givenFlags = (command: Command): GivenFlags =>
   new Set(
     command.options
       .map((option) => option.attributeName())
-      .filter((name) => command.getOptionValueSource(name) === 'cli'),
+      .filter((name) => ['cli', 'config'].includes(command.getOptionValueSource(name) ?? '')),
   );
 
 /** A flag that does not apply to an engine. */

@@ -7,7 +7,7 @@ import type { CheckFlags } from './check/plan.js';
 import type { DevFlags } from './dev/command.js';
 import { devOptions } from './dev/flags.js';
 import { givenFlags } from './engine-flags.js';
-import { clientOptions } from './flags.js';
+import { clientOptions, jsonOption } from './flags.js';
 import type { ClientFlags } from './kv/commands.js';
 import type { ServeFlags } from './serve/command.js';
 import { serveOptions, viewdOptions } from './serve/flags.js';
@@ -22,6 +22,8 @@ import type { Terminal } from './terminal.js';
 const commands = {
   certs: () => import('./certs/command.js'),
   check: () => import('./check/command.js'),
+  config: () => import('./config/commands.js'),
+  configFile: () => import('./config/file.js'),
   dev: () => import('./dev/command.js'),
   serve: () => import('./serve/command.js'),
   shell: () => import('./shell/command.js'),
@@ -39,6 +41,7 @@ export function synodProgram(terminal: Terminal, setExitCode: SetExitCode): Comm
   addTests(program, terminal, setExitCode);
   addSnapshots(program, terminal, setExitCode);
   addCertificates(program, terminal, setExitCode);
+  addConfig(program, terminal, setExitCode);
   return program;
 }
 
@@ -71,7 +74,12 @@ function addServers(program: Command, terminal: Terminal, setExitCode: SetExitCo
       'A replica that lost its data directory, or ran with --in-memory, must never restart under the same id.',
     ),
     example: 'synod serve --id 1 --peers 1=127.0.0.1:7201,2=127.0.0.1:7202,3=127.0.0.1:7203',
-  }).action(async (flags: ServeFlags, command: Command) => {
+  }).action(async ({ config }: ServeFlags, commandLine: Command) => {
+    const command =
+      config === undefined
+        ? commandLine
+        : await (await commands.configFile()).withConfigFile(commandLine, config);
+    const flags = command.opts<ServeFlags>();
     setExitCode(await (await commands.serve()).serveCommand(flags, givenFlags(command), terminal));
   });
   addCommand(program, 'viewd', {
@@ -153,4 +161,26 @@ Files:
     .action(async (directory: string, flags: CertsFlags) => {
       setExitCode(await (await commands.certs()).certsCommand(directory, flags, terminal));
     });
+}
+
+function addConfig(program: Command, terminal: Terminal, setExitCode: SetExitCode): void {
+  const config = program.command('config').description('check a configuration file, or print its schema');
+  addCommand(config, 'check', {
+    description:
+      'check a configuration file of serve and the files that it names, without starting a replica',
+    options: [jsonOption()],
+    example: 'synod config check /etc/synod/synod.yaml',
+  })
+    .argument('<file>')
+    .argument('[flags...]', 'after --: flags that serve gets in addition to the file')
+    .action(async (file: string, serveFlags: string[], flags: { json?: boolean }) => {
+      setExitCode(await (await commands.config()).checkConfigCommand(file, serveFlags, flags, terminal));
+    });
+  addCommand(config, 'schema', {
+    description: 'print the JSON Schema of configuration files, for editors',
+    options: [],
+    example: 'synod config schema',
+  }).action(async () => {
+    setExitCode((await commands.config()).schemaCommand(terminal));
+  });
 }

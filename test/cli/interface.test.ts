@@ -32,7 +32,7 @@ describe('docs/interface.md', () => {
     expect(documented.map((heading) => `### ${heading}`)).to.deep.equal(commands.map(headingOf));
   });
 
-  for (const command of commands) {
+  for (const command of commands.filter(({ options }) => options.length > 0)) {
     it(`lists the flags, defaults and variables of ${pathOf(command).join(' ')}`, () => {
       const documented = table(headingOf(command), 'Flag', 'Default', 'Environment');
       expect(documented).to.deep.equal(command.options.map(rowOf));

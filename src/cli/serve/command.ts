@@ -5,11 +5,13 @@ import { checkMembers, OptionsError, type MemberOption } from '../../server/memb
 import { clientAddressOf, peerAddressOf, reachableAddress } from '../../server/addresses.js';
 import type { RunningReplica } from '../../server/services/client-services.js';
 import { startReplica } from '../../server/start-replica.js';
+import type { TlsOptions } from '../../server/tls.js';
 import { checkEngineFlags, requireOption, type GivenFlags } from '../engine-flags.js';
 import { CommandFailure, type ExitCode } from '../errors.js';
 import { pinoLogger, type LogLevel } from '../logger.js';
 import type { Terminal } from '../terminal.js';
 import { parseEndpoint } from '../flags.js';
+import { startFailure } from './failure.js';
 import type { ReadPath } from './flags.js';
 import { runServer, type RunningServer, type ServerDefinition } from './run-server.js';
 import {
@@ -23,6 +25,7 @@ import {
 import { replicaLine, serverLine } from './startup-lines.js';
 
 export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
+  readonly config?: string;
   /** Required, like `peers`, unless the engine is primary/backup. */
   readonly id?: number;
   readonly peers?: readonly MemberOption[];
@@ -59,13 +62,31 @@ export async function serveCommand(
   given: GivenFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const { engine } = flags;
+  return runServer(serverOf(flags, given, terminal), terminal);
+}
+
+/** The addresses for clients and peers, and their TLS. */
+interface Listeners extends TlsOptions {
+  readonly listen: string;
+  readonly peerListen: string;
+}
+
+interface ConfiguredServer extends ServerDefinition {
+  readonly listeners: Listeners;
+}
+
+/** Checks the flags, and starts nothing. @throws CommandFailure */
+export function serverOf(flags: ServeFlags, given: GivenFlags, terminal: Terminal): ConfiguredServer {
+  const { engine, join } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
-  if (engine === 'primary-backup') return runServer(primaryBackupServer(flags, terminal), terminal);
-  const { join } = flags;
-  const replica =
-    join === undefined ? votingReplica(flags, engine, terminal) : joiningReplica(flags, join, terminal);
-  return runServer(replica, terminal);
+  try {
+    if (engine === 'primary-backup') return primaryBackupServer(flags, terminal);
+    return join === undefined
+      ? votingReplica(flags, engine, terminal)
+      : joiningReplica(flags, join, terminal);
+  } catch (error) {
+    throw error instanceof RangeError ? wrongUsage(error.message) : startFailure(error);
+  }
 }
 
 /** @throws CommandFailure without id or peers */
@@ -73,28 +94,27 @@ function votingReplica(
   flags: ServeFlags,
   engine: EngineName | undefined,
   terminal: Terminal,
-): ServerDefinition {
+): ConfiguredServer {
   const id = requireOption(flags.id, '--id <id>');
   const peers = requireOption(flags.peers, '--peers <list>');
   const dataDirectory = flags.inMemory ? undefined : (flags.dataDir ?? `data-${id}`);
+  const own = ownPeerAddress(id, peers);
+  const listeners = listenersAt(flags.listen ?? defaultListen(own), flags.peerListen ?? own, flags, terminal);
   return {
     name: `replica ${id}`,
-    start: async (onFailure) => {
-      const own = ownPeerAddress(id, peers);
-      const listen = flags.listen ?? defaultListen(own);
-      return startReplica({
+    listeners,
+    start: (onFailure) =>
+      startReplica({
         id,
         peers,
-        listen,
-        ...tlsOptions(flags, listen, flags.peerListen ?? own, terminal),
+        ...listeners,
         ...replicaOptions(flags),
         ...(engine === undefined ? {} : { engine }),
         ...(flags.clusterId === undefined ? {} : { clusterId: flags.clusterId }),
         ...(dataDirectory === undefined ? {} : { dataDirectory }),
         logger: pinoLogger(flags.logLevel, { replica: id }),
         onFailure,
-      });
-    },
+      }),
     startupNotice: storageNotice(id, dataDirectory),
     startupLine: (pid, address) => replicaLine(id, pid, address),
   };
@@ -109,7 +129,6 @@ const storageNotice = (id: number, dataDirectory: string | undefined): string =>
 /** Options that do not depend on how the replica finds its cluster. */
 const replicaOptions = (flags: ServeFlags) => ({
   electionTimeoutMs: flags.electionTimeout,
-  ...(flags.peerListen === undefined ? {} : { peerListen: flags.peerListen }),
   ...(flags.advertise === undefined ? {} : { advertise: flags.advertise }),
   rebuild: flags.rebuild ?? false,
   logLimitSlots: flags.logLimitSlots,
@@ -119,23 +138,23 @@ const replicaOptions = (flags: ServeFlags) => ({
 });
 
 /** @throws CommandFailure without a place for the data, or an address for the other replicas */
-function joiningReplica(flags: ServeFlags, join: readonly string[], terminal: Terminal): ServerDefinition {
+function joiningReplica(flags: ServeFlags, join: readonly string[], terminal: Terminal): ConfiguredServer {
   const { inMemory, dataDir } = flags;
   if (dataDir === undefined && !inMemory)
     throw wrongUsage('--join needs --data-dir, the same at every start; or --in-memory');
   const { listen, peerListen, peerAddress } = joiningAddresses(flags);
   const name = `replica at ${peerAddress}`;
+  const listeners = listenersAt(listen, peerListen, flags, terminal);
   let replica: RunningReplica | undefined;
   return {
     name,
+    listeners,
     start: async (onFailure) => {
       replica = await startReplica({
         join,
         peerAddress,
-        listen,
-        ...tlsOptions(flags, listen, peerListen, terminal),
+        ...listeners,
         ...replicaOptions(flags),
-        peerListen,
         ...(dataDir === undefined ? {} : { dataDirectory: dataDir }),
         logger: pinoLogger(flags.logLevel, { replica: peerAddress }),
         onFailure,
@@ -184,8 +203,8 @@ function joiningAddresses({ listen, peerListen, advertise }: ServeFlags) {
 
 const wrongUsage = (message: string): CommandFailure => new CommandFailure({ kind: 'usage', message });
 
-/** The options `tls` and `peerTls`. @throws CommandFailure if an address needs TLS */
-function tlsOptions(flags: ServeFlags, listen: string, peerListen: string, terminal: Terminal) {
+/** @throws CommandFailure if an address needs TLS */
+function listenersAt(listen: string, peerListen: string, flags: ServeFlags, terminal: Terminal): Listeners {
   const tls = serverTls(flags);
   const links = peerTls(flags);
   const plain = [
@@ -195,7 +214,7 @@ function tlsOptions(flags: ServeFlags, listen: string, peerListen: string, termi
       : []),
   ];
   checkExposure(plain, flags, terminal);
-  return { ...(tls && { tls }), ...(links && { peerTls: links }) };
+  return { listen, peerListen, ...(tls && { tls }), ...(links && { peerTls: links }) };
 }
 
 /** @throws OptionsError */
@@ -211,12 +230,19 @@ function defaultListen(own: string): string {
   );
 }
 
-function primaryBackupServer(flags: ServeFlags, terminal: Terminal): ServerDefinition {
-  const { id, address } = flags;
+function primaryBackupServer(flags: ServeFlags, terminal: Terminal): ConfiguredServer {
+  const { id, address, viewService, listen = address } = flags;
+  if (address === viewService) {
+    throw new OptionsError(
+      `the server and the view service cannot both use ${address}; set different addresses with --address and --view-service`,
+    );
+  }
+  const listeners = listenersAt(listen, flags.peerListen ?? peerAddressOf(listen), flags, terminal);
   const name = id === undefined ? `server ${address}` : `replica ${id}`;
   return {
     name,
-    start: (onFailure) => startServer(flags, terminal, onFailure),
+    listeners,
+    start: (onFailure) => startServer(flags, listeners, onFailure),
     startupNotice: `${name} keeps its state in memory and uses no data directory; it can restart at any time, with empty state`,
     startupLine: (pid, listening) =>
       id === undefined ? serverLine(pid, listening) : replicaLine(id, pid, listening),
@@ -225,27 +251,18 @@ function primaryBackupServer(flags: ServeFlags, terminal: Terminal): ServerDefin
 
 async function startServer(
   flags: ServeFlags,
-  terminal: Terminal,
+  listeners: Listeners,
   onFailure: (error: unknown) => void,
 ): Promise<RunningServer> {
   const { id, address, viewService, pingInterval: pingIntervalMs, logLevel } = flags;
-  if (address === viewService) {
-    throw new OptionsError(
-      `the server and the view service cannot both use ${address}; set different addresses with --address and --view-service`,
-    );
-  }
   // Imported on demand: the modules of an engine take a while to load.
   const { startPrimaryBackup } = await import('../../server/start-primary-backup.js');
   try {
-    const listen = flags.listen ?? address;
-    const peerListen = flags.peerListen ?? peerAddressOf(listen);
     return await startPrimaryBackup({
       address,
       viewService,
       pingIntervalMs,
-      listen,
-      peerListen,
-      ...tlsOptions(flags, listen, peerListen, terminal),
+      ...listeners,
       ...(id === undefined ? {} : { id }),
       ...(flags.access === undefined ? {} : { access: flags.access }),
       logger: pinoLogger(logLevel, id === undefined ? { server: address } : { replica: id }),

@@ -65,6 +65,12 @@ const serverTlsOptions = (): Option[] => [
 const insecureOption = () =>
   new Option('--insecure', 'listen without TLS at addresses that other machines can reach');
 
+const configOption = () =>
+  new Option(
+    '--config <file>',
+    'YAML file with values for the other flags; the command line takes precedence',
+  ).argParser(withUsageError(parseFile));
+
 /** How a replica finds its cluster. */
 const clusterOptions = (): Option[] => [
   new Option('--id <id>', 'id of this replica; optional with primary-backup').argParser(
@@ -83,6 +89,7 @@ const clusterOptions = (): Option[] => [
 ];
 
 export const serveOptions = (): Option[] => [
+  configOption(),
   ...clusterOptions(),
   new Option('--view-service <address>', 'primary-backup: address of the view service')
     .default(viewServiceAddress(defaultPort))

@@ -1,0 +1,43 @@
+import { openAccessFile } from '../../access/access-file.js';
+import { silentLogger } from '../../runtime/logger.js';
+import { openTls } from '../../server/tls.js';
+import { givenFlags } from '../engine-flags.js';
+import { exitCodes, type ExitCode } from '../errors.js';
+import { serverOf, type ServeFlags } from '../serve/command.js';
+import { startFailure } from '../serve/failure.js';
+import { printJson, type Terminal } from '../terminal.js';
+import { serveParser, withConfigFile } from './file.js';
+import { configSchema } from './settings.js';
+
+/**
+ * Checks a configuration, and the certificates and the access file that it names. Uses neither ports nor the data directory, so
+ * that it can run beside the replica.
+ * @param serveFlags flags that `serve` gets in addition to the file
+ * @throws CommandFailure
+ */
+export async function checkConfigCommand(
+  file: string,
+  serveFlags: readonly string[],
+  { json }: { readonly json?: boolean },
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const command = await withConfigFile(serveParser().parse(serveFlags, { from: 'user' }), file);
+  const flags = command.opts<ServeFlags>();
+  const { name, listeners } = serverOf(flags, givenFlags(command), terminal);
+  try {
+    const { clients } = await openTls(listeners, silentLogger);
+    await clients?.files.refresh();
+    if (flags.access !== undefined) await openAccessFile(flags.access, silentLogger);
+  } catch (error) {
+    throw startFailure(error);
+  }
+  const { listen, peerListen } = listeners;
+  if (json) printJson(terminal, { file, listen, peerListen });
+  else terminal.out(`${file} is valid: ${name}, clients on ${listen}, peers on ${peerListen}\n`);
+  return exitCodes.done;
+}
+
+export function schemaCommand(terminal: Terminal): ExitCode {
+  terminal.out(`${JSON.stringify(configSchema(), undefined, 2)}\n`);
+  return exitCodes.done;
+}

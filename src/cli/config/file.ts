@@ -1,0 +1,87 @@
+import { Command, CommanderError, type Option } from 'commander';
+import { readFile } from 'node:fs/promises';
+import { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
+import { errorMessage } from '../../runtime/errors.js';
+import { CommandFailure, toCommandFailure } from '../errors.js';
+import { serveOptions } from '../serve/flags.js';
+import { settings, takesList, takesValue } from './settings.js';
+
+/** A parser of the flags of `serve` that throws its errors. */
+export function serveParser(): Command {
+  const parser = new Command('serve').exitOverride().helpOption(false);
+  for (const option of serveOptions()) parser.addOption(option);
+  return parser.configureOutput({ outputError: () => undefined });
+}
+
+/**
+ * Returns the flags of a parsed command line, completed by a configuration file. Flags and the environment take precedence.
+ * @throws CommandFailure
+ */
+export async function withConfigFile(commandLine: Command, path: string): Promise<Command> {
+  const text = await readFile(path, 'utf8').catch((error: unknown) => {
+    throw wrongUsage(`${path}: cannot be read: ${errorMessage(error)}`);
+  });
+  const merged = serveParser();
+  for (const [name, value] of parseConfig(text, path)) merged.setOptionValueWithSource(name, value, 'config');
+  for (const [name, value] of Object.entries<unknown>(commandLine.opts())) {
+    if (commandLine.getOptionValueSource(name) === 'cli') merged.setOptionValueWithSource(name, value, 'cli');
+  }
+  try {
+    // Applies the environment, and rejects flags that exclude each other.
+    return merged.parse([], { from: 'user' });
+  } catch (error) {
+    throw error instanceof CommanderError ? wrongUsage(`${path}: ${toCommandFailure(error).message}`) : error;
+  }
+}
+
+/** Returns the values by the attribute names of their flags. @throws CommandFailure with every problem and its line */
+function parseConfig(text: string, path: string): ReadonlyMap<string, unknown> {
+  const lineCounter = new LineCounter();
+  const place = (offset: number) => `${path}:${lineCounter.linePos(offset).line}`;
+  const document = parseDocument(text, { lineCounter, prettyErrors: false });
+  const [malformed] = [...document.errors, ...document.warnings];
+  if (malformed !== undefined) throw wrongUsage(`${place(malformed.pos[0])}: ${malformed.message}`);
+  if (!isMap(document.contents)) throw wrongUsage(`${path}: expected settings, such as "data-dir: data"`);
+
+  const options = settings();
+  const values = new Map<string, unknown>();
+  const problems: string[] = [];
+  for (const { key, value: node } of document.contents.items) {
+    const name = key.toString();
+    const option = options.get(name);
+    try {
+      if (option === undefined) throw new RangeError(unknownSetting(name));
+      const value = valueOf(option, isAlias(node) ? node.resolve(document) : node);
+      if (value !== undefined) values.set(option.attributeName(), value);
+    } catch (error) {
+      problems.push(`${place(key.range[0])}: ${name}: ${errorMessage(error)}`);
+    }
+  }
+  if (problems.length > 0) throw wrongUsage(problems.join('; '));
+  return values;
+}
+
+/** Undefined for a switch that is off, as for an absent flag. @throws Error */
+function valueOf(option: Option, node: unknown): unknown {
+  if (takesValue(option)) {
+    const text = isSeq(node) && takesList(option) ? node.items.map(textOf).join(',') : textOf(node);
+    return option.parseArg === undefined ? text : option.parseArg<unknown>(text, undefined);
+  }
+  if (!isScalar(node) || typeof node.value !== 'boolean') throw new RangeError('Expected true or false');
+  return node.value ? !option.negate : undefined;
+}
+
+/** The value as it is written, so that the cluster id 007 does not become 7. @throws RangeError */
+function textOf(node: unknown): string {
+  if (isScalar(node) && node.value !== null && node.source !== undefined) return node.source;
+  throw new RangeError('Expected a value, written as for the flag');
+}
+
+function unknownSetting(name: string): string {
+  const letters = (text: string) => text.toLowerCase().replaceAll(/[-_]/g, '');
+  const similar = [...settings().keys()].find((known) => letters(known) === letters(name));
+  return `Unknown setting (${similar === undefined ? 'see the flags in synod serve --help' : `did you mean ${similar}?`})`;
+}
+
+const wrongUsage = (message: string): CommandFailure =>
+  new CommandFailure({ kind: 'usage', message: message.replaceAll(/\s*\n\s*/g, ' ') });
