@@ -24,6 +24,8 @@ import {
 import type { KeepAliveFlags } from './store/lease.js';
 import type { LockFlags } from './store/lock.js';
 import type { Terminal } from './terminal.js';
+import type { StatusFlags } from './status/command.js';
+import { statusOptions } from './status/flags.js';
 
 /** Imported on demand. */
 const commands = {
@@ -124,10 +126,10 @@ function addClients(program: Command, terminal: Terminal, setExitCode: SetExitCo
       setExitCode(await (await commands.keyValue()).getCommand(key, flags, terminal));
     });
   addCommand(program, 'status', {
-    description: 'print the status of every replica',
-    options: clientOptions(),
-    example: 'synod status --json',
-  }).action(async (flags: ClientFlags) => {
+    description: 'print whether the store serves, and the status of every replica',
+    options: statusOptions(),
+    example: 'synod status --watch',
+  }).action(async (flags: StatusFlags) => {
     setExitCode(await (await commands.status()).statusCommand(flags, terminal));
   });
 }

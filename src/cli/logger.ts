@@ -3,6 +3,8 @@ import type { LogFields, Logger } from '../runtime/logger.js';
 import { printable, shortened } from '../runtime/printable.js';
 import { EventLimit } from './event-limit.js';
 import { LogOutput, standardError, type WriteNow } from './log-output.js';
+import { logText } from './log-text.js';
+import { lineWidth } from './layout.js';
 
 /** Log levels, from most to least verbose. */
 export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
@@ -18,13 +20,14 @@ const limitedFields = (fields: object): Record<string, unknown> =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, limitedText(value)]));
 
 /**
- * Logs JSON lines to standard error. Never waits for the reader of the log.
+ * Logs JSON lines to standard error, or text if that is a terminal. Never waits for the reader of the log.
  * @param base fields added to every line
  */
-export function pinoLogger(level: LogLevel, base: LogFields, writeNow: WriteNow = standardError()): Logger {
-  const output = new LogOutput(
-    writeNow,
-    (lines) =>
+export function pinoLogger(level: LogLevel, base: LogFields, writeNow?: WriteNow): Logger {
+  const isText = writeNow === undefined && process.stderr.isTTY;
+  const format = (line: string) => (isText ? logText(line, process.stderr.columns || lineWidth) : line);
+  const output = new LogOutput(writeNow ?? standardError(), (lines) =>
+    format(
       `${JSON.stringify({
         level: 'warn',
         time: new Date().toISOString(),
@@ -33,6 +36,7 @@ export function pinoLogger(level: LogLevel, base: LogFields, writeNow: WriteNow 
         lines,
         msg: 'the reader of the log was too slow',
       })}\n`,
+    ),
   );
   const logger = pino(
     {
@@ -41,7 +45,7 @@ export function pinoLogger(level: LogLevel, base: LogFields, writeNow: WriteNow 
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }), log: limitedFields },
     },
-    output,
+    { write: (line) => output.write(format(line)) },
   );
   const limit = new EventLimit(() => performance.now());
   /** Logs an event unless there were too many. */

@@ -3,6 +3,8 @@ import { printable } from '../runtime/printable.js';
 import { toCommandFailure, type ExitCode } from './errors.js';
 import { hasJsonFlag, report } from './run-program.js';
 import type { ParentProcess, Terminal } from './terminal.js';
+import { ProgressLine } from './progress-line.js';
+import { wrap } from './layout.js';
 
 /** The terminal of the current process. */
 function processTerminal(): Terminal {
@@ -11,10 +13,26 @@ function processTerminal(): Terminal {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interruption.abort());
   // A reader such as `head` may close the pipe early; the command continues.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
+  let isOutputClosed = false;
+  process.stdout.once('error', () => (isOutputClosed = true));
+  const progress = new ProgressLine(process.stderr);
   return {
-    out: (text) => void process.stdout.write(text),
-    note: (line) => void process.stderr.write(`${line.split('\n').map(printable).join('\n')}\n`),
-    progress,
+    out: (text) => {
+      progress.show('');
+      process.stdout.write(text);
+    },
+    note: (text) => {
+      progress.show('');
+      process.stderr.write(`${text.split('\n').map(printable).flatMap(fitNote).join('\n')}\n`);
+    },
+    progress: (text) => progress.show(text),
+    get screen() {
+      const { isTTY, columns, rows } = process.stdout;
+      return isTTY && columns > 0 ? { columns, rows } : undefined;
+    },
+    get isOutputClosed() {
+      return isOutputClosed;
+    },
     isInteractive: process.stderr.isTTY,
     readInput,
     interrupted: interruption.signal,
@@ -22,11 +40,11 @@ function processTerminal(): Terminal {
   };
 }
 
-function progress(text: string): void {
-  if (!process.stderr.isTTY) return;
-  process.stderr.cursorTo(0);
-  process.stderr.clearLine(0);
-  process.stderr.write(text);
+/** Breaks a long note between words on a terminal. A line with a command stays whole, so that it can be copied. */
+function fitNote(line: string): string[] {
+  const { isTTY, columns } = process.stderr;
+  const hasCommand = /^ |synod \w/.test(line);
+  return isTTY && columns > 0 && line.length > columns && !hasCommand ? wrap(line, columns, '  ') : [line];
 }
 
 async function readInput(limitBytes: number): Promise<Uint8Array> {

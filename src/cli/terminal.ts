@@ -10,6 +10,10 @@ export interface Terminal {
   progress(text: string): void;
   /** Whether standard error is a terminal. */
   readonly isInteractive: boolean;
+  /** The present size of standard output; undefined unless it is a terminal. */
+  readonly screen?: { readonly columns: number; readonly rows: number } | undefined;
+  /** Whether the reader of standard output has ended. */
+  readonly isOutputClosed?: boolean;
   /**
    * Reads all of standard input.
    * @throws RangeError if it is longer than `limitBytes`

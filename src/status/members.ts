@@ -56,11 +56,21 @@ export function areLinked(a: MemberState, b: MemberState): boolean {
 const hasContact = (from: MemberState, to: MemberState): boolean | undefined =>
   from.report?.peers.some(({ id, inContact }) => id === to.id && inContact);
 
+/** Compares ballots of the form `round.replica` or `epoch/round.replica`. */
+function compareBallots(a: string, b: string): number {
+  const numbers = (ballot: string) => `0/${ballot}`.split(/[/.]/).slice(-3).map(Number);
+  return (
+    numbers(a)
+      .map((number, index) => number - (numbers(b)[index] ?? 0))
+      .find(Boolean) ?? 0
+  );
+}
+
 /** The member that leads. A former leader that is cut off has a lower ballot, or does not serve. */
 export const leaderOf = (members: readonly MemberState[]): MemberState | undefined => {
   const [newest] = members
     .flatMap(({ report }) => (report?.serving === true ? (report.leader ?? []) : []))
-    .sort((a, b) => parseInt(b.ballot) - parseInt(a.ballot) || (b.id ?? 0) - (a.id ?? 0));
+    .sort((a, b) => compareBallots(b.ballot, a.ballot));
   return members.find(({ id }) => id === newest?.id);
 };
 

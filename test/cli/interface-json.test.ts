@@ -85,6 +85,7 @@ describe('The JSON fields in docs/interface.md', () => {
     const { stdout } = await runCommandLine(['status', '--json', '--endpoints', endpoints]);
     const status = JSON.parse(stdout) as Fields;
     expect(fieldsOf(status)).to.deep.equal(documentedFields('`status`'));
+    expect(fieldsOf(status['summary'])).to.deep.equal(documentedFields('`summary`'));
     const [reached, unreached] = status['replicas'] as [Fields, Fields];
     expect(fieldsOf(reached)).to.deep.equal(documentedFields('each of `replicas`, reachable'));
     expect(fieldsOf(unreached)).to.deep.equal(documentedFields('each of `replicas`, unreachable'));

@@ -53,8 +53,8 @@ describe('Commands with --view-service', () => {
   });
 
   it('print the view, the status of every server, and problems', async () => {
-    const { exitCode, stdout } = await run('status');
-    const [line, ...rest] = stdout.split('\n');
+    const { exitCode, stdout } = await run('status', '--wide');
+    const [line, ...rest] = stdout.split('\n\n')[1]!.split('\n');
     expect([exitCode, line]).to.deep.equal([0, `view 3: primary ${primary}, backup ${gone}`]);
     expect(rest[0]).to.match(/^ID +ADDRESS/);
     expect(rest[1]).to.match(new RegExp(`^1 +${primary} +\\S+ +yes`));
@@ -70,7 +70,7 @@ describe('Commands with --view-service', () => {
       trouble,
       servers: [{ address: gone, alive: false }],
     });
-    const troubled = (await run('status')).stdout.split('\n');
+    const troubled = (await run('status', '--wide')).stdout.split('\n\n')[1]!.split('\n');
     expect(troubled[0]).to.equal(`view 4: primary ${gone}, no backup, not acknowledged`);
     expect(troubled.slice(-2)).to.deep.equal([`view service ${view.address}: ${trouble}`, '']);
   });
@@ -78,7 +78,7 @@ describe('Commands with --view-service', () => {
   it('report that there is no view yet', async () => {
     view.setAnswer({});
     expect(await run('status')).to.deep.equal({ ...nothingPrinted, stdout: 'no view yet\n' });
-    expect(JSON.parse((await run('status', '--json')).stdout)).to.deep.equal({
+    expect(JSON.parse((await run('status', '--json')).stdout)).to.deep.include({
       view: {
         viewService: view.address,
         viewNumber: 0,

@@ -81,7 +81,7 @@ describe('synod dev with a data directory', () => {
       const [one, two] = status.replicas;
       return (one!.applied === two!.applied && two!.storage!.bootCounter > 1) || undefined;
     });
-    const table = await runCommand(['status', '--endpoints', victim.address]);
+    const table = await runCommand(['status', '--wide', '--endpoints', victim.address]);
     expect(table.stdout).to.match(
       new RegExp(`^2 +${victim.address} +\\S+ +yes +yes .* (-|\\d+)\\+[\\d.]+MiB `, 'm'),
     );

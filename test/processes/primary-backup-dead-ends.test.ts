@@ -46,10 +46,10 @@ describe('A dead end of primary/backup', () => {
       return (await viewStatus(viewService)).view.trouble === trouble || undefined;
     });
     await until('the server reports the reason', 10_000, async () => {
-      const { stdout } = await runCommand(['status', '--endpoints', server]);
+      const { stdout } = await runCommand(['status', '--wide', '--endpoints', server]);
       return stdout.split('\n').includes(`server ${server}: ${trouble}`) || undefined;
     });
-    const { exit, stdout } = await runCommand(['status', '--view-service', viewService]);
+    const { exit, stdout } = await runCommand(['status', '--wide', '--view-service', viewService]);
     expect(exit).to.equal(0);
     expect(stdout.split('\n')).to.include(`view service ${viewService}: ${trouble}`);
     for (const flags of [

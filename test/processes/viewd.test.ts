@@ -69,7 +69,7 @@ describe('synod viewd and synod serve --engine primary-backup', () => {
     const server = await serve('--id', '7', '--in-memory');
     expect(server.stdout).to.equal(`replica 7 pid ${server.pid} ${address}\n`);
     expect(server.stderr).to.match(/^replica 7 keeps its state in memory/m);
-    const { stdout } = await runCommand(['status', '--endpoints', address]);
+    const { stdout } = await runCommand(['status', '--wide', '--endpoints', address]);
     expect(stdout).to.match(new RegExp(`^7 +${address} +\\S+ +yes +no +primary-backup +- +0:idle `, 'm'));
     expect(stdout).to.match(/^replica 7: the view service does not answer/m);
   });
@@ -80,7 +80,7 @@ describe('synod viewd and synod serve --engine primary-backup', () => {
     await until('the server is the primary', 10_000, async () => {
       return (await viewStatus(viewService)).view.acknowledged || undefined;
     });
-    const { stdout } = await runCommand(['status', '--view-service', viewService]);
+    const { stdout } = await runCommand(['status', '--wide', '--view-service', viewService]);
     expect(stdout).to.match(new RegExp(`^- +${address} +\\S+ +yes +yes +primary-backup +- +1:primary `, 'm'));
     const json = await runCommand(['status', '--json', '--endpoints', address]);
     const [server] = (JSON.parse(json.stdout) as { replicas: { id: number; view: unknown }[] }).replicas;

@@ -47,7 +47,7 @@ export function showCheckProgress(
   };
 }
 
-/** `12s of 30s: 5812 answered (484/s), 3 unknown, 0 not executed, longest pause 312ms`. */
+/** `12s of 30s: 5812 answered (484/s), 3 unknown, longest pause 312ms`. Omits counts of 0, to fit 80 columns. */
 function progressLine(
   stats: Pick<CallStats, 'durationMs' | 'answered' | 'unknown' | 'notExecuted' | 'longestPauseMs'>,
   { durationMs, perSecond }: { readonly durationMs: number; readonly perSecond: number },
@@ -55,7 +55,9 @@ function progressLine(
   const { answered, unknown, notExecuted, longestPauseMs } = stats;
   const elapsed = `${Math.floor(stats.durationMs / 1000)}s of ${formatDuration(durationMs)}`;
   return (
-    `${elapsed}: ${answered} answered (${Math.round(perSecond)}/s), ${unknown} unknown, ` +
-    `${notExecuted} not executed, longest pause ${formatDuration(longestPauseMs)}`
+    `${elapsed}: ${answered} answered (${Math.round(perSecond)}/s), ` +
+    (unknown === 0 ? '' : `${unknown} unknown, `) +
+    (notExecuted === 0 ? '' : `${notExecuted} not executed, `) +
+    `longest pause ${formatDuration(longestPauseMs)}`
   );
 }

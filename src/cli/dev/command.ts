@@ -10,6 +10,7 @@ import { readyLine, replicaLine, viewServiceLine } from '../serve/startup-lines.
 import { whenAborted, type Terminal } from '../terminal.js';
 import { DevCluster } from './cluster.js';
 import { certificateDirectory, openDevDirectory, type DevDirectory } from './directory.js';
+import { replicaLogLevel } from './log-level.js';
 import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
 import { primaryBackupPlan, votingPlan, type DevPlan } from './plan.js';
 import { issueDevCertificates, type DevTls } from './tls.js';
@@ -34,7 +35,8 @@ export interface DevFlags {
  * @param given the explicit flags, which must apply to the engine
  * @throws CommandFailure
  */
-export async function devCommand(flags: DevFlags, given: GivenFlags, terminal: Terminal): Promise<ExitCode> {
+export async function devCommand(parsed: DevFlags, given: GivenFlags, terminal: Terminal): Promise<ExitCode> {
+  const flags = { ...parsed, logLevel: replicaLogLevel(parsed.logLevel, given, terminal) };
   const { engine } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
   const addresses = replicaAddresses(flags);

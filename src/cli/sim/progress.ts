@@ -4,7 +4,7 @@ import type { Terminal } from '../terminal.js';
 /** Intervals of progress output: in place on a terminal, otherwise as separate lines. */
 const interactiveIntervalMs = 500;
 const lineIntervalMs = 10_000;
-const barLength = 24;
+const barLength = 10;
 
 export interface SeedProgress {
   readonly engine: string;
@@ -34,7 +34,7 @@ export function showSeedProgress(
   };
 }
 
-/** `paxos [#####-----] 412 of 1000 seeds, 0 failed, 5.1 seeds/s, 2.3h simulated, 1m55s left` */
+/** `paxos [#####-----] 412 of 1000 seeds, 0 failed, 5.1/s, 1m55s left`. Without a bar, also the simulated time. */
 export function seedProgressLine(
   { engine, done, total, failed, simulatedMs, elapsedMs }: SeedProgress,
   hasBar: boolean,
@@ -43,10 +43,8 @@ export function seedProgressLine(
   const bar = hasBar ? ` [${'#'.repeat(filled)}${'-'.repeat(barLength - filled)}]` : '';
   const perSecond = elapsedMs === 0 ? 0 : (done * 1000) / elapsedMs;
   const left = perSecond === 0 ? '' : `, ${formatLongDuration(((total - done) * 1000) / perSecond)} left`;
-  return (
-    `${engine}${bar} ${done} of ${total} seeds, ${failed} failed, ${perSecond.toFixed(1)} seeds/s, ` +
-    `${formatLongDuration(simulatedMs)} simulated${left}`
-  );
+  const unit = hasBar ? '/s' : ` seeds/s, ${formatLongDuration(simulatedMs)} simulated`;
+  return `${engine}${bar} ${done} of ${total} seeds, ${failed} failed, ${perSecond.toFixed(1)}${unit}${left}`;
 }
 
 /** Like `formatDuration`, with hours: 2.3h, 1m55s. */

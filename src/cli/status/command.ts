@@ -6,40 +6,93 @@ import type { ClientFlags } from '../kv/commands.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { StatusClient } from '../../status/client.js';
 import type { EndpointStatus, UnreachableStatus } from '../../status/report.js';
-import { statusTable } from './table.js';
-import { fetchViewStatus, viewLine, viewProblems } from './view-client.js';
+import { summarize } from '../../status/summary.js';
+import { Surveyor, type Survey } from '../../status/survey.js';
+import { lineWidth, wrap } from '../layout.js';
+import { overviewLines } from './overview.js';
+import { problemsOf, statusTable } from './table.js';
+import { fetchViewStatus, viewLine, viewProblems, type ViewReport } from './view-client.js';
+import { watchStatus, type Frame } from './watch.js';
+
+export interface StatusFlags extends ClientFlags {
+  readonly wide?: boolean;
+  readonly watch?: boolean;
+}
+
+interface ClusterStatus extends Survey {
+  readonly view?: ViewReport;
+}
+
+/** Keeps the picture current while a replica hangs. */
+const watchTimeoutMs = 2000;
 
 /**
- * Prints the status of all endpoints, or with `--view-service` the view and the status of its servers.
- * @throws CommandFailure if no endpoint answers, or the view service does not
+ * Prints the status of all members, or with `--view-service` the view and the status of its servers.
+ * @throws CommandFailure if no endpoint answers, or the view service does not; never for these with `--watch`
  */
-export async function statusCommand(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
-  return flags.viewService === undefined
-    ? await endpointsStatus(flags, terminal)
-    : await viewStatus(flags.viewService, flags, terminal);
-}
-
-async function endpointsStatus(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
-  const statuses = await fetchAll(flags.endpoints, flags, terminal);
-  const unreachable = statuses.filter((status) => !status.reachable);
-  if (unreachable.length === statuses.length) throw noReplicaReachable(unreachable);
-  if (flags.json) printJson(terminal, { replicas: statuses });
-  else terminal.out(statusTable(statuses));
-  return exitCodes.done;
-}
-
-async function viewStatus(viewService: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
-  const options = { timeoutMs: flags.timeout, signal: terminal.interrupted };
-  const { report, servers } = await fetchViewStatus(viewService, await clientCredentials(flags), options);
-  const statuses = await fetchAll(servers, flags, terminal);
-  if (flags.json) {
-    printJson(terminal, { view: report, replicas: statuses });
+export async function statusCommand(flags: StatusFlags, terminal: Terminal): Promise<ExitCode> {
+  const { viewService, watch = false, wide = false, json = false } = flags;
+  const credentials = await clientCredentials(flags);
+  const surveyor = new Surveyor(credentials);
+  const timeoutMs = watch ? Math.min(flags.timeout, watchTimeoutMs) : flags.timeout;
+  const options = { timeoutMs, signal: terminal.interrupted };
+  const fetchCluster = async (): Promise<ClusterStatus> => {
+    if (viewService === undefined) return surveyor.survey(flags.endpoints, options);
+    const { report, servers } = await fetchViewStatus(viewService, credentials, options);
+    return { view: report, ...(await surveyor.survey(servers, options)) };
+  };
+  try {
+    if (watch)
+      await watchStatus(
+        () => fetchCluster().then((status) => frameOf(status, wide), failureFrame),
+        json,
+        terminal,
+      );
+    else printOnce(await fetchCluster(), flags, terminal);
     return exitCodes.done;
+  } finally {
+    surveyor.close();
   }
-  terminal.out(`${printable(viewLine(report))}\n`);
-  if (statuses.length > 0) terminal.out(statusTable(statuses));
-  for (const line of viewProblems(report)) terminal.out(`${printable(line)}\n`);
-  return exitCodes.done;
+}
+
+function printOnce(status: ClusterStatus, { json, wide = false }: StatusFlags, terminal: Terminal): void {
+  if (terminal.interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
+  const unreachable = status.replicas.filter((replica) => !replica.reachable);
+  if (status.view === undefined && unreachable.length === status.replicas.length)
+    throw noReplicaReachable(unreachable);
+  const frame = frameOf(status, wide);
+  if (json) printJson(terminal, frame.json);
+  else terminal.out(`${frame.lines.join('\n')}\n`);
+}
+
+function frameOf(status: ClusterStatus, isWide: boolean): Frame {
+  const { view, replicas, discovered } = status;
+  const all = [...replicas, ...discovered];
+  const summary = summarize(all);
+  const sentence = `${summary.headline} ${summary.tolerance}`;
+  const fit = (line: string) => (isWide ? [printable(line)] : wrap(printable(line), lineWidth, '  '));
+  const table = isWide
+    ? statusTable(all).trimEnd().split('\n')
+    : [...overviewLines(all), ...all.flatMap(problemsOf).flatMap(fit)];
+  return {
+    json: { ...status, summary },
+    lines: [
+      ...(all.length === 0 ? [] : [sentence, summary.detail, ''].flatMap((text) => wrap(printable(text)))),
+      ...(view === undefined ? [] : fit(viewLine(view))),
+      ...(all.length === 0 ? [] : table),
+      ...(view === undefined ? [] : viewProblems(view).flatMap(fit)),
+    ],
+    situation: JSON.stringify([
+      summary.state,
+      sentence,
+      all.map((one) => one.reachable && [one.serving, one.leader?.id, one.view?.viewNumber]),
+    ]),
+  };
+}
+
+function failureFrame(error: unknown): Frame {
+  if (!(error instanceof CommandFailure)) throw error;
+  return { json: { error: error.details }, lines: wrap(printable(error.message)), situation: error.message };
 }
 
 /** Fetches the status of some endpoints. @throws CommandFailure if it is interrupted */

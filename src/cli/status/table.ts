@@ -1,6 +1,7 @@
 import { printable } from '../../runtime/printable.js';
 import { formatDuration, formatSize } from '../format.js';
 import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
+import { alignColumns } from '../layout.js';
 
 const headings = [
   'ID',
@@ -28,14 +29,9 @@ const slotText = (slot: number | null): string => (slot === null ? none : String
 /** Formats the status of all endpoints as a table, followed by a line for each problem. */
 export function statusTable(statuses: readonly EndpointStatus[]): string {
   const rows = [headings, ...statuses.map((status) => rowOf(status, statuses).map(printable))];
-  const widths = headings.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
-  const table = rows.map((row) =>
-    row
-      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-      .join('  ')
-      .trimEnd(),
-  );
-  return [...table, ...statuses.flatMap(problemsOf).map(printable)].map((line) => `${line}\n`).join('');
+  return [...alignColumns(rows), ...statuses.flatMap(problemsOf).map(printable)]
+    .map((line) => `${line}\n`)
+    .join('');
 }
 
 function rowOf(status: EndpointStatus, statuses: readonly EndpointStatus[]): string[] {
@@ -101,7 +97,7 @@ const lastContactText = ({ id: self, peers }: ReachableStatus): string =>
     })
     .join(' ') || none;
 
-function problemsOf(status: EndpointStatus): string[] {
+export function problemsOf(status: EndpointStatus): string[] {
   if (!status.reachable) return [`${status.endpoint}: ${status.problem}`];
   const counts = Object.entries(status.refusals)
     .filter(([, count]) => count > 0)

@@ -90,7 +90,7 @@ describe('The key/value commands', () => {
 
   it('exit with code 0 for status if one endpoint answers, and list the others', async () => {
     const endpoints = [...cluster.endpoints, 'unix:/nonexistent/socket'].join(',');
-    const { exitCode, stdout, stderr } = await runCommandLine(['status', '--endpoints', endpoints]);
+    const { exitCode, stdout, stderr } = await runCommandLine(['status', '--wide', '--endpoints', endpoints]);
     expect([exitCode, stderr]).to.deep.equal([0, '']);
     expect(stdout).to.match(/^1 +127\.0\.0\.1:\d+ +127\.0\.0\.1:\d+ +yes +yes +omnipaxos /m);
     expect(stdout).to.match(/^- +unix:\/nonexistent\/socket +- +no /m);

@@ -13,7 +13,9 @@ const done = {
 describe('The progress line of synod sim', () => {
   it('has a progress bar on a terminal only', () => {
     const figures = '250 of 1000 seeds, 2 failed, 5.0 seeds/s, 2.5h simulated, 2m30s left';
-    expect(seedProgressLine(done, true)).to.equal(`paxos [######------------------] ${figures}`);
+    expect(seedProgressLine(done, true)).to.equal(
+      'paxos [##--------] 250 of 1000 seeds, 2 failed, 5.0/s, 2m30s left',
+    );
     expect(seedProgressLine(done, false)).to.equal(`paxos ${figures}`);
   });
 
@@ -21,7 +23,7 @@ describe('The progress line of synod sim', () => {
     expect(seedProgressLine({ ...done, done: 0 }, false)).to.equal(
       'paxos 0 of 1000 seeds, 2 failed, 0.0 seeds/s, 2.5h simulated',
     );
-    expect(seedProgressLine({ ...done, done: 1000 }, true)).to.contain(`[${'#'.repeat(24)}] 1000 of 1000`);
+    expect(seedProgressLine({ ...done, done: 1000 }, true)).to.contain(`[${'#'.repeat(10)}] 1000 of 1000`);
   });
 
   it('prints long durations in minutes and hours', () => {

@@ -1,0 +1,31 @@
+/** Width of output for people. */
+export const lineWidth = 80;
+
+/** Aligns cells in columns, and returns a line for each row. */
+export function alignColumns(rows: readonly (readonly string[])[]): string[] {
+  const widthOf = (column: number) => Math.max(...rows.map((row) => row[column]?.length ?? 0));
+  return rows.map((row) =>
+    row
+      .map((cell, column) => cell.padEnd(widthOf(column)))
+      .join('  ')
+      .trimEnd(),
+  );
+}
+
+/** Breaks a text between words. A command in backticks stays on one line, so that it can be copied. */
+export function wrap(text: string, width = lineWidth, indent = ''): string[] {
+  const lines: string[] = [];
+  let line = '';
+  for (const [word] of text.matchAll(/`[^`]*`\S*|\S+/g)) {
+    if (line === '') line = word;
+    else if (line.length + 1 + word.length <= width) line += ` ${word}`;
+    else {
+      lines.push(line);
+      line = indent + word;
+    }
+  }
+  return [...lines, line];
+}
+
+export const clip = (text: string, width: number): string =>
+  text.length <= width ? text : `${text.slice(0, Math.max(0, width - 1))}…`;

@@ -1,0 +1,60 @@
+import { realClock } from '../../nodejs/clock.js';
+import { isAborted } from '../../runtime/abort.js';
+import { clip } from '../layout.js';
+import { printJson, type Terminal } from '../terminal.js';
+
+/** The status at one moment. */
+export interface Frame {
+  readonly json: object;
+  readonly lines: readonly string[];
+  /** Differs from that of the frame before if something has happened. */
+  readonly situation: string;
+}
+
+const intervalMs = 1000;
+
+const control = {
+  enterScreen: '\u001b[?1049h',
+  leaveScreen: '\u001b[?1049l',
+  home: '\u001b[H',
+  clearLine: '\u001b[2K',
+  clearBelow: '\u001b[J',
+};
+
+/** Prints frames until Ctrl-C: each as JSON, in place on a terminal, and otherwise when the situation changes. */
+export async function watchStatus(
+  next: () => Promise<Frame>,
+  json: boolean,
+  terminal: Terminal,
+): Promise<void> {
+  const { interrupted } = terminal;
+  const usesScreen = !json && terminal.screen !== undefined;
+  let last: Frame | undefined;
+  if (usesScreen) terminal.out(control.enterScreen);
+  try {
+    while (!isAborted(interrupted) && terminal.isOutputClosed !== true) {
+      const frame = await next();
+      if (isAborted(interrupted)) return;
+      if (json) printJson(terminal, frame.json);
+      else if (terminal.screen !== undefined) terminal.out(screenText(frame, terminal.screen));
+      else if (frame.situation !== last?.situation)
+        terminal.out(`${new Date().toISOString()}\n${frame.lines.join('\n')}\n\n`);
+      last = frame;
+      await realClock.sleep(intervalMs, interrupted);
+    }
+  } finally {
+    if (usesScreen)
+      terminal.out(control.leaveScreen + (last === undefined ? '' : `${last.lines.join('\n')}\n`));
+  }
+}
+
+/** Fits into the screen, which would scroll otherwise. */
+function screenText({ lines }: Frame, { columns, rows }: NonNullable<Terminal['screen']>): string {
+  const footer = `${new Date().toTimeString().slice(0, 8)}  press Ctrl-C to stop`;
+  const shown = [...[...lines, ''].slice(0, rows - 1), footer];
+  return (
+    control.home +
+    shown.map((line) => control.clearLine + clip(line, columns)).join('\n') +
+    control.clearBelow
+  );
+}

@@ -1,0 +1,78 @@
+import { expect } from 'chai';
+import { overviewLines } from '../../../src/cli/status/overview.js';
+import type { Survey } from '../../../src/status/survey.js';
+import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { until } from '../../support/until.js';
+import { FakeTerminal, runCommandLine } from '../fake-terminal.js';
+import { replicaReport } from '../replica-report.js';
+
+const printed = (terminal: FakeTerminal, text: string) =>
+  until(text, 20_000, () => terminal.stdout.includes(text) || undefined);
+
+describe('synod status', function () {
+  this.timeout(60_000);
+  let cluster: LocalCluster;
+  const status = (flags: string[], terminal?: FakeTerminal) =>
+    runCommandLine(['status', '--endpoints', cluster.endpoints[0]!, ...flags], terminal);
+  const healthy = () =>
+    until('all serve', 20_000, async () => {
+      const { stdout } = await status([]);
+      return stdout.startsWith('3 of 3 replicas serve. One may fail.\nNothing to do.\n') ? stdout : undefined;
+    });
+
+  before(async () => {
+    cluster = await startLocalCluster(3);
+    await healthy();
+  });
+  after(() => cluster.close());
+
+  it('finds all members from one endpoint', async () => {
+    expect((await healthy()).match(/^\d +\S+ +(leader|voter) +serving /gm)).to.have.length(3);
+    const { replicas, discovered } = JSON.parse((await status(['--json'])).stdout) as Survey;
+    expect(replicas).to.have.length(1);
+    expect(discovered.map(({ endpoint }) => endpoint)).to.deep.equal(cluster.endpoints.slice(1));
+  });
+
+  it('shortens long addresses to fit 80 columns', () => {
+    const [, row] = overviewLines([
+      replicaReport(1, { endpoint: `synod-0.${'domain.'.repeat(9)}local:7101` }),
+    ]);
+    expect(row)
+      .to.match(/^1 +synod-0\.\S+…l:7101 +voter/)
+      .and.to.have.length.at.most(80);
+  });
+
+  it('shows the leader of the latest epoch', () => {
+    const leading = (id: number, ballot: string) =>
+      replicaReport(id, { leader: { id, ballot, phase: 'leading', lateHeartbeats: 0, longestStallMs: 0 } });
+    expect(overviewLines([leading(1, '9.1'), leading(2, '1/1.2')])[2]).to.contain('leader');
+  });
+
+  it('draws within a small screen, and restores it', async () => {
+    const terminal = Object.assign(new FakeTerminal(), { screen: { columns: 32, rows: 5 } });
+    const watching = status(['--watch'], terminal);
+    await printed(terminal, 'Ctrl-C').finally(() => terminal.interrupt());
+    const { stdout } = await watching;
+    const rows = stdout.split('\u001b[J')[0]!.split('\u001b[2K').slice(1);
+    expect(rows).to.have.length(5);
+    for (const row of rows) expect(row.trimEnd()).to.have.length.at.most(32);
+    expect(stdout).to.contain('\u001b[?1049l');
+  });
+
+  it('goes on watching after its only endpoint has stopped', async () => {
+    const terminal = new FakeTerminal();
+    const watching = status(['--watch'], terminal);
+    try {
+      await printed(terminal, '3 of 3 replicas serve.');
+      await cluster.replicas[0]!.close();
+      await printed(terminal, '2 of 3 replicas serve. None may fail now.\nReplica 1 has not answered');
+    } finally {
+      terminal.interrupt();
+    }
+    const { exitCode, stdout } = await watching;
+    expect(exitCode).to.equal(0);
+    expect(stdout.split('\n').filter((line) => line.length > 80 || line.includes('\u001b'))).to.deep.equal(
+      [],
+    );
+  });
+});
