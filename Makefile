@@ -69,6 +69,10 @@ $(BUILT): $(INSTALLED) $(SOURCES) tsconfig.json
 	@for program in viewd pbd pbc; do ln -sf ../src/cli/$$program.js build/bin/$$program; done
 	@touch $@
 
+.PHONY: package
+package: build ## pack the npm package into build/
+	npm pack --silent --pack-destination build
+
 # At a terminal the cluster gets a process group of its own (set -m): Ctrl-C would otherwise end make by the signal, and hide the
 # exit code. Without a terminal it replaces the shell, so that a signal to make reaches it.
 run: build ## run a cluster of three replicas on this machine

@@ -18,6 +18,12 @@ lint:
 breaking:
   use:
     - FILE
+  # The earlier versions have none of these options. test/package.test.ts keeps them from changing.
+  except:
+    - FILE_SAME_GO_PACKAGE
+    - FILE_SAME_JAVA_MULTIPLE_FILES
+    - FILE_SAME_JAVA_OUTER_CLASSNAME
+    - FILE_SAME_JAVA_PACKAGE
   ignore:
     - proto/google
     - proto/grpc

@@ -1,6 +1,6 @@
 // A client that fails over between replicas. Start a cluster with `./synod dev`, then:
 //   node examples/clerk.mjs [ENDPOINT ...]
-import { Clerk } from 'synod';
+import { Clerk } from 'synod/client';
 
 const endpoints = process.argv.slice(2);
 if (endpoints.length === 0) endpoints.push('127.0.0.1:7101', '127.0.0.1:7102', '127.0.0.1:7103');

@@ -1,7 +1,7 @@
 // The bare Paxos library, without the key/value store. Any peer may propose a value for any slot.
 //   node examples/paxos-library.mjs [FIRST_PORT]
 import { setTimeout as sleep } from 'node:timers/promises';
-import { makePaxosPeer } from 'synod';
+import { makePaxosPeer } from 'synod/server';
 
 const firstPort = Number(process.argv[2] ?? 7401);
 const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${firstPort + id - 1}` }));

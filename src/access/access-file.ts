@@ -6,6 +6,8 @@ import { parsePolicy } from './policy-document.js';
 
 /** The access file cannot be read, or its content is not valid. */
 export class AccessFileError extends Error {
+  readonly code = 'SYNOD_INVALID_ACCESS_FILE';
+
   constructor(path: string, cause: unknown) {
     super(`access file ${path}: ${errorMessage(cause)}`, { cause });
     this.name = 'AccessFileError';

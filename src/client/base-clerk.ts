@@ -44,7 +44,14 @@ export class BaseClerk {
     return result !== sessionExpired && result.kind === 'get' ? result.value : unexpected(result);
   }
 
-  /** Returns the value of a key, or undefined if the key is missing. @throws ClerkError */
+  /**
+   * Returns the value of a key, or undefined if the key is missing.
+   * @throws ClerkError
+   * @example
+   * ```ts
+   * const color = (await clerk.find('color', { timeoutMs: 2000 })) ?? 'blue';
+   * ```
+   */
   async find(key: string, limits: CallLimits = {}): Promise<string | undefined> {
     const result = await this.#read(key, limits);
     if (result === sessionExpired || result.kind !== 'get') return unexpected(result);

@@ -52,6 +52,13 @@ export type ClerkOptions = ClerkTarget &
 /**
  * A client of the key/value store that fails over between replicas. Connects on the first call.
  * @throws RangeError if an address or the credentials are invalid, or unless the options contain either endpoints or a view service
+ * @example
+ * ```ts
+ * const clerk = new Clerk({ endpoints: ['127.0.0.1:7101', '127.0.0.1:7102', '127.0.0.1:7103'] });
+ * await clerk.put('greeting', 'hello');
+ * console.log(await clerk.get('greeting'));
+ * await clerk.close();
+ * ```
  */
 export class Clerk extends BaseClerk {
   readonly #store: StoreClient;
@@ -68,13 +75,27 @@ export class Clerk extends BaseClerk {
     this.#store = new StoreClient({ ...common, retryLoop, random: realRandom, closing });
   }
 
-  /** Deletes keys. Returns how many there were. @throws ClerkError */
+  /**
+   * Deletes keys. Returns how many there were.
+   * @throws ClerkError
+   * @example
+   * ```ts
+   * const count = await clerk.delete({ prefix: 'cache/' });
+   * ```
+   */
   async delete(keys: Keys, limits?: CallLimits): Promise<number> {
     const { results } = await this.#store.transact({ then: [{ delete: keys }] }, limits);
     return Number(results[0]);
   }
 
-  /** Iterates over entries in the order of their keys, as of one revision. @throws ClerkError */
+  /**
+   * Iterates over entries in the order of their keys, as of one revision.
+   * @throws ClerkError
+   * @example
+   * ```ts
+   * for await (const { key, value } of clerk.list({ prefix: 'user/' })) console.log(key, value);
+   * ```
+   */
   list(keys: Keys = { prefix: '' }, options?: ListOptions): AsyncGenerator<Entry> {
     return this.#store.list(keys, options);
   }
@@ -83,12 +104,28 @@ export class Clerk extends BaseClerk {
    * Iterates over changes, each once and in order, also while replicas fail. Resolves when it will see every change that follows. Ends
    * when the loop is left, or the signal aborts.
    * @throws ClerkError, for instance with the reason `REVISION_COMPACTED` if changes are not kept any more
+   * @example
+   * ```ts
+   * for await (const change of await clerk.watch({ prefix: 'config/' })) {
+   *   if (change.kind === 'put') console.log(change.entry.key, change.entry.value);
+   * }
+   * ```
    */
   watch(keys: Keys, options?: WatchOptions): Promise<AsyncGenerator<Change>> {
     return this.#store.watch(keys, options);
   }
 
-  /** Runs one list of steps or another, depending on conditions, without changes by others in between. @throws ClerkError */
+  /**
+   * Runs one list of steps or another, depending on conditions, without changes by others in between.
+   * @throws ClerkError
+   * @example
+   * ```ts
+   * const { succeeded } = await clerk.transaction({
+   *   if: [{ key: 'queued/7', exists: true }],
+   *   then: [{ delete: 'queued/7' }, { put: 'running/7', value: 'worker-1' }],
+   * });
+   * ```
+   */
   transaction(transaction: Transaction, limits?: CallLimits): Promise<TransactionResult> {
     return this.#store.transact(transaction, limits);
   }
@@ -96,6 +133,10 @@ export class Clerk extends BaseClerk {
   /**
    * Replaces a value if it is the expected one; undefined stands for a missing key. Returns whether it was replaced.
    * @throws ClerkError
+   * @example
+   * ```ts
+   * const isFirst = await clerk.compareAndSet('owner', undefined, 'worker-1');
+   * ```
    */
   compareAndSet(
     key: string,
@@ -106,7 +147,16 @@ export class Clerk extends BaseClerk {
     return this.#store.compareAndSet(key, expected, value, limits);
   }
 
-  /** Creates a lease, and renews it until `end` is called. @throws ClerkError */
+  /**
+   * Creates a lease, and renews it until `end` is called.
+   * @throws ClerkError
+   * @example
+   * ```ts
+   * const lease = await clerk.lease(10);
+   * await clerk.transaction({ then: [{ put: 'alive/worker-1', value: '', leaseId: lease.id }] });
+   * await lease.end(); // deletes the key
+   * ```
+   */
   lease(ttlSeconds: number, limits?: CallLimits): Promise<Lease> {
     return this.#store.lease(ttlSeconds, limits);
   }
@@ -116,12 +166,33 @@ export class Clerk extends BaseClerk {
     return this.#store.leases;
   }
 
-  /** Waits for a lock, by default without a limit. @throws ClerkError */
+  /**
+   * Waits for a lock, by default without a limit.
+   * @throws ClerkError
+   * @example
+   * ```ts
+   * const lock = await clerk.lock('backup');
+   * try {
+   *   await clerk.put('backup/state', 'running');
+   * } finally {
+   *   await lock.release();
+   * }
+   * ```
+   */
   lock(name: string, options?: LockOptions): Promise<Lock> {
     return acquireLock(this.#store, realClock, name, options);
   }
 
-  /** Waits to become the leader of an election. Who leads has a lock with this value. @throws ClerkError */
+  /**
+   * Waits to become the leader of an election. Who leads has a lock with this value.
+   * @throws ClerkError
+   * @example
+   * ```ts
+   * const leadership = await clerk.elect('scheduler', 'worker-1');
+   * console.log((await clerk.holder('scheduler'))?.value); // worker-1
+   * await leadership.release();
+   * ```
+   */
   elect(name: string, value: Bytes, options?: Omit<LockOptions, 'value'>): Promise<Lock> {
     return acquireLock(this.#store, realClock, name, { ...options, value });
   }

@@ -13,6 +13,17 @@ export type ClerkErrorKind =
   /** The session ended during the call. */
   | 'session-ended';
 
+const codes = {
+  invalid: 'SYNOD_INVALID',
+  refused: 'SYNOD_REFUSED',
+  'timed-out': 'SYNOD_TIMED_OUT',
+  aborted: 'SYNOD_ABORTED',
+  'session-ended': 'SYNOD_SESSION_ENDED',
+} as const satisfies Record<ClerkErrorKind, string>;
+
+/** The kind, in a form that differs from the codes of Node.js and of other libraries. */
+export type ClerkErrorCode = (typeof codes)[ClerkErrorKind];
+
 /** The last failure of one endpoint. */
 export interface EndpointFailure {
   readonly endpoint: string;
@@ -28,8 +39,20 @@ export interface ClerkErrorDetails {
   readonly failures: readonly EndpointFailure[];
 }
 
-/** A failed call of a clerk. */
+/**
+ * A failed call of a clerk.
+ * @example
+ * ```ts
+ * try {
+ *   await clerk.put('greeting', 'hello', { timeoutMs: 2000 });
+ * } catch (error) {
+ *   if (!(error instanceof ClerkError) || error.code !== 'SYNOD_TIMED_OUT') throw error;
+ *   console.log(error.outcome === 'unknown' ? 'the write may still run' : 'nothing was written');
+ * }
+ * ```
+ */
 export class ClerkError extends Error {
+  readonly code: ClerkErrorCode;
   readonly kind: ClerkErrorKind;
   readonly outcome: 'not-executed' | 'unknown';
   readonly reason: CallReason | undefined;
@@ -38,6 +61,7 @@ export class ClerkError extends Error {
   constructor(details: ClerkErrorDetails) {
     super(details.message);
     this.name = 'ClerkError';
+    this.code = codes[details.kind];
     this.kind = details.kind;
     this.outcome = details.outcome;
     this.reason = details.reason;

@@ -9,6 +9,8 @@ import { codeOf } from './disk.js';
 
 /** Another process, or this one, already holds the lock of the directory. */
 export class DirectoryInUse extends Error {
+  readonly code = 'SYNOD_DIRECTORY_IN_USE';
+
   constructor(readonly directory: string) {
     super(
       `the data directory ${directory} is in use by another process. End that process first, or name another directory`,

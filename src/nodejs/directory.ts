@@ -7,6 +7,8 @@ import { codeOf, fileMode, isDiskFull, nodeDisk, syncNodeDirectory } from './dis
 
 /** The data directory cannot be used. The message contains the reason and a remedy. */
 export class UnusableDirectory extends Error {
+  readonly code = 'SYNOD_UNUSABLE_DIRECTORY';
+
   constructor(
     readonly path: string,
     problem: string,

@@ -50,6 +50,8 @@ const streamLimit = 1000;
 
 /** The server cannot listen on an address, for example because the address is in use. */
 export class ListenError extends Error {
+  readonly code = 'SYNOD_CANNOT_LISTEN';
+
   constructor(
     readonly address: string,
     cause: unknown,

@@ -19,6 +19,8 @@ import { openPeerChannel } from './peer-channel.js';
 
 /** No member of the cluster lets the replica join. */
 export class JoinError extends Error {
+  readonly code = 'SYNOD_CANNOT_JOIN';
+
   constructor(message: string) {
     super(message);
     this.name = 'JoinError';

@@ -14,6 +14,8 @@ export interface MemberOption {
 
 /** Invalid options. The message names the value, the limit and the remedy. */
 export class OptionsError extends Error {
+  readonly code = 'SYNOD_INVALID_OPTIONS';
+
   constructor(message: string) {
     super(message);
     this.name = 'OptionsError';

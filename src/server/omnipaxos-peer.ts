@@ -124,6 +124,12 @@ export interface RunningOmnipaxosPeer extends RunningStandalonePeer<OmnipaxosPee
  * @throws OptionsError if the list or the election timeout cannot work
  * @throws ListenError if the address is taken
  * @throws DirectoryMismatch, DirectoryInUse, StorageDamage
+ * @example
+ * ```ts
+ * const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${7400 + id}` }));
+ * const running = await makeOmnipaxosPeer({ peers, me: 1 });
+ * for await (const decision of running.decisions()) console.log(decision);
+ * ```
  */
 export async function makeOmnipaxosPeer(options: OmnipaxosPeerOptions): Promise<RunningOmnipaxosPeer> {
   const electionTimeoutMs = checkPositive(

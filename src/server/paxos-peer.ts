@@ -25,6 +25,13 @@ export type RunningPaxosPeer = RunningStandalonePeer<PaxosPeer>;
  * @throws OptionsError if the list cannot work
  * @throws ListenError if the address is taken
  * @throws DirectoryMismatch, DirectoryInUse, StorageDamage
+ * @example
+ * ```ts
+ * const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${7400 + id}` }));
+ * const { peer } = await makePaxosPeer({ peers, me: 1 });
+ * peer.start(0, Buffer.from('a value for slot 0'));
+ * console.log(peer.status(0).kind); // pending, until a majority has accepted a value
+ * ```
  */
 export function makePaxosPeer(options: PaxosPeerOptions): Promise<RunningPaxosPeer> {
   const { roundTimeoutMs } = options;

@@ -111,6 +111,12 @@ interface ReplicaProcessOptions extends TlsOptions {
  * @throws ListenError if the address is taken
  * @throws CredentialsError if a certificate or key cannot be used
  * @throws JoinError if no member lets this replica join; RemovedFromCluster if it was a member once
+ * @example
+ * ```ts
+ * const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${7200 + id}` }));
+ * const replica = await startReplica({ id: 1, peers, listen: '127.0.0.1:7101', dataDirectory: 'data-1' });
+ * await replica.close();
+ * ```
  */
 export async function startReplica(
   options: StartReplicaOptions | JoinClusterOptions,

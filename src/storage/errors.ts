@@ -3,6 +3,8 @@
  * the file, the problem and the remedy.
  */
 export class StorageDamage extends Error {
+  readonly code = 'SYNOD_STORAGE_DAMAGED';
+
   constructor(
     readonly file: string,
     /** Includes the offset in bytes if there is one. */
@@ -23,6 +25,8 @@ import { errorMessage } from '../runtime/errors.js';
 
 /** An I/O error while the replica runs. The replica stops and retries nothing (R15). */
 export class StorageFailure extends Error {
+  readonly code = 'SYNOD_STORAGE_FAILED';
+
   constructor(what: string, cause: unknown) {
     super(`${what} failed: ${errorMessage(cause)}`, { cause });
     this.name = 'StorageFailure';

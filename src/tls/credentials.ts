@@ -27,6 +27,8 @@ export interface Credentials {
 
 /** A file with a certificate or a key cannot be used. The message has the path and the reason. */
 export class CredentialsError extends Error {
+  readonly code = 'SYNOD_UNUSABLE_CREDENTIALS';
+
   constructor(message: string, cause?: unknown) {
     super(message, { cause });
     this.name = 'CredentialsError';

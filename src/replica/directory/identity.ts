@@ -96,6 +96,8 @@ export async function storedIdentity(disk: Disk): Promise<DirectoryIdentity | un
 
 /** The data directory belongs to another replica or cluster. */
 export class DirectoryMismatch extends Error {
+  readonly code = 'SYNOD_DIRECTORY_MISMATCH';
+
   constructor(message: string) {
     super(message);
     this.name = 'DirectoryMismatch';

@@ -6,6 +6,8 @@ import type { ReportedPeer } from './handshake.js';
 
 /** The peers have recorded another incarnation for this replica's id: its data directory or memory was lost (R11). */
 export class UnknownIncarnation extends Error {
+  readonly code = 'SYNOD_UNKNOWN_INCARNATION';
+
   constructor(me: ReplicaId, own: Incarnation, peer: ReplicaId, recorded: string) {
     super(
       `replica ${peer} has recorded another incarnation of replica ${me} (${recorded}); this one is ${own}. The promises of ` +
@@ -18,6 +20,8 @@ export class UnknownIncarnation extends Error {
 
 /** The other members have settled a change that removed this replica. It never takes part again (R18). */
 export class RemovedFromCluster extends Error {
+  readonly code = 'SYNOD_REMOVED';
+
   /** @param reason for instance `replica 3 was removed from the cluster in epoch 1` */
   constructor(reason: string) {
     super(
@@ -29,6 +33,8 @@ export class RemovedFromCluster extends Error {
 
 /** A majority of the peers belongs to another cluster or uses another engine, so this replica cannot take part. */
 export class ForeignCluster extends Error {
+  readonly code = 'SYNOD_FOREIGN_CLUSTER';
+
   constructor(me: ReplicaId, refusals: ReadonlyMap<ReplicaId, string>) {
     const [reason] = refusals.values();
     super(`replicas ${[...refusals.keys()].join(' and ')} refuse replica ${me}: ${reason}`);

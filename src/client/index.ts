@@ -1,0 +1,21 @@
+/** `synod/client`: the client of a cluster. Loads no code of a server. */
+
+export { Clerk, type ClerkOptions } from './clerk.js';
+export type { ClientCredentials, ClientTls } from '../rpc/client-channel.js';
+export { ClerkError, type ClerkErrorCode, type ClerkErrorKind, type EndpointFailure } from './errors.js';
+export type { CallLimits } from './retry-loop.js';
+export type { Lease } from './lease.js';
+export type { Lock, LockOptions } from './lock.js';
+export type { ListOptions, WatchOptions } from './store-client.js';
+export type {
+  Bytes,
+  Change,
+  Condition,
+  Entry,
+  Keys,
+  LeaseStatus,
+  Step,
+  Transaction,
+  TransactionResult,
+} from './store.js';
+export type { CallReason } from '../rpc/call-error.js';
