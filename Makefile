@@ -22,9 +22,9 @@ TIMED_TESTS := processes/kill-replica processes/kill-leader processes/busy-machi
   $(addprefix scenarios/omnipaxos/,election-timeouts steady)
 # These repeat on real processes and disks what the simulator, the contract suite and faster tests check. Only `make test-all` runs
 # them.
-LONG_TESTS := $(TIMED_TESTS) scenarios/durability/* scenarios/omnipaxos/kv-* sim/impostor fuzz/fuzzer \
+LONG_TESTS := $(TIMED_TESTS) scenarios/durability/* scenarios/omnipaxos/kv-* sim/impostor sim/members fuzz/fuzzer \
   check/linearizable/large-histories $(addprefix processes/,any-replica catch-up dev-data dev-data-loss kubernetes log-truncation \
-  members-killed primary-backup-* sim snapshot-restore tls viewd)
+  members-* primary-backup-* sim snapshot-restore tls viewd)
 compiled = $(foreach test,$(1),$(2)'build/test/$(test).test.js')
 MOCHA_PARALLEL = $(BIN)/mocha --parallel --jobs $(TEST_JOBS) --reporter build/test/progress-reporter.js
 

@@ -61,7 +61,7 @@ export const requirements: ReadonlyMap<string, Requirement> = new Map<string, Re
   ...forAdmins('/etcdserverpb.Cluster/', memberMethods),
   ...forAdmins('/etcdserverpb.Auth/', userMethods),
   ['/synod.snapshot.v1.SnapshotService/Save', 'admin'],
-  ['/synod.members.v1.MembersService/Change', 'admin'],
+  ...forAdmins('/synod.members.v1.MembersService/', 'Change SetPolicy'),
   // The status has no keys and no values.
   ['/synod.inspect.v1.InspectService/GetStatus', 'user'],
   ['/etcdserverpb.Maintenance/Status', 'user'],

@@ -6,9 +6,13 @@ import type { ClientFlags, GetFlags, PutFlags } from './kv/commands.js';
 import {
   changeOptions,
   parseMember,
+  policyOptions,
   replaceOptions,
+  salvageOptions,
   type ChangeFlags,
+  type PolicyFlags,
   type ReplaceFlags,
+  type SalvageFlags,
 } from './member/flags.js';
 import type { KeysFlags, ListFlags, WatchFlags } from './store/commands.js';
 import {
@@ -33,6 +37,8 @@ const commands = {
   lease: () => import('./store/lease.js'),
   lock: () => import('./store/lock.js'),
   member: () => import('./member/commands.js'),
+  policy: () => import('./member/policy.js'),
+  salvage: () => import('./member/salvage.js'),
   status: () => import('./status/command.js'),
   store: () => import('./store/commands.js'),
 } as const;
@@ -316,5 +322,29 @@ function addMembers(program: Command, terminal: Terminal, setExitCode: SetExitCo
     .argument('<id>', '', parseMember)
     .action(async (id: number, flags: ChangeFlags) => {
       setExitCode(await (await commands.member()).removeCommand(id, flags, terminal));
+    });
+  addRecovery(member, terminal, setExitCode);
+}
+
+function addRecovery(member: Command, terminal: Terminal, setExitCode: SetExitCode): void {
+  addCommand(member, 'policy', {
+    description: 'print or set when a learner replaces a lost voter automatically',
+    options: policyOptions(),
+    example: 'synod member policy --replace-after 10m',
+  }).action(async (flags: PolicyFlags) => {
+    setExitCode(await (await commands.policy()).policyCommand(flags, terminal));
+  });
+  addCommand(member, 'salvage', {
+    description: 'save what is left after a majority of the data directories is lost for good',
+    options: salvageOptions(),
+    notes: `
+Steps:
+  Stop the remaining replicas, and copy their data directories to one machine. This command changes none of them.
+  It prints what is missing, and writes a snapshot. \`synod snapshot restore\` creates a new cluster from that.`,
+    example: 'synod member salvage salvaged.synod --data-dir data-1 --data-dir data-2',
+  })
+    .argument('<file>')
+    .action(async (file: string, flags: SalvageFlags) => {
+      setExitCode(await (await commands.salvage()).salvageCommand(file, flags, terminal));
     });
 }

@@ -5,6 +5,7 @@ import type {
   MemberUpdateRequest,
   ResponseHeader,
 } from '../../gen/etcdserverpb/rpc.js';
+import { addressFromWire } from '../replica/membership/handshake-wire.js';
 import type { VoterChange } from '../replica/membership/operations.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
@@ -23,17 +24,6 @@ export interface UrlSchemes {
 /** Clients connect to these URLs in place of those that they were given. Those of Unix sockets have no host. */
 const urlOf = (scheme: UrlScheme, address: string): string =>
   address.startsWith('unix:') ? address : `${scheme}://${address}`;
-
-const isUrl = (text: string): boolean => /^(https?|unixs?):\/\/[^/]+:\d+$/.test(text);
-
-/** A member begins with its data directory, so it cannot exist before its replica. */
-const joinsByItself = () =>
-  notOffered(
-    'a replica becomes a learner when it starts: `synod serve --join ADDRESS --listen HOST:PORT --data-dir DIRECTORY`; then promote it',
-  );
-
-const namesItsAddress = () =>
-  notOffered('a replica stores its own address: restart it with other flags, `synod serve --help`');
 
 interface Answer {
   readonly header: ResponseHeader;
@@ -60,16 +50,22 @@ export class ClusterApi {
     return this.#answer();
   }
 
-  memberAdd({ peerURLs }: MemberAddRequest): never {
-    checkUrls(peerURLs);
-    throw joinsByItself();
+  /** The new member counts in no majority before it runs and has caught up, so a wrong URL does no harm. */
+  async memberAdd(
+    { peerURLs, isLearner }: MemberAddRequest,
+    signal: CancelSignal,
+  ): Promise<Answer & { readonly member: Member | undefined }> {
+    const announced = { id: undefined, address: this.#unusedAddress(peerURLs), becomesVoter: !isLearner };
+    const id = await this.#run((operations) => operations.announce(announced, signal));
+    const answer = this.#answer();
+    const added = memberNumber(this.backend.identity.clusterId, id);
+    return { ...answer, member: answer.members.find(({ ID }) => ID === added) };
   }
 
-  /** Accepts the present addresses only. */
-  memberUpdate({ ID, peerURLs }: MemberUpdateRequest): Answer {
-    checkUrls(peerURLs);
-    const { peerAddress } = this.#find(ID);
-    if (peerURLs.join() !== urlOf(this.schemes.peers, peerAddress)) throw namesItsAddress();
+  async memberUpdate({ ID, peerURLs }: MemberUpdateRequest, signal: CancelSignal): Promise<Answer> {
+    const address = this.#unusedAddress(peerURLs, ID);
+    const { id } = this.#find(ID);
+    await this.#run((operations) => operations.announce({ id, address, becomesVoter: false }, signal));
     return this.#answer();
   }
 
@@ -89,12 +85,27 @@ export class ClusterApi {
   }
 
   async #change(change: VoterChange, signal: CancelSignal): Promise<Answer> {
-    try {
-      await this.backend.memberOperations?.change(change, signal);
-      return this.#answer();
-    } catch (error) {
+    await this.#run((operations) => operations.change(change, signal));
+    return this.#answer();
+  }
+
+  async #run<Result>(
+    operation: (operations: NonNullable<ServiceBackend['memberOperations']>) => Promise<Result>,
+  ): Promise<Result> {
+    const { memberOperations } = this.backend;
+    if (memberOperations === undefined) throw notOffered('the view service names the servers');
+    return await operation(memberOperations).catch((error: unknown) => {
       throw toEtcdError(error);
-    }
+    });
+  }
+
+  /** @throws CallError if a member other than `owner` has the address */
+  #unusedAddress(urls: readonly string[], owner?: bigint): string {
+    const address = addressOf(urls);
+    const url = urlOf(this.schemes.peers, address);
+    if (this.#members().some(({ ID, peerURLs }) => ID !== owner && peerURLs.includes(url)))
+      throw memberErrors.urlsExist();
+    return address;
   }
 
   /** @throws CallError */
@@ -110,7 +121,7 @@ export class ClusterApi {
     return peers.map(({ id, address, peerAddress }) => ({
       ID: memberNumber(clusterId, id),
       // Clients take a member without a name for one that has not started yet.
-      name: `replica-${id}`,
+      name: address === undefined && isLearner(voters, id) ? '' : `replica-${id}`,
       peerURLs: [urlOf(this.schemes.peers, peerAddress)],
       clientURLs: address === undefined ? [] : [urlOf(this.schemes.clients, address)],
       isLearner: isLearner(voters, id),
@@ -121,6 +132,12 @@ export class ClusterApi {
 const isLearner = (voters: VotersStatus | undefined, id: PeerStatus['id']): boolean =>
   voters !== undefined && ![...voters.ids, ...voters.leaving].includes(id);
 
-function checkUrls(urls: readonly string[]): void {
-  if (urls.length === 0 || !urls.every(isUrl)) throw memberErrors.invalidUrls();
+/** A replica has one address for its peers. @throws CallError */
+function addressOf([url = '', ...others]: readonly string[]): string {
+  if (others.length > 0 || !/^(https?:\/\/|unix:)/.test(url)) throw memberErrors.invalidUrls();
+  try {
+    return addressFromWire('peer', url.replace(/^https?:\/\//, ''));
+  } catch {
+    throw memberErrors.invalidUrls();
+  }
 }

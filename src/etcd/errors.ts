@@ -38,6 +38,7 @@ const refused = (code: CallCode, message: string): CallError =>
 export const memberErrors = {
   notFound: () => refused('NOT_FOUND', 'etcdserver: member not found'),
   notLearner: () => refused('FAILED_PRECONDITION', 'etcdserver: can only promote a learner member'),
+  urlsExist: () => refused('FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists'),
   invalidUrls: () => invalid('etcdserver: given member URLs are invalid'),
   badTransferee: () => refused('FAILED_PRECONDITION', 'etcdserver: bad leader transferee'),
 } as const;

@@ -67,6 +67,8 @@ export function commandProblem(bytes: Uint8Array, limits: CommandLimits): string
     case 'expire-lease':
       return leaseProblem(command.id);
     case 'register':
+    case 'announce':
+    case 'set-member-policy':
     case 'change-members':
     case 'settle-members':
       return memberCommandProblem(command);

@@ -33,6 +33,8 @@ const messageOf = (command: Exclude<Command, { readonly kind: 'write' | 'store-w
     case 'expire-lease':
       return leaseCommandToWire(command);
     case 'register':
+    case 'announce':
+    case 'set-member-policy':
     case 'change-members':
     case 'settle-members':
       return memberCommandToWire(command);

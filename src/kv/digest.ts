@@ -22,7 +22,7 @@ export interface DigestedState {
 }
 
 /** Hashes everything in a defined order: a membership is small, and digests are rare. */
-function hashMembership({ epochs, replicas, nextId }: Membership): Hash64 {
+function hashMembership({ epochs, replicas, nextId, replaceAfterMs }: Membership): Hash64 {
   const hash = new Hasher().number(nextId).number(epochs.length);
   for (const { number, firstSlot, voters } of epochs) {
     hash.number(number).number(firstSlot).number(voters.length);
@@ -30,6 +30,8 @@ function hashMembership({ epochs, replicas, nextId }: Membership): Hash64 {
   }
   for (const { id, directory = '', address } of replicas)
     hash.number(id).text(directory).number(directory.length).text(address).number(address.length);
+  for (const { id, becomesVoter } of replicas) if (becomesVoter) hash.text('voter').number(id);
+  if (replaceAfterMs !== undefined) hash.text('replace').number(replaceAfterMs);
   return hash.finish();
 }
 

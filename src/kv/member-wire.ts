@@ -10,6 +10,12 @@ function kindToWire(command: MemberCommand): Kind {
       const { id, directory, address } = command;
       return { $case: 'register', value: { replicaId: id, directory, address } };
     }
+    case 'announce': {
+      const { id, address, becomesVoter } = command;
+      return { $case: 'announce', value: { replicaId: id, address, becomesVoter } };
+    }
+    case 'set-member-policy':
+      return { $case: 'setMemberPolicy', value: { replaceAfterMs: command.replaceAfterMs } };
     case 'change-members': {
       const { epoch, add, remove } = command;
       return { $case: 'changeMembers', value: { epoch, add: [...add], remove: [...remove] } };
@@ -37,6 +43,12 @@ export function memberCommandFromWire(kind: Kind): MemberCommand | undefined {
         address,
       };
     }
+    case 'announce': {
+      const { replicaId: id, address, becomesVoter } = kind.value;
+      return { kind: 'announce', id: id === undefined ? undefined : replicaId(id), address, becomesVoter };
+    }
+    case 'setMemberPolicy':
+      return { kind: 'set-member-policy', replaceAfterMs: kind.value.replaceAfterMs };
     case 'changeMembers': {
       const { epoch, add, remove } = kind.value;
       return { kind: 'change-members', epoch, add: add.map(replicaId), remove: remove.map(replicaId) };

@@ -298,6 +298,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
           ? { kind: 'stored', outcome: 'not-available' }
           : this.#executeOnStore(store.versions, command, bytes);
       case 'register':
+      case 'announce':
+      case 'set-member-policy':
       case 'change-members':
       case 'settle-members':
         return this.#changeMembership(slot, command);

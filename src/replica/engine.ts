@@ -58,6 +58,11 @@ export interface RecoveredEngine {
   readonly missingThrough: Slot | undefined;
 }
 
+/** What a log holds for a slot. */
+export type StoredValue =
+  | { readonly kind: 'decided'; readonly value: Uint8Array }
+  | { readonly kind: 'vote'; readonly value: Uint8Array; readonly ballot: Ballot | undefined };
+
 export interface EngineOptions<Link, Recovered> {
   readonly registry: PeerRegistry;
   readonly links: ReadonlyMap<ReplicaId, Link>;
@@ -103,11 +108,11 @@ export interface EngineFactory<
     log: Pick<RecoveredLog, 'records' | 'hardState' | 'damage'>,
     coveredThrough: Slot | undefined,
   ): Recovered;
-  /** Returns the decided values in a log that no replica uses, by slot; those through `coveredThrough` may be missing. */
-  decidedValues(
+  /** Returns the decisions and votes in a log that no replica uses, by slot; those through `coveredThrough` may be missing. */
+  storedValues(
     log: Pick<RecoveredLog, 'records' | 'hardState' | 'damage'>,
     coveredThrough: Slot | undefined,
-  ): (slot: Slot) => Uint8Array | undefined;
+  ): ReadonlyMap<Slot, StoredValue>;
   /** Opens an engine that sends nothing before `start`, except responses. */
   open(options: EngineOptions<Link, Recovered>): Opened;
 }

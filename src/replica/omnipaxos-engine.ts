@@ -4,7 +4,8 @@ import { omnipaxosJournal, omnipaxosRecordToLog } from '../engines/omnipaxos/rec
 import { recoverOmnipaxos, type RecoveredOmnipaxos } from '../engines/omnipaxos/recovery.js';
 import type { OmnipaxosLink } from '../engines/omnipaxos/service.js';
 import { batchCheck } from '../replicated-log/batch-check.js';
-import type { Engine, EngineFactory, EngineOptions, LeaderStatus } from './engine.js';
+import type { Slot } from '../replicated-log/ids.js';
+import type { Engine, EngineFactory, EngineOptions, LeaderStatus, StoredValue } from './engine.js';
 
 /** A log replicated by an elected leader (OmniPaxos). */
 export interface OmnipaxosEngine extends Engine {
@@ -15,10 +16,18 @@ export const omnipaxosEngine: EngineFactory<OmnipaxosLink, RecoveredOmnipaxos, O
   name: 'omnipaxos',
   recover: ({ records, hardState, damage }, coveredThrough) =>
     recoverOmnipaxos(records, hardState, damage, coveredThrough),
-  decidedValues: ({ records, hardState, damage }, coveredThrough) => {
+  storedValues: ({ records, hardState, damage }, coveredThrough) => {
     const { unapplied, log } = recoverOmnipaxos(records, hardState, damage, coveredThrough);
-    return (slot) =>
-      (slot < log.decidedEnd ? log.values[slot - log.floor] : undefined) ?? unapplied.get(slot);
+    const values = new Map<Slot, StoredValue>();
+    for (const [slot, value] of unapplied) values.set(slot, { kind: 'decided', value });
+    for (const [index, value] of log.values.entries()) {
+      const slot = log.floor + index;
+      values.set(
+        slot,
+        slot < log.decidedEnd ? { kind: 'decided', value } : { kind: 'vote', value, ballot: log.accepted },
+      );
+    }
+    return values;
   },
   open,
 };

@@ -4,7 +4,8 @@ import { PaxosPeer } from '../engines/paxos/peer.js';
 import { paxosJournal, paxosRecordToLog } from '../engines/paxos/records.js';
 import { recoverPaxos, type RecoveredPaxos } from '../engines/paxos/recovery.js';
 import { batchCheck } from '../replicated-log/batch-check.js';
-import type { Engine, EngineFactory, EngineOptions } from './engine.js';
+import type { Slot } from '../replicated-log/ids.js';
+import type { Engine, EngineFactory, EngineOptions, StoredValue } from './engine.js';
 
 /** A log of independent Paxos instances, one for each slot. */
 export interface PaxosEngine extends Engine {
@@ -15,12 +16,15 @@ export const paxosEngine: EngineFactory<PaxosLink, RecoveredPaxos, PaxosEngine> 
   name: 'paxos',
   recover: ({ records, hardState, damage }, coveredThrough) =>
     recoverPaxos(records, hardState, damage, coveredThrough),
-  decidedValues: ({ records, hardState, damage }, coveredThrough) => {
+  storedValues: ({ records, hardState, damage }, coveredThrough) => {
     const { unapplied, instances } = recoverPaxos(records, hardState, damage, coveredThrough);
-    return (slot) => {
-      const instance = instances.get(slot);
-      return instance?.phase === 'decided' ? instance.value : unapplied.get(slot);
-    };
+    const values = new Map<Slot, StoredValue>();
+    for (const [slot, value] of unapplied) values.set(slot, { kind: 'decided', value });
+    for (const [slot, instance] of instances) {
+      if (instance.phase === 'decided') values.set(slot, { kind: 'decided', value: instance.value });
+      else if (instance.vote !== undefined) values.set(slot, { kind: 'vote', ...instance.vote });
+    }
+    return values;
   },
   open,
 };

@@ -7,7 +7,7 @@ import type { VersionedStore } from '../mvcc/store.js';
 import type { LeaseId } from '../mvcc/version.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
 import { includesMajority, type Membership } from '../replicated-log/membership.js';
-import { PeerRegistry, type Member } from '../replicated-log/peer-registry.js';
+import { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
 import { CallError } from '../rpc/call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
@@ -155,6 +155,7 @@ export class Replica<Opened extends Engine = Engine> {
       ...{ ...shared, ...turns, settings },
       ...{ engine: this.#engineName, initialStateVersion: this.#initialStateVersion },
       closing: this.#closing.signal,
+      isDiskFull: (id) => this.#isDiskFull(id),
       onRemoved: this.fail,
     });
     this.#snapshots = new SnapshotManager({
@@ -358,15 +359,19 @@ export class Replica<Opened extends Engine = Engine> {
   /** Why the cluster cannot execute requests, as far as this replica can see; empty if it can. */
   #outage(): string {
     const { registry } = this;
-    const { helloIntervalMs, directory } = this.#settings;
+    const { helloIntervalMs } = this.#settings;
     if (!registry.hasActiveMajority(2 * helloIntervalMs)) return 'no contact with a majority of the replicas';
     if (!this.engine.isReady) return 'no leader that can commit';
-    const hasSpace = ({ id }: Member) =>
-      id === registry.me ? directory?.log.hasSpace !== false : !this.helloProtocol.lastHello(id)?.isDiskFull;
-    const writable = registry.members.filter(hasSpace).map(({ id }) => id);
+    const writable = registry.members.map(({ id }) => id).filter((id) => !this.#isDiskFull(id));
     return includesMajority(registry.epochs.current, writable)
       ? ''
       : 'the disks of a majority of the replicas are full';
+  }
+
+  #isDiskFull(id: ReplicaId): boolean {
+    return id === this.registry.me
+      ? this.#settings.directory?.log.hasSpace === false
+      : this.helloProtocol.lastHello(id)?.isDiskFull === true;
   }
 
   /** The leader acts first on behalf of all replicas, then the others in the order of their ids. */
@@ -379,7 +384,7 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   #onHello(peer: ReplicaId, hello: Hello): void {
-    this.#membership.onHello();
+    this.#membership.onHello(peer, hello);
     if (hello.lastSlot !== undefined) this.engine.log.catchUpWith(peer, hello.lastSlot);
     this.#snapshots.onHello(peer, hello);
   }
@@ -391,6 +396,7 @@ export class Replica<Opened extends Engine = Engine> {
       // A peer may not have applied the registration of a new replica yet.
       const isForeign = outcome.reason === 'PEER_REFUSED' && !hasJoined(this.#settings);
       if (isForeign) this.#admission.onForeign(peer, outcome.message);
+      if (outcome.reason === 'WRONG_RECEIVER') this.#admission.onWrongReceiver(peer, outcome.message);
       if (outcome.reason === 'MEMBER_REMOVED') this.#admission.onRemoved(peer, outcome.message);
     }
     this.#admission.onHelloCompleted(peer);
@@ -431,6 +437,8 @@ export class Replica<Opened extends Engine = Engine> {
         ...log,
       })),
       isDiskFull: directory?.log.hasSpace === false,
+      reachedMembers: this.registry.reachedMembers,
+      lostVoters: this.#membership.lostVoters,
     };
   }
 }

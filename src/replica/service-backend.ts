@@ -49,7 +49,7 @@ export interface ServiceBackend {
   /** Hash of the addresses of all members for clients, as far as they are known; 0 if clients cannot ask for them. */
   readonly membersHash: number;
   /** Changes the members. Undefined for an engine whose view service names the servers. */
-  readonly memberOperations: Pick<MemberOperations, 'change'> | undefined;
+  readonly memberOperations: Pick<MemberOperations, 'change' | 'announce' | 'setPolicy'> | undefined;
   /** Reported by the health service. */
   readonly serving: boolean;
   status(): ReplicaStatus;

@@ -37,6 +37,8 @@ export interface VotersStatus {
   readonly leaving: readonly ReplicaId[];
   /** Id of the next replica that joins. */
   readonly nextId: number;
+  /** Silence after which a learner replaces a voter; 0 for never. */
+  readonly replaceAfterMs: number;
 }
 
 export interface StorageStatus {
@@ -158,6 +160,7 @@ function votersStatus(membership: Membership): VotersStatus {
     ...{ epoch: number, firstSlot, ids: voters, leaving },
     isSettled: isSettled(membership),
     nextId: membership.nextId,
+    replaceAfterMs: membership.replaceAfterMs ?? 0,
   };
 }
 

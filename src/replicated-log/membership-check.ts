@@ -6,10 +6,14 @@ const addressLimit = 512;
 /** Ids in one command. A cluster has fewer replicas. */
 const idLimit = 64;
 
+/** Replicas that run are in contact several times within it. */
+const shortestSilenceMs = 2000;
+
 /** Describes why a command of a peer must not be stored; undefined if it may. */
 export function memberCommandProblem(command: MemberCommand): string | undefined {
   switch (command.kind) {
-    case 'register': {
+    case 'register':
+    case 'announce': {
       const { length } = command.address;
       return length > 0 && length <= addressLimit
         ? undefined
@@ -19,6 +23,10 @@ export function memberCommandProblem(command: MemberCommand): string | undefined
       const count = command.add.length + command.remove.length;
       return count <= idLimit ? undefined : `a change names ${count} replicas; the limit is ${idLimit}`;
     }
+    case 'set-member-policy':
+      return command.replaceAfterMs === 0 || command.replaceAfterMs >= shortestSilenceMs
+        ? undefined
+        : `a voter can be replaced after a silence of ${shortestSilenceMs} ms at the earliest`;
     case 'settle-members':
       return undefined;
   }

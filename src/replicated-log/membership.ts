@@ -49,10 +49,12 @@ export const includesMajority = (epoch: Epoch, replicas: Iterable<ReplicaId>): b
 /** A replica that takes part in the log: a voter, or a learner, which only applies it. */
 export interface RegisteredReplica {
   readonly id: ReplicaId;
-  /** Its data directory; in memory, its process. Undefined for a founder that has not registered yet. */
+  /** Its data directory; in memory, its process. Undefined until a founder has registered, or an announced replica has joined. */
   readonly directory: Incarnation | undefined;
   /** Its address for the other replicas; empty for a founder that has not registered yet. */
   readonly address: string;
+  /** Set if it was announced as a voter: it is promoted as soon as it has caught up. */
+  readonly becomesVoter?: true;
 }
 
 /** The members of a cluster, as part of the replicated state. */
@@ -63,6 +65,8 @@ export interface Membership {
   readonly replicas: readonly RegisteredReplica[];
   /** Ids are never used again (R19). */
   readonly nextId: number;
+  /** Set if a learner replaces a voter after so long a silence. */
+  readonly replaceAfterMs?: number;
 }
 
 /** Changes the membership. The replicas themselves propose these commands. */
@@ -77,6 +81,15 @@ export type MemberCommand =
       readonly directory: Incarnation;
       readonly address: string;
     }
+  /** Stores the address at which a replica will start. Without an id, reserves one for the new directory that joins from there. */
+  | {
+      readonly kind: 'announce';
+      readonly id: ReplicaId | undefined;
+      readonly address: string;
+      readonly becomesVoter: boolean;
+    }
+  /** 0 turns automatic replacement off. */
+  | { readonly kind: 'set-member-policy'; readonly replaceAfterMs: number }
   /** Makes learners voters, and removes voters or learners. `epoch` is the one that the proposer has seen (R18). */
   | {
       readonly kind: 'change-members';
@@ -91,6 +104,7 @@ export type MemberCommand =
  * - `not-available`: the state version is too early.
  * - `removed`: the id is not in use any more.
  * - `other-directory`: the id belongs to another directory, or the directory to another id.
+ * - `address-in-use`: another member has the announced address.
  * - `too-many`: the cluster has as many replicas as it can have.
  * - `changed-meanwhile`: another change came first.
  * - `in-progress`: the change before has not ended.
@@ -102,6 +116,7 @@ export type MemberRefusal =
   | 'not-available'
   | 'removed'
   | 'other-directory'
+  | 'address-in-use'
   | 'too-many'
   | 'changed-meanwhile'
   | 'in-progress'
@@ -159,6 +174,10 @@ export function applyMemberCommand(
   switch (command.kind) {
     case 'register':
       return register(membership, command);
+    case 'announce':
+      return announce(membership, command);
+    case 'set-member-policy':
+      return setPolicy(membership, command.replaceAfterMs);
     case 'change-members':
       return change(membership, slot + distanceSlots, command);
     case 'settle-members':
@@ -175,32 +194,62 @@ function register(
   membership: Membership,
   { id, directory, address }: Extract<MemberCommand, { readonly kind: 'register' }>,
 ): Applied {
-  const { replicas, nextId } = membership;
-  const known = replicas.find((replica) =>
-    id === undefined ? replica.directory === directory : replica.id === id,
-  );
-  if (known === undefined) {
-    if (id !== undefined) return refused(membership, 'removed');
-    if (replicas.length >= replicaLimit || !Number.isSafeInteger(nextId))
-      return refused(membership, 'too-many');
-    const learner = { id: replicaId(nextId), directory, address };
-    return {
-      membership: { ...membership, replicas: [...replicas, learner], nextId: nextId + 1 },
-      result: { kind: 'registered', id: learner.id },
-    };
-  }
+  const { replicas } = membership;
+  const known =
+    id === undefined
+      ? (replicas.find((replica) => replica.directory === directory) ?? announcedAt(membership, address))
+      : replicas.find((replica) => replica.id === id);
+  if (known === undefined)
+    return id === undefined ? addLearner(membership, { directory, address }) : refused(membership, 'removed');
   const isOther = known.directory !== undefined && known.directory !== directory;
   if (isOther || replicas.some((replica) => replica !== known && replica.directory === directory))
     return refused(membership, 'other-directory');
-  const registered = { ...known, directory, address };
+  return update(membership, { ...known, directory, address });
+}
+
+/** Never a founder, which may have voted before it has registered (R19). */
+const announcedAt = (membership: Membership, at: string): RegisteredReplica | undefined =>
+  membership.replicas.find(
+    ({ id, directory, address }) =>
+      directory === undefined && address === at && !neededReplicas(membership).includes(id),
+  );
+
+function announce(
+  membership: Membership,
+  { id, address, becomesVoter }: Extract<MemberCommand, { readonly kind: 'announce' }>,
+): Applied {
+  const { replicas } = membership;
+  if (replicas.some((replica) => replica.address === address && replica.id !== id))
+    return refused(membership, 'address-in-use');
+  if (id === undefined)
+    return addLearner(membership, { directory: undefined, address, ...(becomesVoter && { becomesVoter }) });
+  const known = replicas.find((replica) => replica.id === id);
+  return known === undefined ? refused(membership, 'unknown') : update(membership, { ...known, address });
+}
+
+function addLearner(membership: Membership, learner: Omit<RegisteredReplica, 'id'>): Applied {
+  const { replicas, nextId } = membership;
+  if (replicas.length >= replicaLimit || !Number.isSafeInteger(nextId))
+    return refused(membership, 'too-many');
+  const id = replicaId(nextId);
   return {
-    membership: {
-      ...membership,
-      replicas: replicas.map((replica) => (replica === known ? registered : replica)),
-    },
-    result: { kind: 'registered', id: known.id },
+    membership: { ...membership, replicas: [...replicas, { id, ...learner }], nextId: nextId + 1 },
+    result: { kind: 'registered', id },
   };
 }
+
+const update = (membership: Membership, changed: RegisteredReplica): Applied => ({
+  membership: {
+    ...membership,
+    replicas: membership.replicas.map((replica) => (replica.id === changed.id ? changed : replica)),
+  },
+  result: { kind: 'registered', id: changed.id },
+});
+
+const setPolicy = ({ epochs, replicas, nextId }: Membership, replaceAfterMs: number): Applied => ({
+  membership: { epochs, replicas, nextId, ...(replaceAfterMs > 0 && { replaceAfterMs }) },
+  result: { kind: 'members-changed', epoch: latestEpoch({ epochs }) },
+});
 
 function change(
   membership: Membership,

@@ -1,5 +1,6 @@
 import type { Clock } from '../runtime/clock.js';
 import { Listeners } from '../runtime/events.js';
+import { AddressBook, type AddressSource } from './address-book.js';
 import { protocolVersion, type Envelope, type Header } from './header.js';
 import type { Incarnation, ReplicaId, Slot } from './ids.js';
 import { limits } from './limits.js';
@@ -49,6 +50,9 @@ interface PeerRecord {
   lastContactMs: number | undefined;
   /** When the peer last answered a Hello of this replica. */
   lastAnswerMs: number | undefined;
+  /** The peer has answered the last Hello. */
+  isReached: boolean;
+  epoch: number;
   decidedThrough: Slot | undefined;
   behindSlots: number | undefined;
   isHandshakeComplete: boolean;
@@ -103,6 +107,8 @@ export interface RecordedPeers {
 export interface PeerInfo {
   readonly incarnation: Incarnation | undefined;
   readonly lastContactMsAgo: number | undefined;
+  /** The epoch of the next slot that the peer applies. */
+  readonly epoch: number;
   /** The peer holds the decisions of every slot up to this one. */
   readonly decidedThrough: Slot | undefined;
   /** How many slots it had not decided that were decided here, at the last Hello. */
@@ -163,14 +169,14 @@ export class PeerRegistry {
   readonly #handshake: PeerRegistryOptions['handshake'];
   #members: readonly Member[];
   #nextId: number;
-  /** The addresses of the configuration. */
-  readonly #configured: ReadonlyMap<ReplicaId, string>;
-  /** Where each member can be. */
-  readonly #knownAddresses = new Map<ReplicaId, readonly string[]>();
+  /** The members that the log names. Undefined until this replica is one of them. */
+  #membership: Membership | undefined;
+  readonly #addresses = new AddressBook();
+  readonly #recordedAtStart: ReadonlyMap<ReplicaId, RecordedPeer>;
 
   constructor(options: PeerRegistryOptions) {
     this.#members = options.members;
-    this.#configured = new Map(options.members.map(({ id, address }) => [id, address]));
+    for (const { id, address } of options.members) this.#addresses.set(id, 'configuration', address);
     this.#nextId = Math.max(...options.members.map(({ id }) => id)) + 1;
     this.#handshake = options.handshake;
     this.epochs = options.epochs ?? fixedEpochs(options.members.map(({ id }) => id));
@@ -182,8 +188,8 @@ export class PeerRegistry {
     this.#durableLsn = options.durableLsn ?? (() => 0);
     this.#onRefusal = options.onRefusal ?? (() => undefined);
     this.watermarks = new TruncationWatermarks(this.members.map(({ id }) => id));
-    const recorded = new Map(options.recorded?.peers.map((peer) => [peer.replica, peer]));
-    this.#records = new Map(this.peers.map((id) => [id, this.#newRecord(recorded.get(id))]));
+    this.#recordedAtStart = new Map(options.recorded?.peers.map((peer) => [peer.replica, peer]));
+    this.#records = new Map(this.peers.map((id) => [id, this.#newRecord(this.#recordedAtStart.get(id))]));
     this.#mergeWatermarks(options.recorded?.watermarks ?? []);
   }
 
@@ -194,6 +200,8 @@ export class PeerRegistry {
       log: recorded?.log ?? unknownLogPosition,
       lastContactMs: undefined,
       lastAnswerMs: undefined,
+      isReached: false,
+      epoch: 0,
       decidedThrough: undefined,
       behindSlots: undefined,
       isHandshakeComplete: this.#handshake === 'none',
@@ -215,48 +223,83 @@ export class PeerRegistry {
     return id < this.#nextId + (this.#handshake === 'none' ? 0 : limits.leadReplicas);
   }
 
-  /**
-   * Adopts the members that the log names, this replica included, with their directories (R19). A member is looked for at its
-   * registered address and at the one in the configuration, because either can be old.
-   */
+  /** Adopts the members that the log names, this replica included, with their directories (R19). */
   follow(membership: Membership): void {
-    const before = new Map(this.#members.map((member) => [member.id, member]));
+    this.#membership = membership;
     this.#nextId = Math.max(this.#nextId, membership.nextId);
-    this.#members = membership.replicas.map(({ id, address }) => {
-      const known = [address, this.#configured.get(id) ?? ''].filter((each) => each !== '');
-      this.#knownAddresses.set(id, known);
-      const current = before.get(id)?.address ?? '';
-      return { id, address: known.includes(current) ? current : (known[0] ?? current) };
+    const registered = membership.replicas.map(({ id, address }) => {
+      this.#addresses.set(id, 'log', address);
+      return { id, address: this.#addresses.preferred(id, this.#member(id)?.address) };
     });
     for (const { id, directory } of membership.replicas) {
-      if (id === this.me) continue;
-      const record = this.#records.get(id);
-      if (record !== undefined && (directory === undefined || record.incarnation === directory)) continue;
-      this.#records.set(
-        id,
-        this.#newRecord(directory && { incarnation: directory, log: unknownLogPosition }),
-      );
+      if (id === this.me || directory === undefined || this.#records.get(id)?.incarnation === directory)
+        continue;
+      const recorded = this.#recordedAtStart.get(id);
+      const log = recorded?.incarnation === directory ? recorded.log : unknownLogPosition;
+      this.#records.set(id, this.#newRecord({ incarnation: directory, log }));
     }
-    const ids = this.#members.map(({ id }) => id);
+    this.#setMembers([...registered, ...this.#members.filter(({ id }) => id >= membership.nextId)]);
+  }
+
+  /**
+   * Accepts a replica that has joined in slots which are not applied here, so that these can be fetched from it (R21). It counts in no
+   * majority until the log names it.
+   */
+  addProvisional(member: Member): void {
+    const { id } = member;
+    if (this.#member(id) !== undefined || id < (this.#membership?.nextId ?? 0) || !this.mayHaveJoined(id))
+      return;
+    this.#setMembers([...this.#members, member].sort((one, other) => one.id - other.id));
+  }
+
+  #setMembers(members: readonly Member[]): void {
+    this.#members = members;
+    const ids = members.map(({ id }) => id);
+    for (const id of this.peers)
+      if (!this.#records.has(id)) this.#records.set(id, this.#newRecord(this.#recordedAtStart.get(id)));
     for (const id of this.#records.keys()) {
       if (ids.includes(id)) continue;
       this.#records.delete(id);
-      this.#knownAddresses.delete(id);
       this.clientAddresses.delete(id);
     }
     // A learner keeps the slots that it has not applied, though the voters do not wait for it.
-    this.watermarks.setMembers(ids, [...neededReplicas(membership), this.me]);
+    this.watermarks.setMembers(ids, this.#membership ? [...neededReplicas(this.#membership), this.me] : ids);
     this.membersChanged.emit();
   }
 
-  /** Looks for a peer at its next known address. */
-  tryNextAddress(peer: ReplicaId): void {
-    const known = this.#knownAddresses.get(peer) ?? [];
-    const current = this.#members.find(({ id }) => id === peer)?.address ?? '';
-    const address = known[(known.indexOf(current) + 1) % known.length] ?? current;
-    if (address === current) return;
-    this.#members = this.#members.map((member) => (member.id === peer ? { id: peer, address } : member));
-    this.membersChanged.emit();
+  /** Stores addresses to try when the present ones fail. */
+  suggestAddresses(source: AddressSource, members: readonly Member[]): void {
+    for (const { id, address } of members)
+      if (this.#records.has(id)) this.#addresses.set(id, source, address);
+  }
+
+  /** This replica, and the peers that have answered their last Hello. */
+  get reachedMembers(): readonly Member[] {
+    return this.#members.filter(({ id }) => id === this.me || this.#records.get(id)?.isReached);
+  }
+
+  /** Looks for a peer at its next known address. A provisional one is dropped until its next Hello. */
+  onHelloFailed(peer: ReplicaId): void {
+    const [record, failed] = [this.#records.get(peer), this.#member(peer)];
+    if (record === undefined || failed === undefined) return;
+    record.isReached = false;
+    const address = this.#addresses.after(peer, failed.address);
+    if (peer >= (this.#membership?.nextId ?? Infinity))
+      this.#setMembers(this.#members.filter((member) => member !== failed));
+    else if (address !== failed.address)
+      this.#setMembers(this.#members.map((member) => (member === failed ? { id: peer, address } : member)));
+  }
+
+  /** Whether the log has named this replica, and does not any more. */
+  #isRemoved(id: ReplicaId): boolean {
+    if (this.#member(id) !== undefined || id >= (this.#membership?.nextId ?? 0)) return false;
+    const { number, voters } = this.epochs.current;
+    // The ids of founders can have gaps.
+    return number > 0 || id > Math.max(...voters);
+  }
+
+  #member(id: ReplicaId): Member | undefined {
+    return this.#members.find((member) => member.id === id);
   }
 
   /** The durable end of the local log; 0 in memory. */
@@ -271,7 +314,7 @@ export class PeerRegistry {
 
   /** The address for the other replicas. @throws RangeError if `id` is not a member */
   addressOf(id: ReplicaId): string {
-    const member = this.members.find((candidate) => candidate.id === id);
+    const member = this.#member(id);
     if (member === undefined) throw new RangeError(`replica ${id} is not a member`);
     return member.address;
   }
@@ -322,6 +365,7 @@ export class PeerRegistry {
     if (mismatch === undefined || isAnswer) record.isHandshakeComplete = mismatch === undefined;
     if (mismatch !== undefined) throw this.refuse('different-identity', mismatch, header.from);
     if (isAnswer) {
+      record.isReached = true;
       record.lastAnswerMs = this.#clock.now();
       record.log = mergeLogPosition(record.log, header.bootCounter, header.durableLsn);
     }
@@ -332,6 +376,7 @@ export class PeerRegistry {
   #update(record: PeerRecord, header: Header): void {
     record.incarnation = header.incarnation;
     record.lastContactMs = this.#clock.now();
+    record.epoch = header.configEpoch;
     record.decidedThrough = header.decidedThrough;
     if (!record.refusesCalls) record.refusal = '';
     // After a long silence the log may be far ahead. The next answer to a Hello shows its position.
@@ -404,6 +449,7 @@ export class PeerRegistry {
     return {
       incarnation: record?.incarnation,
       lastContactMsAgo: lastContactMs === undefined ? undefined : this.#clock.now() - lastContactMs,
+      epoch: record?.epoch ?? 0,
       decidedThrough: record?.decidedThrough,
       behindSlots: record?.behindSlots,
       isHandshakeComplete: record?.isHandshakeComplete ?? false,
@@ -444,6 +490,14 @@ export class PeerRegistry {
         from,
       );
     }
+    const record = this.#records.get(from);
+    // Before the receiver, which may have been replaced at the same address.
+    if (record === undefined && this.#isRemoved(from)) {
+      throw this.refuse(
+        'removed-sender',
+        `replica ${from} was removed from the cluster, which is in epoch ${this.epochs.current.number}`,
+      );
+    }
     if (header.to !== this.me) {
       throw this.refuse(
         'wrong-receiver',
@@ -451,16 +505,8 @@ export class PeerRegistry {
         from,
       );
     }
-    const record = this.#records.get(from);
-    if (record === undefined) {
-      const isRemoved = this.#nextId > from && this.epochs.current.number > 0;
-      throw isRemoved
-        ? this.refuse(
-            'removed-sender',
-            `replica ${from} was removed from the cluster, which is in epoch ${this.epochs.current.number}`,
-          )
-        : this.refuse('unknown-sender', `replica ${from} is not a peer of replica ${this.me}`);
-    }
+    if (record === undefined)
+      throw this.refuse('unknown-sender', `replica ${from} is not a peer of replica ${this.me}`);
     if (record.incarnation !== undefined && record.incarnation !== header.incarnation) {
       throw this.refuse(
         'changed-incarnation',

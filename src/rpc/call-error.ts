@@ -33,6 +33,7 @@ export type CallReason =
   | 'QUEUE_FULL'
   | 'REPLIES_FULL'
   | 'PEER_REFUSED'
+  | 'WRONG_RECEIVER'
   | 'CHANGED_INCARNATION'
   | 'DISK_FULL'
   | 'WRONG_CLUSTER'

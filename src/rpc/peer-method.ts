@@ -29,6 +29,12 @@ const refusalToCallError = (refusal: PeerRefusal): CallError => {
         reason: 'CHANGED_INCARNATION',
         message: refusal.message,
       });
+    case 'wrong-receiver':
+      return new CallError({
+        code: 'FAILED_PRECONDITION',
+        reason: 'WRONG_RECEIVER',
+        message: refusal.message,
+      });
     case 'removed-sender':
       return new CallError({
         code: 'FAILED_PRECONDITION',
@@ -82,6 +88,7 @@ export function servePeerMethod<Body, Message, Reply, ReplyMessage>(
 
 const refusalReasons: ReadonlySet<CallReason> = new Set([
   'PEER_REFUSED',
+  'WRONG_RECEIVER',
   'MEMBER_REMOVED',
   'CHANGED_INCARNATION',
 ]);

@@ -35,6 +35,7 @@ const reasons: ReadonlySet<string> = new Set<CallReason>([
   'QUEUE_FULL',
   'REPLIES_FULL',
   'PEER_REFUSED',
+  'WRONG_RECEIVER',
   'CHANGED_INCARNATION',
   'DISK_FULL',
   'WRONG_CLUSTER',

@@ -13,6 +13,7 @@ export type LogEvent =
   | 'replica-suspended'
   | 'state-diverged'
   | 'state-version-raised'
+  | 'voters-changed'
   | 'divergence-undecided'
   | 'snapshot-written'
   | 'snapshot-fetched'

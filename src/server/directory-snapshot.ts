@@ -2,69 +2,94 @@ import { basename, dirname, resolve } from 'node:path';
 import { UnusableDirectory } from '../nodejs/directory.js';
 import { lockDirectory, type DirectoryLock } from '../nodejs/directory-lock.js';
 import { codeOf, nodeDisk, readOnlyDisk } from '../nodejs/disk.js';
-import { salvageState } from '../replica/directory/salvage.js';
+import {
+  combineSurvivors,
+  salvageState,
+  type SalvagedState,
+  type SalvageReport,
+} from '../replica/directory/salvage.js';
 import type { Slot } from '../replicated-log/ids.js';
 import { silentLogger } from '../runtime/logger.js';
 import { beginSnapshotFile } from '../storage/snapshots/files.js';
 import { engineNamed } from './engines.js';
 import { SnapshotError } from './snapshot-save-restore.js';
 
-export interface DirectorySaveOptions {
-  /** The data directory of a stopped replica. */
-  readonly dataDirectory: string;
+export interface SnapshotOutput {
   readonly path: string;
   readonly signal: AbortSignal;
   /** Called with the number of bytes written so far. */
   readonly onProgress?: (bytes: number) => void;
 }
 
-export interface SavedDirectory {
-  readonly replica: number;
+interface SavedState {
   /** The last slot that the snapshot covers. */
   readonly through: Slot;
   readonly bytes: number;
   readonly keys: number;
   /** Hexadecimal. */
   readonly digest: string;
-  /** Damage that may have cost decided slots, and a quarantine. */
-  readonly problems: readonly string[];
 }
+
+export type SavedDirectory = SavedState & Pick<SalvagedState, 'problems'> & { readonly replica: number };
+export type SavedSurvivors = SavedState & SalvageReport;
 
 /**
  * Saves the state in a data directory that no process uses to a file, and leaves the directory as it is. The state ends with
  * the last slot that the replica had recorded as decided without a gap. Acknowledged writes after it may exist on others.
  * @throws DirectoryInUse, UnusableDirectory, DirectoryMismatch, StorageDamage; SnapshotError if the directory has no state
  */
-export async function saveDirectory(options: DirectorySaveOptions): Promise<SavedDirectory> {
-  const { dataDirectory, path, signal, onProgress } = options;
-  const lock = await lockUnlessReadOnly(dataDirectory);
+export async function saveDirectory(dataDirectory: string, output: SnapshotOutput): Promise<SavedDirectory> {
+  const { identity, state, problems } = await readDirectory(dataDirectory);
+  if (state.applied === undefined) throw nothingToSave(dataDirectory, problems);
+  return { replica: identity.replica, ...(await writeState(state, state.applied, output)), problems };
+}
+
+/**
+ * As `saveDirectory`, for all directories that are left of a cluster, and with their votes.
+ * @param approve called before anything is written; throws to prevent that
+ */
+export async function saveSurvivors(
+  dataDirectories: readonly string[],
+  approve: (report: SalvageReport) => void,
+  output: SnapshotOutput,
+): Promise<SavedSurvivors> {
+  const survivors: SalvagedState[] = [];
+  for (const directory of dataDirectories) survivors.push(await readDirectory(directory));
+  const { state, report } = combineSurvivors(survivors);
+  if (state.applied === undefined) throw nothingToSave(dataDirectories.join(' with '), report.problems);
+  approve(report);
+  return { ...report, ...(await writeState(state, state.applied, output)) };
+}
+
+async function readDirectory(directory: string): Promise<SalvagedState> {
+  const lock = await lockUnlessReadOnly(directory);
   try {
-    const { identity, state, problems } = await salvageState(
-      readOnlyDisk(dataDirectory),
-      engineNamed,
-      silentLogger,
-    );
-    const snapshot = state.snapshot();
-    const { through } = snapshot;
-    if (through === undefined) throw nothingToSave(dataDirectory, problems);
-    const writer = await beginSnapshotFile(nodeDisk(dirname(resolve(path))), basename(path), through);
-    let bytes = 0;
-    try {
-      for (const chunk of snapshot.chunks()) {
-        signal.throwIfAborted();
-        await writer.write(chunk);
-        bytes += chunk.length;
-        onProgress?.(bytes);
-      }
-      await writer.commit();
-    } finally {
-      await writer.cancel();
-    }
-    const digest = Buffer.from(snapshot.digest).toString('hex');
-    return { replica: identity.replica, through, bytes, keys: state.store.size, digest, problems };
+    return await salvageState(readOnlyDisk(directory), engineNamed, silentLogger);
   } finally {
     await lock?.release();
   }
+}
+
+async function writeState(
+  state: SalvagedState['state'],
+  through: Slot,
+  { path, signal, onProgress }: SnapshotOutput,
+): Promise<SavedState> {
+  const snapshot = state.snapshot();
+  const writer = await beginSnapshotFile(nodeDisk(dirname(resolve(path))), basename(path), through);
+  let bytes = 0;
+  try {
+    for (const chunk of snapshot.chunks()) {
+      signal.throwIfAborted();
+      await writer.write(chunk);
+      bytes += chunk.length;
+      onProgress?.(bytes);
+    }
+    await writer.commit();
+  } finally {
+    await writer.cancel();
+  }
+  return { through, bytes, keys: state.store.size, digest: Buffer.from(snapshot.digest).toString('hex') };
 }
 
 const nothingToSave = (dataDirectory: string, problems: readonly string[]): SnapshotError =>

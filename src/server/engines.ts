@@ -48,13 +48,13 @@ export interface OpenedReplica {
   readonly serveEngine: (server: Server) => void;
 }
 
-type DecidedValues = EngineFactory<never, RecoveredEngine, Engine>['decidedValues'];
+type StoredValues = EngineFactory<never, RecoveredEngine, Engine>['storedValues'];
 
 /** An engine without its type parameters, to start a replica of any engine. */
 export interface StartableEngine {
   readonly name: EngineName;
   readonly serviceNames: readonly string[];
-  readonly decidedValues: DecidedValues;
+  readonly storedValues: StoredValues;
   /**
    * Opens a replica.
    * @param channelTo opens the channel to a peer; called once for each peer
@@ -70,7 +70,7 @@ function startable<Link extends object, Recovered extends RecoveredEngine, Opene
   return {
     name: factory.name,
     serviceNames,
-    decidedValues: (log, coveredThrough) => factory.decidedValues(log, coveredThrough),
+    storedValues: (log, coveredThrough) => factory.storedValues(log, coveredThrough),
     openReplica: async (settings, channelTo) => {
       const replica = await Replica.open({
         ...settings,

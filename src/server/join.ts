@@ -8,6 +8,7 @@ import {
   type JoinRequest,
 } from '../replica/membership/join-wire.js';
 import type { JoinedCluster } from '../replica/membership/operations.js';
+import type { Replica } from '../replica/replica.js';
 import type { Incarnation } from '../replicated-log/ids.js';
 import { formatAddress, type Address } from '../rpc/address.js';
 import { CallError, type CallReason } from '../rpc/call-error.js';
@@ -42,6 +43,7 @@ const attemptMs = 2000;
 const retryMs = 200;
 /** A new replica asks for so long: the cluster may be electing a leader. */
 const limitMs = 5000;
+const searchIntervalMs = 1000;
 
 /**
  * Makes a new directory a learner. One that has joined before only gets the present members, and goes on without them if no member
@@ -59,6 +61,33 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
     if (found !== undefined) return withOwnAddress({ ...found, founders: found.members }, address);
     if (realClock.now() >= deadlineMs) throw new JoinError(problemOf(endpoints, answer.failures));
     await realClock.sleep(retryMs);
+  }
+}
+
+/**
+ * Asks the endpoints for the members while a replica has no contact with some voter. They may have started later than the replica, and
+ * all addresses in its directory may be out of date. Stops the replica if it was removed.
+ */
+export async function searchMembers(
+  { registry, fail }: Pick<Replica, 'registry' | 'fail'>,
+  { endpoints, tls }: Pick<JoinOptions, 'endpoints' | 'tls'>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { me, clusterId, incarnation: directory } = registry;
+  const request = { directory, address: registry.addressOf(me), joined: { replica: me, clusterId } };
+  const search = async (endpoint: string) => {
+    const { members } = await askMember(endpoint, request, tls);
+    if (signal.aborted) return;
+    for (const member of members) registry.addProvisional(member);
+    registry.suggestAddresses('configuration', members);
+  };
+  for (let attempt = 0; ; attempt += 1) {
+    await realClock.sleep(searchIntervalMs, signal);
+    if (signal.aborted) return;
+    if (registry.countActive(2 * searchIntervalMs) === registry.epochs.current.voters.length) continue;
+    await search(endpoints[attempt % endpoints.length] ?? '').catch((error: unknown) => {
+      if (isRefusal(error) && error.reason === 'MEMBER_REMOVED') fail(refusalOf(error, request));
+    });
   }
 }
 

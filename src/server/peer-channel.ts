@@ -1,4 +1,5 @@
 import type { Client, Interceptor } from '@grpc/grpc-js';
+import type { Member } from '../replicated-log/peer-registry.js';
 import { parseAddress } from '../rpc/address.js';
 import { openChannel } from '../rpc/channel.js';
 import type { ConnectionTls } from '../tls/connect.js';
@@ -9,3 +10,30 @@ export const openPeerChannel = (
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
 ): Client => openChannel(parseAddress(address), interceptors, tls);
+
+/** One channel for each peer. A channel connects again and again until it is closed. */
+export class PeerChannels {
+  readonly #channels = new Map<number, Client>();
+
+  constructor(
+    private readonly interceptorsFor: (peer: number) => readonly Interceptor[] | undefined,
+    private readonly tls: ConnectionTls | undefined,
+  ) {}
+
+  /** Closes the channel to the former address of the peer. */
+  open({ id, address }: Member): Client {
+    const channel = openPeerChannel(address, this.interceptorsFor(id), this.tls);
+    this.#channels.get(id)?.close();
+    this.#channels.set(id, channel);
+    return channel;
+  }
+
+  /** Closes the channels to all other replicas. */
+  retain(peers: readonly number[]): void {
+    for (const [id, channel] of this.#channels) {
+      if (peers.includes(id)) continue;
+      channel.close();
+      this.#channels.delete(id);
+    }
+  }
+}

@@ -1,4 +1,4 @@
-import type { Client, Interceptor } from '@grpc/grpc-js';
+import type { Interceptor } from '@grpc/grpc-js';
 import { openAccessControl } from '../access/access-control.js';
 import type { InjectFault } from '../grpc-server/call.js';
 import type { SessionParameters } from '../kv/limits.js';
@@ -18,9 +18,9 @@ import { freePortBeside, reachableAddress } from './addresses.js';
 import { limitConnections } from './connection-limit.js';
 import { defaultElectionTimeoutMs } from './defaults.js';
 import { engineNamed } from './engines.js';
-import { joinCluster } from './join.js';
+import { joinCluster, searchMembers } from './join.js';
 import { checkAddress, checkMembers, checkPositive, type MemberOption } from './members.js';
-import { openPeerChannel } from './peer-channel.js';
+import { PeerChannels } from './peer-channel.js';
 import {
   closeGraceMs,
   runningReplica,
@@ -128,7 +128,8 @@ export async function startReplica(
   const peerListen = options.peerListen === undefined ? ownAddress : checkAddress(options.peerListen);
   const listen = options.listen === undefined ? freePortBeside(peerListen) : checkAddress(options.listen);
   const advertise = options.advertise === undefined ? undefined : checkAddress(options.advertise);
-  const channels: Client[] = [];
+  const channels = new PeerChannels((peer) => options.peerInterceptors?.(peer), tls.toPeers);
+  const closing = new AbortController();
   let replica: Replica | undefined;
   const onDiskFailure = (error: unknown) => (replica?.fail ?? options.onFailure)?.(error);
   const storage = await storageFor(options, onDiskFailure, tls.toPeers);
@@ -138,10 +139,11 @@ export async function startReplica(
   const peerServer = new Server(options.injectFault);
   limitConnections(clientServer, peerServer, logger);
   const close = async () => {
+    closing.abort();
     stopHealth?.();
     access?.file.close();
     await (replica?.close() ?? storage.directory?.log.close());
-    for (const channel of channels) channel.close();
+    channels.retain([]);
     await Promise.all([clientServer.close(closeGraceMs), peerServer.close(closeGraceMs)]);
     await storage.release();
   };
@@ -153,11 +155,9 @@ export async function startReplica(
       logger,
       onFailure: (error) => options.onFailure?.(error),
     };
-    const opened = await engine.openReplica(settings, (peer) => {
-      const channel = openPeerChannel(peer.address, options.peerInterceptors?.(peer.id), tls.toPeers);
-      channels.push(channel);
-      return channel;
-    });
+    const opened = await engine.openReplica(settings, (peer) => channels.open(peer));
+    const { registry } = opened.replica;
+    registry.membersChanged.add(() => channels.retain(registry.peers));
     replica = opened.replica;
     opened.serveEngine(peerServer);
     servePeer(peerServer, replica);
@@ -171,6 +171,8 @@ export async function startReplica(
     const peerAddress = await peerServer.listen(peerListen, tls.peers);
     stopHealth = publishHealth(replica, settings.helloIntervalMs, health, logger);
     replica.start();
+    if ('join' in options)
+      void searchMembers(replica, { endpoints: options.join, tls: tls.toPeers }, closing.signal);
     logger.info('listening', 'listening', {
       address: formatAddress(address),
       peerAddress: formatAddress(peerAddress),

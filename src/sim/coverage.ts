@@ -29,6 +29,7 @@ const diskFaults = [
   'fault restore',
   'fault upgrade',
   'fault replace',
+  'fault change-members',
 ];
 
 /** Effects of faults on every engine. */
@@ -64,6 +65,8 @@ const quorumEngineCounters = [
   'restored backups',
   'state-version-raised',
   'replicas replaced',
+  'changes of the voters',
+  'disks of removed replicas wiped',
 ];
 
 const required: Record<AnyEngineName, readonly string[]> = {
@@ -150,6 +153,8 @@ export const counterGroups: readonly CounterGroup[] = [
       'restored backups',
       'state-version-raised',
       'replicas replaced',
+      'changes of the voters',
+      'disks of removed replicas wiped',
       'runs outside the fault model',
     ],
   },

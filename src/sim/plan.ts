@@ -21,6 +21,8 @@ export interface SimulationOptions {
   readonly onlyFaults?: readonly number[] | undefined;
   /** Whether impossible messages are sent in the name of the replicas; default false. */
   readonly hasImpostor?: boolean | undefined;
+  /** Whether the voters change all the time, among two more replicas. Default: in every seventh seed of a quorum-based engine. */
+  readonly changesMembers?: boolean | undefined;
 }
 
 export interface ClientPlan {
@@ -66,6 +68,7 @@ export interface Plan {
 const longPrefixWords = 80;
 /** Every fifth seed has two more replicas. */
 const additionalReplicas = { count: 2, everySeeds: 5 };
+const memberChangesEverySeeds = 7;
 const minClients = 4;
 const maxClients = 16;
 /** Small segments are deleted sooner. The batches of all clients together must fit into one segment. */
@@ -73,7 +76,9 @@ const segmentBytes = { ofShortKeys: [8 * 1024, 16 * 1024], ofLongKeys: [64 * 102
 
 export function drawPlan(options: SimulationOptions): Plan {
   const { engine, seed, operations = defaultOperations } = options;
-  const replicas = (options.replicas ?? defaultReplicas) + replicasAddedFor(engine, seed);
+  const { changesMembers = engine !== 'primary-backup' && seed % memberChangesEverySeeds === 0 } = options;
+  const added = changesMembers ? additionalReplicas.count : replicasAddedFor(engine, seed);
+  const replicas = (options.replicas ?? defaultReplicas) + added;
   const random = seededRandom(deriveSeed(seed, `plan of ${engine} with ${replicas}`));
   const safetyPhaseMs = random.between(12_000, 25_000);
   const clients = drawClients(operations, random);
@@ -82,7 +87,7 @@ export function drawPlan(options: SimulationOptions): Plan {
   const hasBursts = random.below(3) === 0;
   const faultPolicy =
     engine === 'primary-backup' && random.below(5) > 1 ? 'within-fault-model' : 'unrestricted';
-  const faults = drawFaults({ engine, replicas, faultPolicy, safetyPhaseMs, random });
+  const faults = drawFaults({ engine, replicas, faultPolicy, changesMembers, safetyPhaseMs, random });
   return {
     engine,
     seed,

@@ -72,6 +72,8 @@ export interface VotersReport {
   readonly leaving: readonly number[];
   /** Id of the next replica that joins. */
   readonly nextId: number;
+  /** Silence after which a learner replaces a voter; 0 for never. */
+  readonly replaceAfterMs: number;
 }
 
 export interface LeaderReport {

@@ -1,3 +1,5 @@
+import { errorMessage } from '../runtime/errors.js';
+
 /**
  * Data on disk is corrupt and cannot be repaired from the peers, so the replica must not vote (R6). The message names
  * the file, the problem and the remedy.
@@ -17,11 +19,9 @@ export class StorageDamage extends Error {
   }
 }
 
-/** Members cannot be replaced yet, so a lost directory requires a new cluster. */
 const lostDirectoryRemedy =
-  'The replica may have lost promises and must not vote again: save the state of another replica with ' +
-  '`synod snapshot save`, and start a new cluster from it with `synod snapshot restore`';
-import { errorMessage } from '../runtime/errors.js';
+  'The replica may have lost promises and must not vote again: start a new one with `synod serve --join` and an empty data ' +
+  'directory, then run `synod member replace`. If no majority is left, see `synod member salvage --help`';
 
 /** An I/O error while the replica runs. The replica stops and retries nothing (R15). */
 export class StorageFailure extends Error {

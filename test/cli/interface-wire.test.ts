@@ -40,6 +40,7 @@ const reasons: Readonly<Record<CallReason, true>> = {
   QUEUE_FULL: true,
   REPLIES_FULL: true,
   PEER_REFUSED: true,
+  WRONG_RECEIVER: true,
   CHANGED_INCARNATION: true,
   DISK_FULL: true,
   WRONG_CLUSTER: true,
@@ -135,7 +136,7 @@ describe('The gRPC section of docs/interface.md', () => {
     const documented = table('## gRPC', 'Code', 'Reason', 'Meaning').map(
       ([code, reason]) => `${quoted(code!)[0]} ${quoted(reason!)[0]}`,
     );
-    const betweenReplicas = ['PEER_REFUSED', 'CHANGED_INCARNATION', 'MEMBER_REMOVED'].map(
+    const betweenReplicas = ['PEER_REFUSED', 'WRONG_RECEIVER', 'CHANGED_INCARNATION', 'MEMBER_REMOVED'].map(
       (reason) => `FAILED_PRECONDITION ${reason}`,
     );
     expect(new Set(documented)).to.deep.equal(new Set([...clientErrors.map(pairOf), ...betweenReplicas]));

@@ -53,7 +53,15 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
   trouble: '',
   leader: null,
   view: null,
-  voters: { epoch: 0, firstSlot: 0, ids: [1, 2, 3], settled: true, leaving: [], nextId: 4 },
+  voters: {
+    epoch: 0,
+    firstSlot: 0,
+    ids: [1, 2, 3],
+    settled: true,
+    leaving: [],
+    replaceAfterMs: 0,
+    nextId: 4,
+  },
   digest: 'ab',
   ...changes,
 });

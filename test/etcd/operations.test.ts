@@ -114,15 +114,12 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
           client.memberPromote({ ID: first!.ID }),
           'FAILED_PRECONDITION etcdserver: can only promote a learner member',
         ],
-        [
-          client.memberUpdate({ ID: first!.ID, peerURLs: ['http://10.0.0.1:2380'] }),
-          /^UNIMPLEMENTED a replica stores its own address/,
-        ],
+        [client.memberUpdate({ ID: 1n, peerURLs: ['http://127.0.0.1:1'] }), unknown],
         [client.memberAdd({ peerURLs: [], isLearner: false }), invalidUrls],
         [client.memberAdd({ peerURLs: ['there'], isLearner: false }), invalidUrls],
         [
-          client.memberAdd({ peerURLs: ['http://10.0.0.1:2380'], isLearner: true }),
-          /^UNIMPLEMENTED .*`synod serve --join/,
+          client.memberAdd({ peerURLs: first!.peerURLs, isLearner: true }),
+          'FAILED_PRECONDITION etcdserver: Peer URLs already exists',
         ],
         [client.moveLeader({ targetID: 1n }), 'FAILED_PRECONDITION etcdserver: bad leader transferee'],
         [client.moveLeader({ targetID: other.ID }), /^UNIMPLEMENTED .* elect their leader/],

@@ -157,6 +157,8 @@ export class MessageWriter {
   }
 
   #number(field: DescField): bigint {
+    // A valid id would remove a member, as requested.
+    if (field.name === 'remove') return this.#pick(impossibleNumbers);
     const isSlot = ['slot', 'first_slot', 'last_slot'].includes(field.name);
     if (this.facts === undefined || !isSlot) return this.#extreme();
     const { slots } = this.facts.to;

@@ -168,11 +168,19 @@ describe('clients of etcd', () => {
         expect(restored.exit, restored.stderr).to.equal(0);
       });
 
+      it('add, update and remove a member', async () => {
+        // One replica answers all, so each command sees the one before.
+        const member = async (line: string) =>
+          (await run([program, 'member', ...line.split(' ')], { endpoints: [cluster.addresses[0]!] })).output;
+        const added = await member('add x --learner --peer-urls=http://127.0.0.1:1');
+        const [, id] = /^Member +(\w+) added/.exec(added) ?? expect.fail(added);
+        expect(await member(`update ${id} --peer-urls=http://127.0.0.1:2`)).to.include('updated');
+        expect(await member('list')).to.include(`${id}, unstarted, , http://127.0.0.1:2, , true`);
+        expect(await member(`promote ${id}`)).to.include('in sync with leader');
+        expect(await member(`remove ${id}`)).to.include('removed');
+      });
+
       it('receive a clear text for what Synod does not offer', async () => {
-        await fails(
-          'member add x --peer-urls=http://127.0.0.1:1',
-          /a replica becomes a learner when it starts/,
-        );
         await fails('user add root:x', /users and roles are in the access file/);
         await fails('role add r', /users and roles are in the access file/);
         await fails('auth enable', /users and roles are in the access file/);

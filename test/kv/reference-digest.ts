@@ -62,7 +62,7 @@ const sessionHash = ({ id, acknowledged, usedAt, replies }: ReferenceSession): H
   hashWords([...[id, acknowledged, usedAt, replies.length].flatMap(number), ...sum(replies.map(replyHash))]);
 
 /** Computes the part of the digest that covers the membership, in hexadecimal. */
-export const referenceMembershipHash = ({ nextId, epochs, replicas }: Membership): string =>
+export const referenceMembershipHash = ({ nextId, epochs, replicas, replaceAfterMs }: Membership): string =>
   hashWords([
     ...[nextId, epochs.length].flatMap(number),
     ...epochs.flatMap((epoch) =>
@@ -72,6 +72,8 @@ export const referenceMembershipHash = ({ nextId, epochs, replicas }: Membership
       ...number(id),
       ...[directory, address].flatMap((text) => [...units(text), ...number(text.length)]),
     ]),
+    ...replicas.flatMap(({ id, becomesVoter }) => (becomesVoter ? [...units('voter'), ...number(id)] : [])),
+    ...(replaceAfterMs === undefined ? [] : [...units('replace'), ...number(replaceAfterMs)]),
   ])
     .map((value) => hex(value, 8))
     .join('');

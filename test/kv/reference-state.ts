@@ -75,6 +75,8 @@ export class ReferenceState {
       case 'expire-lease':
         throw new RangeError(`the reference has no ${command.kind}`);
       case 'register':
+      case 'announce':
+      case 'set-member-policy':
       case 'change-members':
       case 'settle-members': {
         if (this.stateVersion < 5) return { kind: 'members-refused', refusal: 'not-available' };

@@ -1,4 +1,5 @@
 import type { AnyEngineName } from '../../src/replica/engine.js';
+import type { memberScenarios } from '../sim/member-scenarios.js';
 
 /** A text substitution in a compiled file below `build/src`. */
 export interface Edit {
@@ -13,7 +14,7 @@ export interface Edit {
 export interface Mutant {
   /** Unique name in words and dashes. */
   readonly name: string;
-  /** The invariant it violates: one of R1 to R16, or a property from the engine's paper, in one sentence. */
+  /** The invariant it violates: one of R1 to R21, or a property from the engine's paper, in one sentence. */
   readonly rule: string;
   /** Engine to simulate. */
   readonly engine: AnyEngineName;
@@ -21,6 +22,10 @@ export interface Mutant {
   readonly replicas?: number;
   /** Whether impossible messages are sent in the name of the replicas. */
   readonly hasImpostor?: boolean;
+  /** Whether the voters change in every seed; by default in none. */
+  readonly changesMembers?: boolean;
+  /** Runs in place of random faults. */
+  readonly scenario?: keyof typeof memberScenarios;
   /** Further changes that are correct but make the bug visible more often. */
   readonly setting?: readonly Edit[];
   readonly edits: readonly Edit[];

@@ -1,6 +1,6 @@
 import { register } from 'node:module';
 import { Coverage } from './coverage.js';
-import { allEditsOf } from './mutant.js';
+import { allEditsOf, type Mutant } from './mutant.js';
 import type { Report, Task } from './report.js';
 
 /**
@@ -21,23 +21,35 @@ process.on('uncaughtException', (error) => {
   process.disconnect();
 });
 
+async function runSeed(mutant: Mutant, seed: number) {
+  const { engine, replicas, hasImpostor, changesMembers = false, scenario } = mutant;
+  if (scenario !== undefined && engine !== 'primary-backup') {
+    const { memberScenarios } = await import('../sim/member-scenarios.js');
+    return await memberScenarios[scenario](engine, seed).then(
+      () => undefined,
+      (error: unknown) => ({ check: `scenario ${scenario}`, message: String(error) }),
+    );
+  }
+  const { simulate } = await import('../../src/sim/simulate.js');
+  const { verdict } = await simulate({ engine, replicas, seed, hasImpostor, changesMembers });
+  return verdict.kind === 'failed' ? verdict : undefined;
+}
+
 async function runSeeds({ mutant, firstSeed, seedLimit }: Task): Promise<void> {
   const coverage = new Coverage(root);
   await coverage.start();
   const edits = allEditsOf(mutant);
   register('./substitution-hook.js', import.meta.url, { data: { root, edits } });
-  const { simulate } = await import('../../src/sim/simulate.js');
-  const { engine, replicas, hasImpostor } = mutant;
   let unexecuted = edits;
   for (let seed = firstSeed; seed < firstSeed + seedLimit; seed += 1) {
     report({ kind: 'begun', seed });
-    const { verdict } = await simulate({ engine, replicas, seed, hasImpostor });
+    const failure = await runSeed(mutant, seed);
     if (unexecuted.length > 0) {
       const now = await coverage.unexecuted(edits);
       unexecuted = unexecuted.filter((edit) => now.includes(edit));
     }
-    if (verdict.kind !== 'failed') continue;
-    report({ kind: 'failed', seed, check: verdict.check, message: verdict.message });
+    if (failure === undefined) continue;
+    report({ kind: 'failed', seed, check: failure.check, message: failure.message });
     break;
   }
   report({ kind: 'ended', unexecuted: unexecuted.map(({ file, find }) => `${file}: ${find}`) });

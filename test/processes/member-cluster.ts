@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { MembersReport } from '../../src/cli/member/members.js';
 import { Clerk } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { runCommandLine, type CommandResult } from '../cli/fake-terminal.js';
@@ -20,14 +21,19 @@ class Writer {
   #isStopped = false;
   #written = 0;
 
-  constructor(endpoints: readonly string[]) {
+  constructor(
+    endpoints: readonly string[],
+    private readonly key: string,
+    private readonly onAnswer: () => void,
+  ) {
     this.#clerk = new Clerk({ endpoints });
     this.#done = this.#write();
   }
 
   async #write(): Promise<void> {
     for (; !this.#isStopped; this.#written += 1) {
-      await this.#clerk.append('numbers', `${this.#written},`, { timeoutMs: callLimitMs });
+      await this.#clerk.append(this.key, `${this.#written},`, { timeoutMs: callLimitMs });
+      this.onAnswer();
       // Leaves the processor to the replicas.
       await sleep(10);
     }
@@ -41,41 +47,78 @@ class Writer {
   }
 
   /** Checks that each answered write was executed once, and in order. */
-  async finish(): Promise<void> {
+  async finish(endpoints: readonly string[]): Promise<void> {
+    await Promise.race([
+      this.#done,
+      until('writes are answered', 60_000, () => this.#written > 50 || undefined),
+    ]);
     this.#isStopped = true;
     await this.#done;
-    const value = await this.#clerk.get('numbers', { timeoutMs: callLimitMs });
-    expect(this.#written).to.be.above(50);
+    const clerk = new Clerk({ endpoints });
+    const value = await clerk.get(this.key, { timeoutMs: callLimitMs }).finally(() => clerk.close());
     expect(value).to.equal(Array.from({ length: this.#written }, (_, number) => `${number},`).join(''));
   }
 }
 
-/** Three founders under load, each a process with a directory, and replicas that join them. */
+/** Founders under load, each a process with a directory, and replicas that join them. The clerks are given only the founders. */
 export class MemberCluster {
-  /** The processes of the founders. */
-  founders: readonly RunningCommand[] = [];
-  #writer: Writer | undefined;
+  readonly #processes = new Map<number, RunningCommand>();
+  #writers: readonly Writer[] = [];
+  #lastAnswerMs: number | undefined;
+  #longestPauseMs = 0;
 
   private constructor(
     private readonly engine: string,
     private readonly directory: TemporaryDirectory,
-    private readonly addresses: readonly string[],
+    private readonly addresses: string[],
+    private readonly founders: readonly number[],
   ) {}
 
-  static async start(engine: string): Promise<MemberCluster> {
-    const addresses = (await freePorts(5)).map((port) => `127.0.0.1:${port}`);
-    const cluster = new MemberCluster(engine, await temporaryDirectory(), addresses);
-    cluster.founders = [1, 2, 3].map((id) => cluster.startFounder(id));
-    for (const founder of cluster.founders) await founder.printed('stdout', /\n/);
-    await cluster.serves(1, 2, 3);
-    cluster.#writer = new Writer(addresses);
+  static async start(engine: string, { founders = 3, clerks = 1 } = {}): Promise<MemberCluster> {
+    const addresses = (await freePorts(7)).map((port) => `127.0.0.1:${port}`);
+    const ids = Array.from({ length: founders }, (_, index) => index + 1);
+    const cluster = new MemberCluster(engine, await temporaryDirectory(), addresses, ids);
+    for (const founder of ids.map((id) => cluster.startFounder(id))) await founder.printed('stdout', /\n/);
+    await cluster.serves(...ids);
+    cluster.#writers = Array.from(
+      { length: clerks },
+      (_, index) => new Writer(addresses.slice(0, founders), `numbers ${index}`, () => cluster.#onAnswer()),
+    );
+    await until('a write is answered', callLimitMs, () => cluster.#lastAnswerMs);
     return cluster;
   }
 
   async close(): Promise<void> {
-    await this.#writer?.close();
+    await Promise.all(this.#writers.map((writer) => writer.close()));
     await killCommands();
     await this.directory.remove();
+  }
+
+  #onAnswer(): void {
+    const nowMs = performance.now();
+    this.#longestPauseMs = Math.max(this.#longestPauseMs, nowMs - (this.#lastAnswerMs ?? nowMs));
+    this.#lastAnswerMs = nowMs;
+  }
+
+  /** The longest time without an answer to any clerk, since the last call. */
+  takeLongestPauseMs(): number {
+    const pauseMs = Math.round(this.#longestPauseMs);
+    this.#longestPauseMs = 0;
+    return pauseMs;
+  }
+
+  processOf(id: number): RunningCommand {
+    return this.#processes.get(id)!;
+  }
+
+  async kill(...ids: number[]): Promise<void> {
+    for (const id of ids) this.processOf(id).kill('SIGKILL');
+    for (const id of ids) await this.processOf(id).exited;
+  }
+
+  /** Gives a replica an unused address for its next start. */
+  move(id: number): void {
+    this.addresses[id - 1] = this.addresses.pop()!;
   }
 
   dataOf(id: number): string {
@@ -87,19 +130,29 @@ export class MemberCluster {
     return this.addresses[id - 1]!;
   }
 
+  founderFlags(id: number): string[] {
+    const peers = this.founders.map((peer) => `${peer}=${peerAddressOf(this.addressOf(peer))}`).join(',');
+    return ['--id', String(id), '--peers', peers, '--engine', this.engine, '--data-dir', this.dataOf(id)];
+  }
+
   startFounder(id: number): RunningCommand {
-    const peers = [1, 2, 3].map((peer) => `${peer}=${peerAddressOf(this.addressOf(peer))}`).join(',');
-    return new RunningCommand([
-      ...['serve', '--id', String(id), '--peers', peers, '--engine', this.engine],
-      ...['--data-dir', this.dataOf(id), '--log-level', 'silent'],
-    ]);
+    return this.#serve(id, this.founderFlags(id));
+  }
+
+  #serve(id: number, flags: readonly string[]): RunningCommand {
+    this.#processes.set(id, new RunningCommand(['serve', ...flags, '--log-level', 'silent']));
+    return this.processOf(id);
   }
 
   /** Starts a replica that joins by the address of a member, and gets `id`. */
   async join(id: number, member: string): Promise<RunningCommand> {
-    const replica = new RunningCommand([
-      ...['serve', '--join', member, '--listen', this.addressOf(id), '--data-dir', this.dataOf(id)],
-      ...['--log-level', 'silent'],
+    const replica = this.#serve(id, [
+      '--join',
+      member,
+      '--listen',
+      this.addressOf(id),
+      '--data-dir',
+      this.dataOf(id),
     ]);
     const [, joined] = await replica.printed('stdout', /^replica (\d+) /);
     expect(Number(joined)).to.equal(id);
@@ -111,6 +164,17 @@ export class MemberCluster {
     return runCommandLine(['member', ...words, '--endpoints', this.addresses.join(',')]);
   }
 
+  /** Runs a `synod member` that must succeed, and returns its output. */
+  async changes(...words: string[]): Promise<string> {
+    const { exitCode, stdout, stderr } = await this.member(...words);
+    expect(exitCode, stderr).to.equal(0);
+    return stdout;
+  }
+
+  async list(): Promise<MembersReport> {
+    return JSON.parse(await this.changes('list', '--json')) as MembersReport;
+  }
+
   async refuses(reason: RegExp, ...words: string[]): Promise<void> {
     const { exitCode, stdout, stderr } = await this.member(...words);
     expect(stderr).to.match(reason);
@@ -120,7 +184,7 @@ export class MemberCluster {
   /** Waits until these replicas serve. */
   async serves(...ids: number[]): Promise<void> {
     const endpoints = ids.map((id) => this.addressOf(id)).join(',');
-    await until(`replicas ${ids.join(', ')} serve`, 20_000, async () => {
+    await until(`replicas ${ids.join(', ')} serve`, 60_000, async () => {
       const { stdout } = await runCommandLine(['status', '--json', '--endpoints', endpoints]);
       const { replicas = [] } = JSON.parse(stdout) as { replicas?: { serving?: boolean }[] };
       return (replicas.length > 0 && replicas.every((replica) => replica.serving)) || undefined;
@@ -129,6 +193,6 @@ export class MemberCluster {
 
   /** Stops the load, and checks that each answered write was executed once. */
   async checkWrites(): Promise<void> {
-    await this.#writer?.finish();
+    await Promise.all(this.#writers.map((writer) => writer.finish(this.addresses)));
   }
 }

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import type { MembersReport } from '../../src/cli/member/members.js';
 import { runCommandLine } from '../cli/fake-terminal.js';
 import { RunningCommand } from './command.js';
 import { MemberCluster, removedCode } from './member-cluster.js';
@@ -13,7 +12,6 @@ for (const engine of ['paxos', 'omnipaxos']) {
     afterEach(() => cluster.close());
 
     it('ends after the command, and the replica that it asked, were killed', async () => {
-      const { founders } = cluster;
       await cluster.join(4, cluster.addressOf(1));
       const { stdout: status } = await runCommandLine([
         ...['status', '--json', '--endpoints', cluster.addressOf(1)],
@@ -28,14 +26,12 @@ for (const engine of ['paxos', 'omnipaxos']) {
       ]);
       await command.printed('stdout', / decide from slot \d+ on/);
       command.kill('SIGKILL');
-      founders[asked - 1]!.kill('SIGKILL');
-      await founders[asked - 1]!.exited;
+      await cluster.kill(asked);
 
-      expect((await founders[old - 1]!.exited).exit).to.equal(removedCode);
+      expect((await cluster.processOf(old).exited).exit).to.equal(removedCode);
       cluster.startFounder(asked);
       await cluster.serves(...others, 4);
-      const { stdout } = await cluster.member('list', '--json');
-      const { epoch, ids, settled } = JSON.parse(stdout) as MembersReport;
+      const { epoch, ids, settled } = await cluster.list();
       expect({ epoch, ids, settled }).to.deep.equal({ epoch: 1, ids: [...others, 4], settled: true });
       // The same command finds nothing left to do.
       expect((await cluster.member('replace', String(old))).exitCode).to.equal(0);

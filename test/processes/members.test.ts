@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { rm } from 'node:fs/promises';
 import { peerAddressOf } from '../../src/server/addresses.js';
+import { until } from '../support/until.js';
 import { MemberCluster, removedCode } from './member-cluster.js';
 
 for (const engine of ['paxos', 'omnipaxos']) {
@@ -12,14 +13,15 @@ for (const engine of ['paxos', 'omnipaxos']) {
     afterEach(() => cluster.close());
 
     it('is replaced without its directory, and refused when it returns', async () => {
-      const { founders } = cluster;
-      founders[2]!.kill('SIGKILL');
-      await founders[2]!.exited;
+      await cluster.kill(3);
       await rm(cluster.dataOf(3), { recursive: true });
       const forgetful = await cluster.startFounder(3).exited;
       expect(forgetful.exit).to.equal(78);
       expect(forgetful.stderr).to.match(/`synod serve --join` .* `synod member replace 3`\n$/);
 
+      await until('replica 3 counts as silent', 30_000, async () =>
+        (await cluster.list()).members.find(({ id, inContact }) => id === 3 && !inContact),
+      );
       await cluster.refuses(/no learner .*`synod serve --join`/, 'replace', '3');
       await cluster.refuses(/replica 3 is silent, .*; remove or replace replica 3 first\n$/, 'remove', '2');
       await cluster.join(4, cluster.addressOf(2));
@@ -34,8 +36,7 @@ for (const engine of ['paxos', 'omnipaxos']) {
 
       // Another one keeps its directory, but is away while it is replaced.
       await cluster.serves(1, 2, 4);
-      founders[0]!.kill('SIGKILL');
-      await founders[0]!.exited;
+      await cluster.kill(1);
       await cluster.join(5, peerAddressOf(cluster.addressOf(4)));
       expect((await cluster.member('replace', '1')).exitCode).to.equal(0);
       const returned = await cluster.startFounder(1).exited;

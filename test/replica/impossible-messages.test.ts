@@ -163,6 +163,8 @@ describe('replicas that receive impossible messages', () => {
                 pins: [],
                 initialStateVersion: 2,
                 diskFull: false,
+                reachedMembers: [],
+                lostVoters: [],
                 clientAddress: '',
               },
             }),

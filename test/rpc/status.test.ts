@@ -34,6 +34,7 @@ const reasons: readonly CallReason[] = [
   'QUEUE_FULL',
   'REPLIES_FULL',
   'PEER_REFUSED',
+  'WRONG_RECEIVER',
   'UNKNOWN',
 ];
 

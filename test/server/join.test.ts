@@ -80,6 +80,22 @@ describe('A replica that joins a cluster', () => {
     }
   });
 
+  it('takes the id that a client of etcd has added, and votes once it has caught up', async () => {
+    const founders = await open(startLocalCluster(1));
+    const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const client = new EtcdClient(founders.endpoints[0]!);
+    try {
+      const { member } = await client.memberAdd({ peerURLs: ['http://127.0.0.1:1'], isLearner: false });
+      expect(member).to.include({ name: '', isLearner: true });
+      await client.memberUpdate({ ID: member!.ID, peerURLs: [`http://${peerAddressOf(address)}`] });
+      expect((await joining(peersOf(founders))).id, 'at another address').to.equal(3);
+      const replica = await joining(peersOf(founders), undefined, address);
+      await until('it votes', 30_000, () => replica.status().voters?.ids.join() === '1,2' || undefined);
+    } finally {
+      client.close();
+    }
+  });
+
   it('is refused with the directory of another cluster', async () => {
     const [one, other] = [await open(startLocalCluster(1)), await open(startLocalCluster(1))];
     const data = join(directory.path, 'data');

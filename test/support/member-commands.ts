@@ -28,5 +28,14 @@ export const memberCommands: fc.Arbitrary<MemberCommand> = fc.oneof(
     add: someIds,
     remove: someIds,
   }),
+  fc.oneof(
+    fc.record({
+      kind: fc.constant('announce'),
+      id: fc.option(ids, { nil: undefined, freq: 2 }),
+      address: addresses,
+      becomesVoter: fc.boolean(),
+    }),
+    fc.record({ kind: fc.constant('set-member-policy'), replaceAfterMs: fc.constantFrom(0, 60_000) }),
+  ),
   fc.record({ kind: fc.constant('settle-members'), epoch: fc.nat({ max: 3 }) }),
 );

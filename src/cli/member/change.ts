@@ -3,17 +3,12 @@ import {
   type ChangeResponse,
 } from '../../../gen/synod/members/v1/members.js';
 import { realClock } from '../../nodejs/clock.js';
-import { parseAddress } from '../../rpc/address.js';
-import { CallError, type CallReason } from '../../rpc/call-error.js';
-import { unaryCall } from '../../rpc/channel.js';
-import { openClientChannel } from '../../rpc/client-channel.js';
-import { clientCredentials } from '../credentials.js';
+import { CallError } from '../../rpc/call-error.js';
 import { CommandFailure } from '../errors.js';
-import { describeCallError } from '../../rpc/describe-error.js';
 import type { Terminal } from '../terminal.js';
 import type { ChangeFlags } from './flags.js';
-import { majorityOf, type MembersReport } from './members.js';
-import { fetchMembers } from './fetch.js';
+import type { MembersReport } from './members.js';
+import { callAnyReplica, fetchMembers, noMajority, refusedByCluster } from './calls.js';
 
 /** What the voters are to be after a change. */
 export interface Goal {
@@ -72,7 +67,7 @@ export async function* changeMembers(
     }
     await realClock.sleep(intervalMs, terminal.interrupted);
     try {
-      members = await fetchMembers(flags, terminal);
+      members = await fetchMembers(withMembers(flags, members), terminal);
       if (step !== undefined) lastAnswerMs = realClock.now();
     } catch (error) {
       // The replicas at these endpoints may be restarting.
@@ -81,64 +76,35 @@ export async function* changeMembers(
   }
 }
 
+/** The replicas at the given endpoints may be those that leave. */
+const withMembers = (flags: ChangeFlags, { members }: MembersReport): ChangeFlags => ({
+  ...flags,
+  endpoints: [
+    ...new Set([
+      ...flags.endpoints,
+      ...members.flatMap(({ address, inContact }) => (inContact ? (address ?? []) : [])),
+    ]),
+  ],
+});
+
 const isUnreachable = (error: unknown): boolean =>
   error instanceof CommandFailure && error.details.kind === 'unreachable';
 
-/** Errors after which another replica, or the same one later, may accept the change. */
-const passing: ReadonlySet<CallReason> = new Set([
-  'NOT_PROPOSED',
-  'OUTCOME_UNKNOWN',
-  'QUEUE_FULL',
-  'DISK_FULL',
-  'UNKNOWN',
-]);
-
-/** Asks one endpoint after the other. @throws CommandFailure if the cluster refuses the change */
+/** @throws CommandFailure if the cluster refuses the change */
 async function requestChange(
   { add, remove }: Goal,
   flags: ChangeFlags,
   terminal: Terminal,
 ): Promise<ChangeResponse | 'accepted-before' | 'not-ready' | 'no-answer'> {
-  const credentials = await clientCredentials(flags);
-  for (const endpoint of flags.endpoints) {
-    const channel = openClientChannel(parseAddress(endpoint), credentials);
-    try {
-      const call = unaryCall(channel, definition.change);
-      const limits = { timeoutMs: flags.timeout, signal: terminal.interrupted };
-      return await call({ add: [...add], remove: [...remove] }, limits);
-    } catch (error) {
-      if (terminal.interrupted.aborted) throw interrupted();
-      if (!(error instanceof CallError)) throw error;
-      if (error.reason === 'MEMBERS_NOT_READY' && flags.wait) return 'not-ready';
-      if (passing.has(error.reason) && error.code !== 'UNIMPLEMENTED') continue;
-      // An earlier attempt without an answer may have been accepted.
-      const { ids, leaving } = await fetchMembers(flags, terminal);
-      if (add.every((id) => ids.includes(id)) && remove.every((id) => leaving.includes(id)))
-        return 'accepted-before';
-      throw new CommandFailure({
-        kind: 'refused',
-        message: describeCallError(error.message),
-        reason: error.reason,
-      });
-    } finally {
-      channel.close();
-    }
-  }
-  return 'no-answer';
-}
-
-export const interrupted = (): CommandFailure =>
-  new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
-
-function noMajority(report: MembersReport): CommandFailure {
-  const inContact = report.members.filter((member) => member.part === 'voter' && member.inContact).length;
-  const { length } = report.ids;
-  return new CommandFailure({
-    kind: 'timed-out',
-    message:
-      inContact >= majorityOf(report)
-        ? 'no replica could change the members in time; try again'
-        : `${inContact} of ${length} voters are in contact, and a change needs ${majorityOf(report)}. If the others are lost for good, ` +
-          'create a new cluster from a directory that is left: synod snapshot save FILE --data-dir DIRECTORY',
-  });
+  const answer = await callAnyReplica(
+    definition.change,
+    { add: [...add], remove: [...remove] },
+    flags,
+    terminal,
+  );
+  if (!(answer instanceof CallError)) return answer ?? 'no-answer';
+  if (answer.reason === 'MEMBERS_NOT_READY' && flags.wait) return 'not-ready';
+  // An earlier attempt without an answer may have been accepted.
+  if (isAgreed({ add, remove }, await fetchMembers(flags, terminal))) return 'accepted-before';
+  throw refusedByCluster(answer);
 }

@@ -2,7 +2,7 @@ import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../kv/commands.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { changeMembers, type ChangeStep, type Goal } from './change.js';
-import { fetchMembers } from './fetch.js';
+import { fetchMembers } from './calls.js';
 import type { ChangeFlags, ReplaceFlags } from './flags.js';
 import { membersText } from './list.js';
 import { namesOf, toleranceText, type MemberReport, type MembersReport } from './members.js';
@@ -117,7 +117,9 @@ function behindText({ add }: Goal, { members }: MembersReport): string {
 function stepText({ add, remove }: Goal, { kind, members }: ChangeStep): string {
   switch (kind) {
     case 'catching-up':
-      return `waits until ${namesOf(add)} has caught up`;
+      return add.length === 0
+        ? 'waits until the voters have caught up'
+        : `waits until ${namesOf(add)} has caught up`;
     case 'agreed':
       return `${namesOf(members.ids)} decide from slot ${members.firstSlot} on; the former voters are needed until they have handed over`;
     case 'settled': {

@@ -1,5 +1,6 @@
 import { Option } from 'commander';
-import { clientOptions, parseId, withUsageError } from '../flags.js';
+import { clientOptions, jsonOption, parseDirectory, parseId, withUsageError } from '../flags.js';
+import { parseDuration } from '../format.js';
 import type { ClientFlags } from '../kv/commands.js';
 
 export interface ChangeFlags extends ClientFlags {
@@ -25,3 +26,42 @@ export const replaceOptions = (): Option[] => [
     parseMember,
   ),
 ];
+
+export interface PolicyFlags extends ClientFlags {
+  /** Milliseconds; 0 for never. */
+  readonly replaceAfter?: number;
+}
+
+export const policyOptions = (): Option[] => [
+  ...clientOptions(),
+  new Option(
+    '--replace-after <duration>',
+    'silence after which a learner replaces a voter: 2s or more, or off',
+  ).argParser(withUsageError((text) => (text === 'off' ? 0 : Math.round(parseDuration(text))))),
+];
+
+export interface SalvageFlags {
+  readonly dataDir: readonly string[];
+  readonly acceptLoss: number;
+  readonly force?: boolean;
+  readonly json?: boolean;
+}
+
+export const salvageOptions = (): Option[] => [
+  new Option('--data-dir <directory>', 'data directory of a stopped replica; repeat it for all that are left')
+    .makeOptionMandatory()
+    .argParser((text, before: string[] | undefined) => [
+      ...(before ?? []),
+      withUsageError(parseDirectory)(text),
+    ]),
+  new Option('--accept-loss <slots>', 'save although so many slots are known to be lost')
+    .default(0)
+    .argParser(withUsageError(parseSlots)),
+  new Option('--force', 'overwrite an existing file'),
+  jsonOption(),
+];
+
+function parseSlots(text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  throw new RangeError('Expected a number of slots, for example 36');
+}

@@ -1,6 +1,13 @@
 import { printable } from '../../runtime/printable.js';
 import { formatDuration } from '../format.js';
-import { hasCaughtUp, namesOf, toleranceText, type MemberReport, type MembersReport } from './members.js';
+import {
+  hasCaughtUp,
+  namesOf,
+  policyText,
+  toleranceText,
+  type MemberReport,
+  type MembersReport,
+} from './members.js';
 
 /** Formats the members as a table, and what an operator can do about them. */
 export function membersText(report: MembersReport): string {
@@ -16,7 +23,8 @@ export function membersText(report: MembersReport): string {
   ].map((row) => row.map(printable));
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   const lines = rows.map((row) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join('  '));
-  return [...lines, `epoch ${report.epoch}; ${toleranceText(report)}`, ...adviceFor(report)]
+  const policy = report.replaceAfterMs === 0 ? [] : [policyText(report.replaceAfterMs)];
+  return [...lines, `epoch ${report.epoch}; ${toleranceText(report)}`, ...policy, ...adviceFor(report)]
     .map((line) => `${line.trimEnd()}\n`)
     .join('');
 }

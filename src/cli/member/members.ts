@@ -1,4 +1,5 @@
 import type { EndpointStatus, PeerReport, ReachableStatus, VotersReport } from '../../status/report.js';
+import { formatDuration } from '../format.js';
 
 export interface MemberReport {
   readonly id: number;
@@ -84,3 +85,8 @@ export function toleranceText(report: MembersReport): string {
   const survived = spare === 1 ? '1 failure is survived' : `${spare} failures are survived`;
   return `${voters}: ${survived}${count % 2 === 0 ? `, as with ${count - 1}` : ''}`;
 }
+
+export const policyText = (replaceAfterMs: number): string =>
+  replaceAfterMs === 0
+    ? 'voters are replaced only by `synod member replace`'
+    : `a learner replaces a voter that is silent for ${formatDuration(replaceAfterMs)}`;

@@ -37,12 +37,7 @@ export interface RestoreFlags {
 
 /** @throws CommandFailure */
 export async function saveCommand(file: string, flags: SaveFlags, terminal: Terminal): Promise<ExitCode> {
-  if (!flags.force && (await exists(file))) {
-    throw new CommandFailure({
-      kind: 'usage',
-      message: `${file} already exists; choose another name, or overwrite it with --force`,
-    });
-  }
+  await requireNewFile(file, flags);
   return flags.dataDir === undefined
     ? saveFromCluster(file, flags, terminal)
     : saveFromDirectory(file, { ...flags, dataDir: flags.dataDir }, terminal);
@@ -85,13 +80,11 @@ async function saveFromDirectory(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const { dataDir, json } = flags;
-  if (!(await exists(dataDir)))
-    throw new CommandFailure({ kind: 'usage', message: `${dataDir}: no such directory` });
+  await requireDirectory(dataDir);
   const progress = progressOf('saved', flags, terminal);
   try {
     const signal = terminal.interrupted;
-    const saved = await saveDirectory({
-      dataDirectory: dataDir,
+    const saved = await saveDirectory(dataDir, {
       path: file,
       signal,
       onProgress: progress.show,
@@ -104,7 +97,7 @@ async function saveFromDirectory(
     if (trouble !== '') terminal.note(`warning: the data directory is not sound: ${trouble}`);
     terminal.note(
       `${file} has the writes of slots 0 to ${through}. Later ones may have been acknowledged, and be on other replicas: ` +
-        'save the directory of each one that is left, and restore the file with the highest slot',
+        '`synod member salvage` combines all directories that are left',
     );
     return exitCodes.done;
   } catch (error) {
@@ -244,7 +237,7 @@ function printResult(
 }
 
 /** Shows the number of bytes transferred; with --json nothing. */
-function progressOf(
+export function progressOf(
   verb: string,
   { json }: { readonly json?: boolean },
   terminal: Terminal,
@@ -253,6 +246,22 @@ function progressOf(
     show: (bytes) => json ?? terminal.progress(`${verb} ${formatSize(bytes)}`),
     end: () => json ?? terminal.progress(''),
   };
+}
+
+/** @throws CommandFailure */
+export async function requireNewFile(file: string, flags: Pick<SaveFlags, 'force'>): Promise<void> {
+  if (!flags.force && (await exists(file))) {
+    throw new CommandFailure({
+      kind: 'usage',
+      message: `${file} already exists; choose another name, or overwrite it with --force`,
+    });
+  }
+}
+
+/** @throws CommandFailure */
+export async function requireDirectory(dataDir: string): Promise<void> {
+  if (!(await exists(dataDir)))
+    throw new CommandFailure({ kind: 'usage', message: `${dataDir}: no such directory` });
 }
 
 async function exists(path: string): Promise<boolean> {

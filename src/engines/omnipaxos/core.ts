@@ -169,6 +169,9 @@ export class OmnipaxosCore {
       this.#election.enterEpoch(epoch);
       const { voters } = epoch;
       const first = voters.find((id) => id === formerLeader) ?? voters[0];
+      // The Prepare of a new leader can arrive before the last decision of the former one, and is dropped then.
+      if (first !== undefined && first !== me && first !== formerLeader && this.#options.mayVote())
+        step.send(first, { kind: 'prepare-request', promised: this.log.promised });
       if (first !== me || !this.#isEligible || !includesMajority(epoch, [me, ...this.#connected])) return;
       this.#sequencePaxos.startPreparing(step, this.#election.claim({ promised: this.log.promised }));
     });

@@ -62,6 +62,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   readonly #barrier: ReadBarrier;
   readonly #submissions: Submissions;
   readonly #onFatalError: (error: unknown) => void;
+  readonly #onPeerCompacted: (peer: ReplicaId, floor: Slot) => void;
   readonly #trace: Trace;
   #areProposalsScheduled = false;
   #lastBatchMs = -Infinity;
@@ -74,6 +75,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     const { peer, stateMachine, clock, recoveredThrough, onPeerCompacted, trace = () => undefined } = options;
     this.#peer = peer;
     this.#onFatalError = options.onFatalError;
+    this.#onPeerCompacted = onPeerCompacted;
     this.#trace = trace;
     this.#clock = clock;
     this.#batches = new BatchFactory(peer.registry);
@@ -160,9 +162,11 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return this.#loop.applied;
   }
 
-  /** The leader synchronizes every follower, so there is nothing to request. */
-  catchUpWith(): void {
-    return;
+  /** The leader synchronizes every follower of its epoch. An epoch that is over has no leader, so its end comes in a snapshot (R20). */
+  catchUpWith(peer: ReplicaId): void {
+    const { core, registry, decidedEnd } = this.#peer;
+    if (registry.peer(peer).epoch > core.epoch.number && !core.hasLeader)
+      this.#onPeerCompacted(peer, decidedEnd + 1);
   }
 
   fillThrough(through: Slot): void {

@@ -18,6 +18,7 @@ export interface ReadBarrierOptions {
 /** A round that determines the read index of some reads. */
 type Round = {
   readonly number: number;
+  readonly epoch: number;
   readonly reads: ReadonlySet<PendingRead>;
 } & (
   | {
@@ -116,7 +117,7 @@ export class ReadBarrier {
     if (this.#round !== undefined || core.submissionBallot === undefined) return;
     if (!this.#reads.hasQueued() && this.#requests.size === 0) return;
     this.#lastNumber += 1;
-    const common = { number: this.#lastNumber, reads: this.#reads.takeQueued() };
+    const common = { number: this.#lastNumber, epoch: core.epoch.number, reads: this.#reads.takeQueued() };
     if (core.submissionBallot.replica === registry.me) {
       const end = Math.max(peer.decidedEnd, peer.adoptedEnd);
       const requests = this.#requests;
@@ -170,17 +171,23 @@ export class ReadBarrier {
     if (round?.kind === 'asking' && round.number === number) this.#finish(round, end);
   }
 
-  #finish({ reads }: Round, end: Slot): void {
+  #finish(round: Round, end: Slot): void {
     this.#round = undefined;
-    void this.#release(reads, end);
+    void this.#release(round, end);
     this.#begin();
   }
 
-  async #release(reads: ReadonlySet<PendingRead>, end: Slot): Promise<void> {
-    const { whenApplied, trace } = this.#options;
+  async #release({ reads, epoch }: Round, end: Slot): Promise<void> {
+    const { peer, whenApplied, trace } = this.#options;
     await whenApplied(end - 1);
     const passed = this.#reads.stillPending(reads);
     if (this.#closed || passed.length === 0) return;
+    // The adopted log may reach the end of the epoch. The next voters can then have decided more (R20).
+    if (peer.registry.epochs.at(end)?.number !== epoch) {
+      this.#reads.requeue(passed);
+      this.#begin();
+      return;
+    }
     trace('barrier-passed', { reach: end - 1, readers: passed.length });
     for (const read of passed) read.settle();
   }

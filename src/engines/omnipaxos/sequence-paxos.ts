@@ -228,8 +228,6 @@ export class SequencePaxos {
   ): boolean {
     const order = epochOfBallot(message.ballot) - this.#options.epoch().number;
     if (order < 0) this.#refuse(step, from);
-    else if (order > 0 && message.kind === 'prepare')
-      step.emit({ kind: 'compacted', peer: from, floor: message.decidedEnd });
     return order !== 0;
   }
 

@@ -7,7 +7,7 @@ type Message = Pick<Opening, 'members' | 'membership'>;
 
 /** Before state version 5, a snapshot has only the ids of the replicas. */
 export function membershipToWire(
-  { epochs, replicas, nextId }: Membership,
+  { epochs, replicas, nextId, replaceAfterMs = 0 }: Membership,
   { stateVersion }: { readonly stateVersion: number },
 ): Message {
   if (stateVersion < membershipSince)
@@ -16,8 +16,14 @@ export function membershipToWire(
     members: [],
     membership: {
       epochs: epochs.map(({ voters, ...epoch }) => ({ ...epoch, voters: [...voters] })),
-      replicas: replicas.map(({ id, directory = '', address }) => ({ id, directory, address })),
+      replicas: replicas.map(({ id, directory = '', address, becomesVoter = false }) => ({
+        id,
+        directory,
+        address,
+        becomesVoter,
+      })),
       lastId: nextId - 1,
+      replaceAfterMs,
     },
   };
 }
@@ -25,14 +31,16 @@ export function membershipToWire(
 /** @throws RangeError if an id is invalid */
 export function membershipFromWire({ members, membership }: Message): Membership {
   if (membership === undefined) return foundedBy(members.map((member) => replicaId(member.replicaId)));
-  const { epochs, replicas, lastId } = membership;
+  const { epochs, replicas, lastId, replaceAfterMs } = membership;
   return {
     epochs: epochs.map(({ voters, ...epoch }) => ({ ...epoch, voters: voters.map(replicaId) })),
-    replicas: replicas.map(({ id, directory, address }) => ({
+    replicas: replicas.map(({ id, directory, address, becomesVoter }) => ({
       id: replicaId(id),
       directory: directory === '' ? undefined : incarnation(directory),
       address,
+      ...(becomesVoter && { becomesVoter }),
     })),
     nextId: lastId + 1,
+    ...(replaceAfterMs > 0 && { replaceAfterMs }),
   };
 }

@@ -1,11 +1,15 @@
 import { KeyValueStateMachine } from '../../kv/state-machine.js';
+import { compareBallots } from '../../replicated-log/ballot.js';
+import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import { epochOfSlot } from '../../replicated-log/membership.js';
 import { decodeBatch } from '../../replicated-log/wire.js';
 import type { Logger } from '../../runtime/logger.js';
 import { readChecksummedFile } from '../../storage/checksummed-file.js';
 import type { Disk } from '../../storage/disk.js';
 import { SnapshotFiles } from '../../storage/snapshots/files.js';
 import { salvageLog } from '../../storage/wal/salvage.js';
-import type { Engine, EngineFactory, RecoveredEngine } from '../engine.js';
+import type { Engine, EngineFactory, RecoveredEngine, StoredValue } from '../engine.js';
+import { recordedPeers } from '../membership/peer-records.js';
 import { DirectoryMismatch, identityFile, identityFrom, type DirectoryIdentity } from './identity.js';
 import { QuarantineMarker } from './quarantine.js';
 import { loadNewestSnapshot } from './recovery.js';
@@ -13,11 +17,16 @@ import { loadNewestSnapshot } from './recovery.js';
 export interface SalvagedState {
   readonly identity: DirectoryIdentity;
   readonly state: KeyValueStateMachine;
+  readonly isQuarantined: boolean;
+  /** The decisions and votes in the log, also those after the state. */
+  readonly values: ReadonlyMap<Slot, StoredValue>;
+  /** The highest slot that the log names, or that a peer had reported as done; -1 if there is none. */
+  readonly lastKnownSlot: Slot;
   /** Damage that may have cost decided slots, and a quarantine; empty if there is none. */
   readonly problems: readonly string[];
 }
 
-type Decisions = Pick<EngineFactory<never, RecoveredEngine, Engine>, 'decidedValues'>;
+type Decisions = Pick<EngineFactory<never, RecoveredEngine, Engine>, 'storedValues'>;
 
 /**
  * Reads the replicated state from a data directory that no replica uses: the newest valid snapshot, and the decided slots that
@@ -37,12 +46,15 @@ export async function salvageState(
   const snapshots = await SnapshotFiles.open(disk);
   const { loadedThrough } = await loadNewestSnapshot({ directory: { snapshots }, state, logger });
   const { problem, ...log } = await salvageLog(disk, identity.directoryId);
-  const decidedValue = engineOf(identity.engine).decidedValues(log, loadedThrough);
-  for (let slot = (loadedThrough ?? -1) + 1; ; slot += 1) {
-    const value = decidedValue(slot);
-    if (value === undefined) break;
-    state.apply(slot, decodeBatch(value).commands);
-  }
+  const values = engineOf(identity.engine).storedValues(log, loadedThrough);
+  applyValues(state, (slot) => [values.get(slot)].find(isDecided));
+  const reported = recordedPeers(log.records).watermarks.map(({ through }) => through ?? -1);
+  const lastKnownSlot = [
+    ...values.keys(),
+    ...reported,
+    log.hardState.floor - 1,
+    log.damage?.lastSlot ?? -1,
+  ].reduce((last, slot) => Math.max(last, slot), state.applied ?? -1);
   const problems = problem === undefined ? [] : [problem];
   if (log.damage !== undefined && (state.applied ?? -1) < log.damage.lastSlot) {
     problems.push(`its log is damaged at slots ${log.damage.firstSlot} to ${log.damage.lastSlot}`);
@@ -50,8 +62,73 @@ export async function salvageState(
   const { sinceSlot } = await QuarantineMarker.read(disk);
   if (sinceSlot !== undefined)
     problems.push(`its state differed from that of a majority at slot ${sinceSlot}`);
-  return { identity, state, problems };
+  return { identity, state, isQuarantined: sinceSlot !== undefined, values, lastKnownSlot, problems };
 }
+
+const isDecided = (stored: StoredValue | undefined): boolean => stored?.kind === 'decided';
+
+/** Applies the slots after the state, up to the first one without a value. Returns the last applied slot, or -1. */
+function applyValues(state: KeyValueStateMachine, valueAt: (slot: Slot) => StoredValue | undefined): Slot {
+  for (let slot = (state.applied ?? -1) + 1; ; slot += 1) {
+    const stored = valueAt(slot);
+    if (stored === undefined) return slot - 1;
+    state.apply(slot, decodeBatch(stored.value).commands);
+  }
+}
+
+export interface SalvageReport {
+  /** The voters of the first slot that no directory has as decided, and those of them without a directory here. */
+  readonly voters: readonly ReplicaId[];
+  readonly missing: readonly ReplicaId[];
+  /** The slots after it, up to `through`, are taken from votes. */
+  readonly decidedThrough: Slot;
+  readonly through: Slot;
+  /** Slots after `through` that are known to have existed. The lost replicas may have decided more. */
+  readonly lostSlots: number;
+  readonly problems: readonly string[];
+}
+
+/**
+ * Continues the latest state with the decisions of all survivors, and then with their votes of the highest ballot: a lost majority may have
+ * decided these. Ends at the first gap, because a later write without an earlier one is worse than neither.
+ * @throws DirectoryMismatch unless all belong to one cluster
+ */
+export function combineSurvivors(survivors: readonly SalvagedState[]): {
+  readonly state: KeyValueStateMachine;
+  readonly report: SalvageReport;
+} {
+  const clusters = [...new Set(survivors.map(({ identity }) => identity.clusterId))];
+  const [latest] = survivors.toSorted(
+    (one, other) =>
+      Number(one.isQuarantined) - Number(other.isQuarantined) ||
+      (other.state.applied ?? -1) - (one.state.applied ?? -1),
+  );
+  if (latest === undefined || clusters.length > 1)
+    throw new DirectoryMismatch(
+      `the directories belong to the clusters ${clusters.join(' and ')}; name those of one`,
+    );
+  const { state } = latest;
+  const valuesAt = (slot: Slot) => survivors.flatMap(({ values }) => values.get(slot) ?? []);
+  const decidedThrough = applyValues(state, (slot) => valuesAt(slot).find(isDecided));
+  const { voters } = epochOfSlot(state.membership, decidedThrough + 1);
+  const through = applyValues(state, (slot) => valuesAt(slot).find(isDecided) ?? highestVote(valuesAt(slot)));
+  const report = {
+    voters,
+    missing: voters.filter((id) => !survivors.some(({ identity }) => identity.replica === id)),
+    decidedThrough,
+    through,
+    lostSlots: Math.max(0, ...survivors.map(({ lastKnownSlot }) => lastKnownSlot - through)),
+    problems: survivors.flatMap(({ identity, problems }) =>
+      problems.map((problem) => `replica ${identity.replica}: ${problem}`),
+    ),
+  };
+  return { state, report };
+}
+
+const highestVote = (values: readonly StoredValue[]): StoredValue | undefined =>
+  values
+    .filter((stored) => stored.kind === 'vote')
+    .sort((one, other) => compareBallots(other.ballot, one.ballot))[0];
 
 const notOfReplica = (): DirectoryMismatch =>
   new DirectoryMismatch(

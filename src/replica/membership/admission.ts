@@ -50,6 +50,9 @@ export class ObjectionWithdrawn extends Error {
   }
 }
 
+/** One peer suffices if it answers so many Hellos in a row with the removal: the other known ones may have been removed too. */
+const removalReports = 10;
+
 export interface VotingAdmissionOptions {
   readonly registry: PeerRegistry;
   readonly voteGuard: VoteGuard;
@@ -80,8 +83,8 @@ export class VotingAdmission {
   readonly #confirmed = new Set<ReplicaId>();
   /** Peers of another cluster, and the reasons of their refusals. */
   readonly #foreign = new Map<ReplicaId, string>();
-  /** Peers that have applied the removal of this replica. */
-  readonly #removedBy = new Set<ReplicaId>();
+  /** Peers that have applied the removal of this replica, and how often they have reported it. */
+  readonly #removedBy = new Map<ReplicaId, number>();
   /** Peers that have recorded another incarnation or a later log. */
   readonly #objections = new Map<ReplicaId, Error>();
   #isAdmitted = false;
@@ -120,9 +123,16 @@ export class VotingAdmission {
   /** Called when a peer has refused this replica because it was removed. */
   onRemoved(peer: ReplicaId, reason: string): void {
     if (this.#hasFailed) return;
-    this.#removedBy.add(peer);
-    if (this.#removedBy.size >= majorityOf(this.#options.registry.peers.length))
+    const reports = (this.#removedBy.get(peer) ?? 0) + 1;
+    this.#removedBy.set(peer, reports);
+    const { peers } = this.#options.registry;
+    if (this.#removedBy.size >= majorityOf(peers.length) || reports >= removalReports)
       this.#fail(new RemovedFromCluster(reason));
+  }
+
+  /** Called when another replica has the address of a peer. Addresses change, so this proves a mistake only at the first start. */
+  onWrongReceiver(peer: ReplicaId, reason: string): void {
+    if (!this.#options.isConfirmed && !this.#isAdmitted) this.onForeign(peer, reason);
   }
 
   /** Called when a peer has refused this replica as one of another cluster. */
@@ -137,6 +147,7 @@ export class VotingAdmission {
 
   /** Compares the record that a peer has of this replica with the local log. Also called after voting has started. */
   onReport(peer: ReplicaId, reportedPeers: readonly ReportedPeer[]): void {
+    this.#removedBy.delete(peer);
     const own = reportedPeers.find(({ replica }) => replica === this.#options.registry.me);
     if (own === undefined) return;
     const objection = this.#objectionIn(peer, own);
@@ -195,7 +206,11 @@ export class VotingAdmission {
 
   get #isReady(): boolean {
     if (this.#isSuspended || this.#hasFailed) return false;
-    return this.#answered.size >= this.#options.registry.peers.length && this.#confirmed.size >= this.#needed;
+    const { members, me } = this.#options.registry;
+    return (
+      members.every(({ id, address }) => id === me || address === '' || this.#answered.has(id)) &&
+      this.#confirmed.size >= this.#needed
+    );
   }
 
   #admitWhenReady(): void {

@@ -1,15 +1,27 @@
-import type { Hello as HelloMessage, HelloRequest, HelloResponse } from '../../../gen/synod/peer/v1/peer.js';
+import type {
+  Hello as HelloMessage,
+  HelloRequest,
+  HelloResponse,
+  Member as MemberMessage,
+} from '../../../gen/synod/peer/v1/peer.js';
 import { incarnation, replicaId } from '../../replicated-log/ids.js';
+import type { Member } from '../../replicated-log/peer-registry.js';
 import { headerFromWire, headerToWire, optionalSlot } from '../../replicated-log/wire.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import type { Codec } from '../../rpc/peer-method.js';
 import type { Hello } from './handshake.js';
 
+export const memberToWire = ({ id, address }: Member): MemberMessage => ({ replicaId: id, address });
+export const memberFromWire = ({ replicaId: id, address }: MemberMessage): Member => ({
+  id: replicaId(id),
+  address: addressFromWire('peer', address),
+});
+
 const helloToWire = (hello: Hello): HelloMessage => ({
   reach: hello.lastSlot,
   applied: hello.applied,
   engine: hello.engine,
-  members: hello.members.map(({ id, address }) => ({ replicaId: id, address })),
+  members: hello.members.map(memberToWire),
   sessionParameters: { ...hello.sessionParameters },
   initialStateVersion: hello.initialStateVersion,
   minimumStateVersion: hello.minimumStateVersion,
@@ -18,6 +30,8 @@ const helloToWire = (hello: Hello): HelloMessage => ({
   checkpoint: hello.checkpoint && { ...hello.checkpoint, digest: Buffer.from(hello.checkpoint.digest) },
   pins: hello.reportedPeers.map(({ replica, ...pin }) => ({ replicaId: replica, ...pin })),
   diskFull: hello.isDiskFull,
+  reachedMembers: hello.reachedMembers.map(memberToWire),
+  lostVoters: [...hello.lostVoters],
   clientAddress: hello.clientAddress ?? '',
 });
 
@@ -66,6 +80,8 @@ function helloFromWire(message: HelloMessage | undefined): Hello {
       durableLsn: pin.durableLsn,
     })),
     isDiskFull: message.diskFull,
+    reachedMembers: message.reachedMembers.map(memberFromWire),
+    lostVoters: message.lostVoters.map(replicaId),
     clientAddress:
       message.clientAddress === '' ? undefined : addressFromWire('client', message.clientAddress),
   };

@@ -43,6 +43,10 @@ export interface Hello extends ClusterIdentity {
   readonly checkpoint: Checkpoint | undefined;
   readonly reportedPeers: readonly ReportedPeer[];
   readonly isDiskFull: boolean;
+  /** The sender, and the peers that it reaches, with their present addresses. */
+  readonly reachedMembers: readonly Member[];
+  /** The voters without contact to the sender for longer than the policy of the cluster allows. */
+  readonly lostVoters: readonly ReplicaId[];
 }
 
 export interface HelloLink {
@@ -130,6 +134,10 @@ export class HelloProtocol {
     this.#closing.abort();
   }
 
+  #isClosed(): boolean {
+    return this.#closing.signal.aborted;
+  }
+
   lastHello(peer: ReplicaId): Hello | undefined {
     return this.#lastHellos.get(peer);
   }
@@ -148,7 +156,7 @@ export class HelloProtocol {
     const { links, clock, intervalMs, registry, ownHello, onOutcome } = this.#options;
     let retryMs = firstRetryMs;
     this.#greeted.add(peer);
-    for (let link; !this.#closing.signal.aborted && (link = links.get(peer)) !== undefined;) {
+    for (let link; !this.#isClosed() && (link = links.get(peer)) !== undefined;) {
       try {
         const answer = await link.hello(registry.envelope(peer, ownHello()), { timeoutMs: 2 * intervalMs });
         await this.#receive(answer, true);
@@ -156,8 +164,9 @@ export class HelloProtocol {
         retryMs = firstRetryMs;
         await clock.sleep(intervalMs, this.#closing.signal);
       } catch (error) {
+        if (this.#isClosed()) break;
         onOutcome(peer, error instanceof Error ? error : new Error(String(error)));
-        registry.tryNextAddress(peer);
+        registry.onHelloFailed(peer);
         await this.#waitBeforeRetry(peer, Math.min(retryMs, intervalMs));
         retryMs *= 2;
       }
@@ -187,7 +196,9 @@ export class HelloProtocol {
     if (problem !== undefined && isOtherCluster) {
       throw registry.refuse('wrong-cluster', problem, header.from);
     }
+    if (problem === undefined && !isOtherCluster) this.#acceptLaterMember({ header, body });
     registry.completeHandshake(header, problem, isAnswer);
+    registry.suggestAddresses('hello', body.reachedMembers);
     if (body.clientAddress !== undefined) registry.clientAddresses.set(header.from, body.clientAddress);
     this.#lastHellos.set(header.from, body);
     const unrecorded = registry.unrecordedIncarnation(header.from);
@@ -196,5 +207,15 @@ export class HelloProtocol {
       registry.markRecorded(header.from);
     }
     onHello(header.from, body);
+  }
+
+  /** All members that this replica knows may have been replaced while it was away (R21). */
+  #acceptLaterMember({ header, body }: Envelope<Hello>): void {
+    const { registry } = this.#options;
+    const { number, voters } = registry.epochs.current;
+    if (header.configEpoch <= number && !voters.includes(header.from)) return;
+    const sender = body.reachedMembers.find(({ id }) => id === header.from);
+    const own = body.reportedPeers.find(({ replica }) => replica === registry.me);
+    if (sender !== undefined && own?.incarnation === registry.incarnation) registry.addProvisional(sender);
   }
 }

@@ -1,13 +1,11 @@
 import type {
   JoinRequest as JoinRequestMessage,
   JoinResponse as JoinResponseMessage,
-  Member as MemberMessage,
 } from '../../../gen/synod/peer/v1/peer.js';
 import { stateVersions } from '../../kv/limits.js';
 import { incarnation, replicaId, type Incarnation } from '../../replicated-log/ids.js';
-import type { Member } from '../../replicated-log/peer-registry.js';
 import { isWildcard, parseAddress } from '../../rpc/address.js';
-import { addressFromWire } from './handshake-wire.js';
+import { addressFromWire, memberFromWire, memberToWire } from './handshake-wire.js';
 import type { JoinedCluster, JoinedDirectory } from './operations.js';
 
 /** A replica that asks a member for what it needs to take part. */
@@ -38,12 +36,6 @@ export function joinRequestFromWire(message: JoinRequestMessage): JoinRequest {
     joined: id === undefined ? undefined : { replica: replicaId(id), clusterId },
   };
 }
-
-const memberToWire = ({ id, address }: Member): MemberMessage => ({ replicaId: id, address });
-const memberFromWire = ({ replicaId: id, address }: MemberMessage): Member => ({
-  id: replicaId(id),
-  address: addressFromWire('peer', address),
-});
 
 export const joinedClusterToWire = (cluster: JoinedCluster): JoinResponseMessage => ({
   replicaId: cluster.replica,

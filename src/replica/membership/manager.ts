@@ -2,7 +2,7 @@ import { encodeCommand } from '../../kv/command.js';
 import { membershipSince } from '../../kv/limits.js';
 import type { Result } from '../../kv/operation.js';
 import type { KeyValueStateMachine } from '../../kv/state-machine.js';
-import type { Slot } from '../../replicated-log/ids.js';
+import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import {
   epochOfSlot,
   latestEpoch,
@@ -17,7 +17,9 @@ import type { Clock } from '../../runtime/clock.js';
 import { Hasher } from '../../runtime/hash.js';
 import type { ReplicaSettings } from '../replica-options.js';
 import { RemovedFromCluster } from './admission.js';
+import { AutomaticChanges } from './automatic-changes.js';
 import { MembershipChanges } from './changes.js';
+import type { Hello } from './handshake.js';
 import { MemberOperations } from './operations.js';
 
 /** The epochs that the state names. */
@@ -38,6 +40,7 @@ export interface MembershipManagerOptions {
   /** How many other replicas act before this one. */
   readonly precedence: () => number;
   readonly isServing: () => boolean;
+  readonly isDiskFull: (id: ReplicaId) => boolean;
   readonly clock: Clock;
   readonly closing: CancelSignal;
   /** Called when this replica is no longer a member. */
@@ -50,6 +53,7 @@ export class MembershipManager {
   readonly operations: MemberOperations;
   readonly #options: MembershipManagerOptions;
   readonly #changes: MembershipChanges;
+  readonly #automaticChanges: AutomaticChanges;
   /** Every reply to a client contains it. */
   #addressesHash = 0;
   #followed: Membership | undefined;
@@ -66,8 +70,11 @@ export class MembershipManager {
     this.operations = new MemberOperations({
       registry,
       membership: () => state.membership,
+      isAvailable: () => state.stateVersion >= membershipSince,
+      isDiskFull: options.isDiskFull,
       changedAt: () => this.#changedAt,
       propose,
+      readBarrier: (signal) => log.readBarrier(signal),
       identity: { clusterId, engine, sessionParameters, initialStateVersion, founders },
       silentAfterMs: 2 * helloIntervalMs,
     });
@@ -76,6 +83,13 @@ export class MembershipManager {
       membership: () => (state.stateVersion < membershipSince ? undefined : state.membership),
       stateChanged: state.changed,
       propose: (command) => propose(command, closing),
+    });
+    this.#automaticChanges = new AutomaticChanges({
+      ...options,
+      membership: () => state.membership,
+      operations: this.operations,
+      helloIntervalMs,
+      logger: settings.logger,
     });
     this.#follow();
     state.changed.add(() => this.#follow());
@@ -94,8 +108,13 @@ export class MembershipManager {
     return this.#addressesHash;
   }
 
+  get lostVoters(): readonly ReplicaId[] {
+    return this.#automaticChanges.lostVoters;
+  }
+
   /** Must be called after each Hello. */
-  onHello(): void {
+  onHello(peer: ReplicaId, { lostVoters }: Hello): void {
+    this.#automaticChanges.onHello(peer, lostVoters);
     const { members, clientAddresses } = this.#options.registry;
     const hash = new Hasher();
     for (const { id } of members) hash.text(`${id} ${clientAddresses.get(id) ?? ''}\n`);

@@ -38,10 +38,14 @@ export interface VoterChange {
 export interface MemberOperationsOptions {
   readonly registry: PeerRegistry;
   readonly membership: () => Membership;
+  /** Whether all members can apply the commands for the membership (R14). */
+  readonly isAvailable: () => boolean;
   /** Replicas that have applied this slot know the present members. */
   readonly changedAt: () => Slot;
   readonly propose: (command: MemberCommand, signal: CancelSignal) => Promise<Result>;
+  readonly readBarrier: (signal: CancelSignal) => Promise<void>;
   readonly identity: Omit<JoinedCluster, 'replica' | 'members'>;
+  readonly isDiskFull: (id: ReplicaId) => boolean;
   /** A replica without contact for longer than this is silent. */
   readonly silentAfterMs: number;
 }
@@ -56,12 +60,13 @@ const refusalTexts: Record<MemberRefusal, string> = {
   'not-available': 'a member still runs a version of Synod that cannot change members; upgrade it first',
   removed: 'this replica was removed from the cluster; start it with an empty data directory',
   'other-directory': 'this id or this directory belongs to another replica',
+  'address-in-use': 'another member has this address',
   'too-many': 'the cluster has as many replicas as it can have; remove one first',
   'changed-meanwhile': 'the members have changed meanwhile; look at them again',
-  'in-progress': 'another change of the members is under way; wait until it has ended',
+  'in-progress': 'another change of the members is under way; `synod member list` shows when it has ended',
   unknown: 'only a learner can become a voter, and only a member can be removed',
   unregistered: 'not every voter has stored its address yet; try again in a moment',
-  'no-voter': 'no voter would be left',
+  'no-voter': 'no voter would be left; add another one first',
 };
 
 export const membersRefused = (message: string): CallError =>
@@ -70,6 +75,12 @@ export const membersRefused = (message: string): CallError =>
 /** The same call can succeed soon. */
 export const membersNotReady = (message: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason: 'MEMBERS_NOT_READY', message });
+
+const noMajority = (active: number, voters: number): CallError =>
+  membersRefused(
+    `only ${active} of ${voters} voters ${active === 1 ? 'is' : 'are'} in contact, and a change needs a majority. If the others are lost ` +
+      'for good, see `synod member salvage --help`',
+  );
 
 const named = (ids: readonly ReplicaId[]): string =>
   `replica${ids.length === 1 ? '' : 's'} ${ids.join(' and ')}`;
@@ -112,28 +123,53 @@ export class MemberOperations {
    * its end by themselves. Returns the new epoch. @throws CallError
    */
   async change({ add, remove }: VoterChange, signal: CancelSignal): Promise<Epoch> {
-    const latest = latestEpoch(this.#options.membership());
+    const { membership, readBarrier } = this.#options;
+    // Another replica may have reported the end of the last change already.
+    if (!isSettled(membership())) await readBarrier(signal).catch(() => undefined);
+    const latest = latestEpoch(membership());
     this.#checkHarm(latest, { add, remove });
     const result = await this.#propose({ kind: 'change-members', epoch: latest.number, add, remove }, signal);
     if (result.kind !== 'members-changed') throw new Error(`a change was answered with ${result.kind}`);
     return result.epoch;
   }
 
+  /** Stores the address at which a member, or a new replica, will start. Returns its id. @throws CallError */
+  async announce(
+    replica: Omit<Extract<MemberCommand, { kind: 'announce' }>, 'kind'>,
+    signal: CancelSignal,
+  ): Promise<ReplicaId> {
+    const result = await this.#propose({ kind: 'announce', ...replica }, signal);
+    if (result.kind !== 'registered') throw new Error(`an announcement was answered with ${result.kind}`);
+    return result.id;
+  }
+
+  /** @param replaceAfterMs silence after which a learner replaces a voter; 0 for never @throws CallError */
+  async setPolicy(replaceAfterMs: number, signal: CancelSignal): Promise<void> {
+    await this.#propose({ kind: 'set-member-policy', replaceAfterMs }, signal);
+  }
+
   /** @throws CallError if the new voters could not go on, or would soon lose their majority */
   #checkHarm({ voters }: Epoch, { add, remove }: VoterChange): void {
     if (!isSettled(this.#options.membership())) throw membersRefused(refusalTexts['in-progress']);
-    const next = [...voters, ...add].filter((id) => !remove.includes(id));
+    const next = [...new Set([...voters, ...add])].filter((id) => !remove.includes(id));
     if (add.length === 0 && next.length === voters.length) return;
-    const behind = add.filter((id) => !this.#isCurrent(id));
-    const silent = voters.filter((id) => !this.#isCurrent(id));
+    if (next.length === 0) throw membersRefused(refusalTexts['no-voter']);
+    const { registry, silentAfterMs } = this.#options;
+    if (!registry.hasActiveMajority(silentAfterMs))
+      throw noMajority(registry.countActive(silentAfterMs), voters.length);
+    const behind = add.filter((id) => !this.isPromotable(id));
+    const silent = voters.filter((id) => !this.isCurrent(id));
     const isHarmless = silent.length === 0 || silent.some((id) => remove.includes(id));
-    const serving = next.filter((id) => add.includes(id) || this.#isCurrent(id));
+    const serving = next.filter((id) => add.includes(id) || this.isCurrent(id));
     if (isHarmless && includesMajority({ number: 0, firstSlot: 0, voters: next }, serving)) {
       if (behind.length === 0) return;
       throw membersNotReady(
         `${named(behind)} has not caught up yet; it can become a voter as soon as it has`,
       );
     }
+    // A voter that is in contact needs a moment to apply the registration of a learner.
+    if (registry.countActive(silentAfterMs) === voters.length)
+      throw membersNotReady(`${named(silent)} has not caught up yet; try again in a moment`);
     const problem = `${named(silent)} is silent, so only ${serving.length} of ${next.length} voters would serve`;
     throw membersRefused(
       add.length > 0
@@ -142,8 +178,13 @@ export class MemberOperations {
     );
   }
 
+  /** A learner with a full disk may follow in memory, but could not vote. */
+  isPromotable(id: ReplicaId): boolean {
+    return this.isCurrent(id) && !this.#options.isDiskFull(id);
+  }
+
   /** Whether a replica was in contact lately, knows the present members, and has nearly everything that is decided. */
-  #isCurrent(id: ReplicaId): boolean {
+  isCurrent(id: ReplicaId): boolean {
     const { registry, changedAt, silentAfterMs } = this.#options;
     if (id === registry.me) return true;
     const { lastContactMsAgo = Infinity, behindSlots = Infinity, decidedThrough = -1 } = registry.peer(id);
@@ -152,6 +193,12 @@ export class MemberOperations {
   }
 
   async #propose(command: MemberCommand, signal: CancelSignal): Promise<Result> {
+    if (!this.#options.isAvailable())
+      throw new CallError({
+        code: 'UNIMPLEMENTED',
+        reason: 'NOT_AVAILABLE',
+        message: refusalTexts['not-available'],
+      });
     const problem = memberCommandProblem(command);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     const result = await this.#options.propose(command, signal).catch((error: unknown) => {

@@ -94,15 +94,16 @@ export class SnapshotFetcher {
   async #run(first: ReplicaId | undefined): Promise<void> {
     const { registry, clock, onFailure } = this.#options;
     this.#isFetching = true;
-    const peers = [
+    // The members can change between two attempts.
+    const peers = () => [
       ...(first === undefined ? [] : [first]),
       ...registry.peers.filter((peer) => peer !== first),
     ];
     let backoffMs = firstBackoffMs;
     let download: Download | undefined;
     try {
-      for (let attempt = 0; this.#isNeeded() && peers.length > 0; attempt += 1) {
-        const peer = peers[attempt % peers.length];
+      for (let attempt = 0; this.#isNeeded() && peers().length > 0; attempt += 1) {
+        const peer = peers()[attempt % peers().length];
         if (peer !== undefined) download = await this.#fetchFrom(peer, download);
         if (!this.#isNeeded()) break;
         await clock.sleep(backoffMs, this.#closing.signal);

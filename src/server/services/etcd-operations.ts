@@ -71,8 +71,8 @@ export function serveEtcdOperations(
     },
     hooks,
   );
-  serve(clusterDefinition.memberAdd, (request) => cluster.memberAdd(request));
-  serve(clusterDefinition.memberUpdate, (request) => cluster.memberUpdate(request));
+  serve(clusterDefinition.memberAdd, (request, signal) => cluster.memberAdd(request, signal));
+  serve(clusterDefinition.memberUpdate, (request, signal) => cluster.memberUpdate(request, signal));
   serve(clusterDefinition.memberRemove, (request, signal) => cluster.memberRemove(request, signal));
   serve(clusterDefinition.memberPromote, (request, signal) => cluster.memberPromote(request, signal));
 

@@ -34,6 +34,16 @@ export function serveMembers(
     },
     hooks,
   );
+  serveUnary(
+    server,
+    definition.setPolicy,
+    async ({ replaceAfterMs }, { signal }) => {
+      if (operations === undefined) throw namedByViewService();
+      await operations.setPolicy(replaceAfterMs, signal);
+      return {};
+    },
+    hooks,
+  );
 }
 
 /** @throws CallError */

@@ -28,6 +28,8 @@ export interface Operator {
    * cannot change its members yet.
    */
   replace(machine: Machine): boolean;
+  /** Changes the voters again and again, until the returned function is called. */
+  changeMembers(): () => void;
   /** Whether a restored cluster has not served yet. It tolerates no lost directory then (R11). */
   readonly isRestoring: boolean;
 }

@@ -15,6 +15,8 @@ export interface ReplacementOptions {
   readonly simulation: Simulation;
   /** Its machine has lost its disk. */
   readonly host: Host;
+  /** Whether the lost replica was removed before, so that the new one stays a learner. */
+  readonly isRemoved: boolean;
   /** A replica that serves; undefined if there is none now. */
   readonly anyReplica: () => Replica | undefined;
   /** Starts the new replica. */
@@ -95,5 +97,8 @@ export class Replacement {
     host.joined = { cluster, directory: this.#directory };
     host.machine.retiredReason = undefined;
     boot();
+    if (!this.#options.isRemoved) return;
+    this.cancel();
+    host.replacement = undefined;
   }
 }

@@ -10,6 +10,8 @@ export const isFinal = (error: unknown): boolean =>
 /** A full disk does not stop a server that has a directory, but prevents creating a new one. */
 export function isExcused(error: unknown, { injectedFaults }: Machine): boolean {
   if (error instanceof NoSpaceError)
-    return injectedFaults.has('full') && injectedFaults.has('lost-directory');
+    return (
+      injectedFaults.has('full') && (injectedFaults.has('lost-directory') || injectedFaults.has('wiped'))
+    );
   return error instanceof StorageFailure && (injectedFaults.has('sync-error') || injectedFaults.has('full'));
 }

@@ -4,6 +4,7 @@ import { RoundRobinSelector } from '../../client/round-robin-selector.js';
 import { stateVersions, type SessionParameters } from '../../kv/limits.js';
 import { openDataDirectory, type DataDirectory } from '../../replica/directory/data-directory.js';
 import type { EngineName } from '../../replica/engine.js';
+import { RemovedFromCluster } from '../../replica/membership/admission.js';
 import type { Replica } from '../../replica/replica.js';
 import type { ReadPath, ReplicaSettings } from '../../replica/replica-options.js';
 import type { LogLimits } from '../../replica/snapshots/compactor.js';
@@ -20,6 +21,7 @@ import { checkDurableDone, checkRefusals } from '../monitors/peers.js';
 import type { Period } from '../periods.js';
 import { clerkConnection, type ClientConnectionOptions } from './client-connection.js';
 import type { Operator, SimulatedCluster } from './cluster.js';
+import { MemberChanges } from './member-changes.js';
 import { restoreBackup, saveBackup, type RestoredBackup } from './restore.js';
 import { transportFrom } from './peer-transport.js';
 import { Replacement } from './replacement.js';
@@ -141,22 +143,46 @@ export class VotingCluster implements SimulatedCluster, Operator {
 
   replace(machine: Machine): boolean {
     const host = this.#hostOf(machine);
-    const anyReplica = () =>
-      this.#hosts.map(replicaOf).find((running) => running?.replica.serving && running !== host.running)
-        ?.replica;
-    const isUpgraded = anyReplica()?.status().stateVersion === stateVersions.maximum;
+    const isUpgraded = this.#servingBeside(host)?.status().stateVersion === stateVersions.maximum;
     if (!isUpgraded || host.replacement !== undefined) return false;
+    this.#replace(host, false);
+    return true;
+  }
+
+  changeMembers(): () => void {
+    const changes = new MemberChanges({
+      simulation: this.#simulation,
+      hosts: this.#hosts,
+      isReleased: (id) => this.#period.voters.isReleased(id),
+      rejoin: ({ machine }) => this.rejoin(machine),
+    });
+    return () => changes.end();
+  }
+
+  /** Wipes the disk of a removed replica, and starts a learner on it. */
+  rejoin(machine: Machine): void {
+    this.#simulation.counters.add('disks of removed replicas wiped');
+    machine.reinstall();
+    machine.injectedFaults.add('wiped');
+    this.#replace(this.#hostOf(machine), true);
+  }
+
+  #servingBeside({ running: own }: Host): Replica | undefined {
+    return this.#hosts.map(replicaOf).find((running) => running?.replica.serving && running !== own)?.replica;
+  }
+
+  #replace(host: Host, isRemoved: boolean): void {
     host.replacement = new Replacement({
       simulation: this.#simulation,
       host,
-      anyReplica,
-      boot: () => this.boot(machine),
+      isRemoved,
+      anyReplica: () => this.#servingBeside(host),
+      boot: () => this.boot(host.machine),
       onReplaced: () => {
         if (host.running !== undefined) this.#period.storeChanges.follow(host.running.replica);
       },
     });
     host.replacement.begin();
-    return true;
   }
 
   save(machine: Machine, onSaved: (backup: readonly Uint8Array[]) => void): void {
@@ -236,6 +262,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     if (running === undefined) return;
     const { replica, decidedValue, process } = running;
     if (this.#options.impostor === undefined) checkRefusals(replica.registry, this.#report);
+    this.#period.voters.onDurable(host.id, running.durableThrough());
     host.checksUntilStateCheck -= 1;
     if (host.checksUntilStateCheck < 0) {
       host.checksUntilStateCheck = checksBetweenStateChecks;
@@ -261,6 +288,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   unconvergedReason(machines: readonly Machine[]): string | undefined {
     const replaced = this.#hosts.find(({ replacement }) => replacement !== undefined);
     if (replaced !== undefined) return `the replica on ${replaced.machine.host} is not replaced yet`;
+    if (!this.#period.voters.isSettled) return 'the change of the voters is not settled';
     const states = machines.map((machine) => {
       const running = replicaOf(this.#hostOf(machine));
       if (running === undefined) return `${machine.host} is not up`;
@@ -372,7 +400,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   /** A server stopped itself or failed to start. Its process ends, as with `synod serve`. */
-  #onServerStopped({ machine }: Host, process: SimulatedProcess, error: unknown): void {
+  #onServerStopped({ id, machine }: Host, process: SimulatedProcess, error: unknown): void {
     if (process.state === 'ended' || this.#stopping.has(process)) return;
     this.#stopping.add(process);
     const { counters, trace } = this.#simulation;
@@ -385,6 +413,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
     });
     if (error instanceof InvariantViolation) {
       this.#simulation.reportViolation('an invariant of a server', `${machine.host}: ${error.message}`);
+    } else if (error instanceof RemovedFromCluster && this.#period.voters.isReleased(id)) {
+      machine.retiredReason = problem;
     } else if (isFinal(error)) {
       this.#retire(machine, problem);
     } else if (!isExcused(error, machine)) {

@@ -25,7 +25,7 @@ export class Machine {
   /** Why this machine is never started again; undefined while it may be. */
   retiredReason: string | undefined;
   /** Faults that entitle a server to stop or to refuse to start. */
-  readonly injectedFaults = new Set<'damaged' | 'lost-directory' | 'sync-error' | 'full'>();
+  readonly injectedFaults = new Set<'damaged' | 'lost-directory' | 'wiped' | 'sync-error' | 'full'>();
   /** Called when a sync begins, with its duration; returns the duration to use. */
   adjustSyncMs: (durationMs: number) => number = (durationMs) => durationMs;
   readonly #simulation: Simulation;

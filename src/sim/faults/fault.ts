@@ -68,6 +68,8 @@ export type FaultKind =
   | { readonly kind: 'lost-directory'; readonly victim: Victim }
   /** A machine loses its disk, and its replica is replaced by a new member. */
   | { readonly kind: 'replace'; readonly victim: Victim }
+  /** Operators add, remove and exchange voters, and wipe the disks of removed ones. */
+  | { readonly kind: 'change-members' }
   /** Saves a backup, and replaces the cluster by one restored from it after `durationMs`. Clients keep running. */
   | { readonly kind: 'restore'; readonly victim: Victim }
   /** Restarts all servers in turn with the latest software. The cluster began with software of state version 1. */
@@ -114,6 +116,8 @@ function describeKind(fault: FaultKind): string {
       return `a backup${describeVictim(fault.victim)} is saved, and then restored`;
     case 'replace':
       return `the disk${describeVictim(fault.victim)} is lost, and its replica replaced`;
+    case 'change-members':
+      return 'the voters change again and again';
     case 'upgrade':
       return 'the servers are upgraded in turn';
     default:

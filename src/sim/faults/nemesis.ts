@@ -40,6 +40,8 @@ export class Nemesis {
   readonly #withFlippedBit = new Set<Machine>();
   /** Called for every message sent. */
   readonly #sendListeners = new Set<(link: DirectedLink) => void>();
+  /** A majority of the machines is then no majority of the voters. */
+  #hasChangedMembers = false;
   #isOver = false;
 
   constructor(options: NemesisOptions) {
@@ -74,7 +76,7 @@ export class Nemesis {
   end(): readonly Machine[] {
     for (const end of [...this.#activeFaults]) end();
     this.#isOver = true;
-    this.#retireOne();
+    if (!this.#hasChangedMembers) this.#retireOne();
     const { machines } = this.#options.cluster;
     for (const machine of machines) {
       machine.disk.capacityBytes = Infinity;
@@ -111,7 +113,7 @@ export class Nemesis {
 
   /** Returns false if the fault has no target now. */
   #inject(fault: Fault): boolean {
-    const { simulation, floodSessions } = this.#options;
+    const { simulation, cluster, floodSessions } = this.#options;
     switch (fault.kind) {
       case 'partition':
         return this.#partition(fault);
@@ -124,6 +126,10 @@ export class Nemesis {
       case 'session-flood':
         floodSessions(fault.count);
         return true;
+      case 'change-members':
+        this.#hasChangedMembers = true;
+        this.#endAfter(fault.durationMs, cluster.operator?.changeMembers() ?? (() => undefined));
+        return true;
       case 'upgrade':
         return this.#upgrade(fault.durationMs);
       default:
@@ -134,7 +140,15 @@ export class Nemesis {
   #injectOnMachine(
     fault: Exclude<
       Fault,
-      { kind: 'partition' | 'degraded-network' | 'message-interference' | 'session-flood' | 'upgrade' }
+      {
+        kind:
+          | 'partition'
+          | 'degraded-network'
+          | 'message-interference'
+          | 'session-flood'
+          | 'upgrade'
+          | 'change-members';
+      }
     >,
   ): boolean {
     const machine = this.#victim(fault.victim);

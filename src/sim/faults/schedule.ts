@@ -18,6 +18,7 @@ export interface FaultScheduleOptions {
   readonly engine: AnyEngineName;
   readonly replicas: number;
   readonly faultPolicy: FaultPolicy;
+  readonly changesMembers: boolean;
   /** Period in which faults begin. */
   readonly safetyPhaseMs: number;
   readonly random: Random;
@@ -112,16 +113,16 @@ const diskFaults: readonly FaultGenerator[] = [
   },
   { weight: 1, durationMs: [200, 2000], draw: (random) => ({ kind: 'sync-error', victim: victim(random) }) },
   { weight: 1, durationMs: [500, 5000], draw: (random) => ({ kind: 'full-disk', victim: victim(random) }) },
-  { weight: 0.8, durationMs: [50, 1500], draw: (random) => ({ kind: 'damage', victim: victim(random) }) },
+];
+
+/** Losses of data and actions of an operator. They rely on one voter on each machine. */
+const faultsOfFixedSize: readonly FaultGenerator[] = [
+  { weight: 1, durationMs: [50, 1500], draw: (random) => ({ kind: 'damage', victim: victim(random) }) },
   {
-    weight: 0.8,
+    weight: 1,
     durationMs: [50, 1500],
     draw: (random) => ({ kind: 'lost-directory', victim: victim(random) }),
   },
-];
-
-/** Actions of an operator, for machines with disks. */
-const operatorActions: readonly FaultGenerator[] = [
   { weight: 1.5, durationMs: [300, 5000], draw: (random) => ({ kind: 'restore', victim: victim(random) }) },
   { weight: 1.5, durationMs: [10, 5000], draw: () => ({ kind: 'upgrade' }) },
   { weight: 3, durationMs: [0, 0], draw: (random) => ({ kind: 'replace', victim: victim(random) }) },
@@ -167,12 +168,14 @@ const sessionFaults: readonly FaultGenerator[] = [
 ];
 
 /** Draws the faults of one run, sorted by time. Faults outside an engine's fault model are never drawn for it. */
-export function drawFaults({ engine, faultPolicy, safetyPhaseMs, random }: FaultScheduleOptions): Fault[] {
+export function drawFaults(options: FaultScheduleOptions): Fault[] {
+  const { engine, faultPolicy, changesMembers, safetyPhaseMs, random } = options;
   const generators = [
     ...commonFaults,
     ...sessionFaults,
     ...messageFaults(engine),
-    ...(engine === 'primary-backup' ? [] : [...diskFaults, ...operatorActions]),
+    ...(engine === 'primary-backup' ? [] : diskFaults),
+    ...(engine === 'primary-backup' || changesMembers ? [] : faultsOfFixedSize),
   ];
   const count = minFaults + random.below(maxFaults - minFaults + 1);
   const faults = Array.from({ length: count }, (): Fault => {
@@ -185,6 +188,7 @@ export function drawFaults({ engine, faultPolicy, safetyPhaseMs, random }: Fault
       ...generator.draw(random),
     };
   });
+  if (changesMembers) faults[0] = { kind: 'change-members', atMs: 0, durationMs: safetyPhaseMs, seed: 0 };
   const possible = engine === 'primary-backup' ? faults.map(withoutSyncMoment) : faults;
   const restricted = faultPolicy === 'within-fault-model' ? possible.map(withinFaultModel) : possible;
   return restricted.sort((one, other) => one.atMs - other.atMs);

@@ -11,6 +11,9 @@ interface Period {
 /** Who decides which slot, computed from the applied commands and their results alone. */
 export class Voters {
   readonly #periods: Period[];
+  /** The last slot that each replica has had on disk. */
+  readonly #durable = new Map<ReplicaId, Slot>();
+  readonly #released = new Set<ReplicaId>();
   #applied = -1;
   #isSettled = true;
 
@@ -26,12 +29,29 @@ export class Voters {
     if (slot <= this.#applied) return;
     this.#applied = slot;
     for (const [index, bytes] of commands.entries()) {
-      if (results[index]?.kind !== 'members-changed') continue;
+      const result = results[index];
+      if (result?.kind === 'registered' && this.#released.has(result.id))
+        this.reportViolation('no id is issued twice', `slot ${slot} registers replica ${result.id} again`);
+      if (result?.kind !== 'members-changed') continue;
       const command = decodeCommand(bytes);
       if (command.kind === 'settle-members') this.#settle(slot, command.epoch);
       else if (command.kind === 'change-members') this.#change(slot, command);
     }
   };
+
+  get isSettled(): boolean {
+    return this.#isSettled;
+  }
+
+  /** Whether a settled change has removed this voter. */
+  isReleased(replica: ReplicaId): boolean {
+    return this.#released.has(replica);
+  }
+
+  onDurable(replica: ReplicaId, through: Slot | undefined): void {
+    if (through !== undefined && through > (this.#durable.get(replica) ?? -1))
+      this.#durable.set(replica, through);
+  }
 
   /** Whether some replicas include a majority of the voters of a slot. */
   decides(slot: Slot, replicas: ReadonlySet<ReplicaId>): boolean {
@@ -61,7 +81,16 @@ export class Voters {
 
   #settle(slot: Slot, epoch: number): void {
     const latest = this.#periods.at(-1);
-    if (epoch === this.#periods.length - 1 && slot >= (latest?.firstSlot ?? 0)) this.#isSettled = true;
+    if (latest === undefined || epoch !== this.#periods.length - 1 || slot < latest.firstSlot) return;
+    this.#isSettled = true;
+    for (const id of this.#periods.at(-2)?.voters ?? [])
+      if (!latest.voters.includes(id)) this.#released.add(id);
+    const holders = latest.voters.filter((id) => (this.#durable.get(id) ?? -1) >= latest.firstSlot - 1);
+    if (!includesMajority(latest, new Set(holders)))
+      this.reportViolation(
+        'disks are released after the handover',
+        `slot ${slot} settles epoch ${epoch} too early`,
+      );
   }
 }
 

@@ -169,7 +169,7 @@ describe('synod snapshot', () => {
         expect(saved.exitCode, saved.stderr).to.equal(0);
         expect(saved.stdout).to.match(/^replica +1\nthrough +[1-9]\d*\nkeys +1\n/m);
         expect(saved.stderr).to.match(
-          /Later ones may have been acknowledged.*restore the file with the highest slot\n$/,
+          /Later ones may have been acknowledged.*combines all directories that are left\n$/,
         );
         const restored = JSON.parse(
           (await restore(file, '--data-dir', inDirectory('restored'), '--replicas', '3', '--json')).stdout,

@@ -76,7 +76,7 @@ describe('the epochs of an OmniPaxos replica', () => {
     const next = ballotOf(roundBeforeEpoch(1) + 1, 1);
     machine.discard().receive(1, prepareOf(next, 1, { acceptedEnd: 5, decidedEnd: 5 }));
     expect(machine.replica.log.promised).to.equal(undefined);
-    expect(machine.events).to.deep.include({ kind: 'compacted', peer: replicaId(1), floor: 5 });
+    expect(machine.events, 'the last decision may be on its way').to.deep.equal([]);
     machine.perform(machine.replica.installSnapshot(4));
     machine.perform(machine.replica.enterEpoch());
     machine.receive(1, prepareOf(next, 2, { acceptedEnd: 5, decidedEnd: 5 }));

@@ -4,6 +4,7 @@ import type { Hello } from '../../../src/replica/membership/handshake.js';
 import { helloCodec } from '../../../src/replica/membership/handshake-wire.js';
 import { thrown } from '../../support/rejection.js';
 import { headerOf, membersOf } from '../../support/registries.js';
+import { replicaId } from '../../../src/replicated-log/ids.js';
 
 const helloFrom = (clientAddress: string | undefined): Hello => ({
   clientAddress,
@@ -19,6 +20,8 @@ const helloFrom = (clientAddress: string | undefined): Hello => ({
   checkpoint: undefined,
   reportedPeers: [],
   isDiskFull: false,
+  reachedMembers: [{ id: replicaId(1), address: '127.0.0.1:7201' }],
+  lostVoters: [replicaId(3)],
 });
 
 const received = (clientAddress: string | undefined): Hello =>

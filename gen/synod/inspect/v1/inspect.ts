@@ -92,6 +92,8 @@ export interface Voters {
   leaving: number[];
   /** Id of the next replica that joins. Ids are never used again. */
   nextId: number;
+  /** Silence after which a learner replaces a voter; 0 for never. */
+  replaceAfterMs: number;
 }
 
 /** View is the current view of a server with the engine primary-backup. */
@@ -584,7 +586,7 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
 };
 
 function createBaseVoters(): Voters {
-  return { epoch: 0, firstSlot: 0, replicaIds: [], settled: false, leaving: [], nextId: 0 };
+  return { epoch: 0, firstSlot: 0, replicaIds: [], settled: false, leaving: [], nextId: 0, replaceAfterMs: 0 };
 }
 
 export const Voters: MessageFns<Voters> = {
@@ -614,6 +616,9 @@ export const Voters: MessageFns<Voters> = {
     }
     if (message.nextId !== 0) {
       writer.uint32(48).uint64(message.nextId);
+    }
+    if (message.replaceAfterMs !== 0) {
+      writer.uint32(56).uint32(message.replaceAfterMs);
     }
     return writer;
   },
@@ -697,6 +702,14 @@ export const Voters: MessageFns<Voters> = {
             }
 
             message.nextId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.replaceAfterMs = reader.uint32();
             continue;
           }
         }

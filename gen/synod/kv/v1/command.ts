@@ -41,6 +41,8 @@ export interface Command {
     { $case: "register"; value: RegisterOperation }
     | { $case: "changeMembers"; value: ChangeMembersOperation }
     | { $case: "settleMembers"; value: SettleMembersOperation }
+    | { $case: "announce"; value: AnnounceOperation }
+    | { $case: "setMemberPolicy"; value: SetMemberPolicyOperation }
     | undefined;
   /**
    * Text by which a client without a session names a write, so that copies of it do
@@ -203,6 +205,23 @@ export interface SettleMembersOperation {
   epoch: number;
 }
 
+/** AnnounceOperation stores the address at which a replica will start. */
+export interface AnnounceOperation {
+  /** Absent to reserve an id for the new directory that joins from this address. */
+  replicaId?:
+    | number
+    | undefined;
+  /** Address for the other replicas. */
+  address: string;
+  /** The new replica is promoted as soon as it has caught up. */
+  becomesVoter: boolean;
+}
+
+export interface SetMemberPolicyOperation {
+  /** Silence after which a learner replaces a voter; 0 for never. */
+  replaceAfterMs: number;
+}
+
 function createBaseCommand(): Command {
   return { session: undefined, kind: undefined, requestId: "" };
 }
@@ -260,6 +279,12 @@ export const Command: MessageFns<Command> = {
         break;
       case "settleMembers":
         SettleMembersOperation.encode(message.kind.value, writer.uint32(146).fork()).join();
+        break;
+      case "announce":
+        AnnounceOperation.encode(message.kind.value, writer.uint32(154).fork()).join();
+        break;
+      case "setMemberPolicy":
+        SetMemberPolicyOperation.encode(message.kind.value, writer.uint32(162).fork()).join();
         break;
     }
     if (message.requestId !== "") {
@@ -415,6 +440,25 @@ export const Command: MessageFns<Command> = {
             }
 
             message.kind = { $case: "settleMembers", value: SettleMembersOperation.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.kind = { $case: "announce", value: AnnounceOperation.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.kind = {
+              $case: "setMemberPolicy",
+              value: SetMemberPolicyOperation.decode(reader, reader.uint32()),
+            };
             continue;
           }
           case 15: {
@@ -1491,6 +1535,120 @@ export const SettleMembersOperation: MessageFns<SettleMembersOperation> = {
             }
 
             message.epoch = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAnnounceOperation(): AnnounceOperation {
+  return { replicaId: undefined, address: "", becomesVoter: false };
+}
+
+export const AnnounceOperation: MessageFns<AnnounceOperation> = {
+  encode(message: AnnounceOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.replicaId !== undefined) {
+      writer.uint32(8).uint64(message.replicaId);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.becomesVoter !== false) {
+      writer.uint32(24).bool(message.becomesVoter);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AnnounceOperation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAnnounceOperation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.replicaId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.becomesVoter = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSetMemberPolicyOperation(): SetMemberPolicyOperation {
+  return { replaceAfterMs: 0 };
+}
+
+export const SetMemberPolicyOperation: MessageFns<SetMemberPolicyOperation> = {
+  encode(message: SetMemberPolicyOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.replaceAfterMs !== 0) {
+      writer.uint32(8).uint32(message.replaceAfterMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetMemberPolicyOperation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetMemberPolicyOperation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.replaceAfterMs = reader.uint32();
             continue;
           }
         }

@@ -127,6 +127,10 @@ export interface Hello {
   diskFull: boolean;
   /** Address at which clients reach the sender; empty if unknown. */
   clientAddress: string;
+  /** The sender, and the peers that it reaches, with their present addresses. */
+  reachedMembers: Member[];
+  /** Voters without contact to the sender for longer than the policy of the cluster allows. */
+  lostVoters: number[];
 }
 
 export interface Member {
@@ -719,6 +723,8 @@ function createBaseHello(): Hello {
     initialStateVersion: 0,
     diskFull: false,
     clientAddress: "",
+    reachedMembers: [],
+    lostVoters: [],
   };
 }
 
@@ -762,6 +768,16 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.clientAddress !== "") {
       writer.uint32(106).string(message.clientAddress);
+    }
+    for (const v of message.reachedMembers) {
+      Member.encode(v!, writer.uint32(114).fork()).join();
+    }
+    if (message.lostVoters.length !== 0) {
+      writer.uint32(122).fork();
+      for (const v of message.lostVoters) {
+        writer.uint64(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -882,6 +898,32 @@ export const Hello: MessageFns<Hello> = {
 
             message.clientAddress = reader.string();
             continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.reachedMembers.push(Member.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 15: {
+            if (tag === 120) {
+              message.lostVoters.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 122) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.lostVoters.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

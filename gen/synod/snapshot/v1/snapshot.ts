@@ -93,6 +93,8 @@ export interface Membership {
   replicas: Replica[];
   /** Highest id that a replica has ever had. */
   lastId: number;
+  /** Silence after which a learner replaces a voter; 0 for never. */
+  replaceAfterMs: number;
 }
 
 /** Epoch is a part of the log with the same voters. */
@@ -110,6 +112,8 @@ export interface Replica {
   directory: string;
   /** Address for the other replicas. Empty until it has registered. */
   address: string;
+  /** It was announced as a voter, and is promoted as soon as it has caught up. */
+  becomesVoter: boolean;
 }
 
 /** StoreRevisions has the counters of the versioned store. */
@@ -669,7 +673,7 @@ export const Opening: MessageFns<Opening> = {
 };
 
 function createBaseMembership(): Membership {
-  return { epochs: [], replicas: [], lastId: 0 };
+  return { epochs: [], replicas: [], lastId: 0, replaceAfterMs: 0 };
 }
 
 export const Membership: MessageFns<Membership> = {
@@ -682,6 +686,9 @@ export const Membership: MessageFns<Membership> = {
     }
     if (message.lastId !== 0) {
       writer.uint32(24).uint64(message.lastId);
+    }
+    if (message.replaceAfterMs !== 0) {
+      writer.uint32(32).uint32(message.replaceAfterMs);
     }
     return writer;
   },
@@ -721,6 +728,14 @@ export const Membership: MessageFns<Membership> = {
             }
 
             message.lastId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.replaceAfterMs = reader.uint32();
             continue;
           }
         }
@@ -819,7 +834,7 @@ export const Epoch: MessageFns<Epoch> = {
 };
 
 function createBaseReplica(): Replica {
-  return { id: 0, directory: "", address: "" };
+  return { id: 0, directory: "", address: "", becomesVoter: false };
 }
 
 export const Replica: MessageFns<Replica> = {
@@ -832,6 +847,9 @@ export const Replica: MessageFns<Replica> = {
     }
     if (message.address !== "") {
       writer.uint32(26).string(message.address);
+    }
+    if (message.becomesVoter !== false) {
+      writer.uint32(32).bool(message.becomesVoter);
     }
     return writer;
   },
@@ -871,6 +889,14 @@ export const Replica: MessageFns<Replica> = {
             }
 
             message.address = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.becomesVoter = reader.bool();
             continue;
           }
         }

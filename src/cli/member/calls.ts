@@ -1,0 +1,78 @@
+import type { MethodDefinition } from '@grpc/grpc-js';
+import { parseAddress } from '../../rpc/address.js';
+import { CallError, type CallReason } from '../../rpc/call-error.js';
+import { unaryCall } from '../../rpc/channel.js';
+import { openClientChannel } from '../../rpc/client-channel.js';
+import { clientCredentials } from '../credentials.js';
+import { CommandFailure } from '../errors.js';
+import { describeCallError } from '../../rpc/describe-error.js';
+import type { ClientFlags } from '../kv/commands.js';
+import { fetchAll, noReplicaReachable } from '../status/command.js';
+import type { Terminal } from '../terminal.js';
+import { majorityOf, membersIn, type MembersReport } from './members.js';
+
+/** Asks all endpoints for the members. @throws CommandFailure if none answers, or if the view service names the servers */
+export async function fetchMembers(flags: ClientFlags, terminal: Terminal): Promise<MembersReport> {
+  if (flags.viewService !== undefined) throw namedByViewService();
+  const statuses = await fetchAll(flags.endpoints, flags, terminal);
+  const unreachable = statuses.filter((status) => !status.reachable);
+  if (unreachable.length === statuses.length) throw noReplicaReachable(unreachable);
+  const members = membersIn(statuses);
+  if (members === undefined) throw namedByViewService();
+  return members;
+}
+
+const namedByViewService = (): CommandFailure =>
+  new CommandFailure({
+    kind: 'refused',
+    message:
+      'with the engine primary-backup, the view service takes servers in and out by itself: start a server with --view-service',
+  });
+
+/** Errors after which another replica, or the same one later, may accept the change. */
+const passing: ReadonlySet<CallReason> = new Set([
+  'NOT_PROPOSED',
+  'OUTCOME_UNKNOWN',
+  'QUEUE_FULL',
+  'DISK_FULL',
+  'UNKNOWN',
+]);
+
+/** Asks one endpoint after the other. Returns the reply or the refusal; undefined without either. @throws CommandFailure after Ctrl-C */
+export async function callAnyReplica<Request, Reply>(
+  method: MethodDefinition<Request, Reply>,
+  request: Request,
+  flags: ClientFlags,
+  { interrupted }: Terminal,
+): Promise<Reply | CallError | undefined> {
+  const credentials = await clientCredentials(flags);
+  for (const endpoint of flags.endpoints) {
+    const channel = openClientChannel(parseAddress(endpoint), credentials);
+    try {
+      return await unaryCall(channel, method)(request, { timeoutMs: flags.timeout, signal: interrupted });
+    } catch (error) {
+      if (interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
+      if (!(error instanceof CallError)) throw error;
+      if (!passing.has(error.reason) || error.code === 'UNIMPLEMENTED') return error;
+    } finally {
+      channel.close();
+    }
+  }
+  return undefined;
+}
+
+export const refusedByCluster = ({ message, reason }: CallError): CommandFailure =>
+  new CommandFailure({ kind: 'refused', message: describeCallError(message), reason });
+
+export function noMajority(report: MembersReport): CommandFailure {
+  const inContact = report.members.filter((member) => member.part === 'voter' && member.inContact).length;
+  const { length } = report.ids;
+  return new CommandFailure({
+    kind: 'timed-out',
+    message:
+      inContact >= majorityOf(report)
+        ? 'no replica could change the members in time; try again'
+        : `${inContact} of ${length} voters are in contact, and a change needs ${majorityOf(report)}. If the others are lost for good, ` +
+          'see `synod member salvage --help`',
+  });
+}

@@ -1,0 +1,157 @@
+import { expect } from 'chai';
+import type { EngineName } from '../../src/replica/engine.js';
+import { isSettled, latestEpoch } from '../../src/replicated-log/membership.js';
+import { CallError } from '../../src/rpc/call-error.js';
+import { rejection } from '../support/rejection.js';
+import { SimulatedCluster } from '../support/simulated-cluster.js';
+import {
+  change,
+  expectService,
+  idOn,
+  memberScenarios,
+  never,
+  powerCutAfter,
+  settled,
+  withLearners,
+} from './member-scenarios.js';
+
+/** `SYNOD_ROUNDS` cuts the power at every event, which takes minutes. */
+const eventsBetweenCuts = process.env['SYNOD_ROUNDS'] === undefined ? 101 : 1;
+
+const votersOf = (cluster: SimulatedCluster) => latestEpoch(cluster.replica(1).membership).voters;
+
+/** Writes until the log of a machine needs space that its disk does not have. */
+async function fillDisk(cluster: SimulatedCluster, machine: number): Promise<void> {
+  const { disk, injectedFaults } = cluster.machine(machine);
+  injectedFaults.add('full');
+  disk.capacityBytes = 0;
+  const clerk = cluster.clerk();
+  const isFull = () => cluster.replica(machine).status().storage?.hasSpace === false;
+  for (let count = 0; count < 100 && !isFull(); count += 1)
+    await cluster.run(clerk.put('filler', 'x'.repeat(4000)));
+  expect(isFull()).to.equal(true);
+}
+
+for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
+  describe(`a change of the voters of ${engine}`, () => {
+    it('ends after a power cut of all machines', async () => {
+      let events = 0;
+      while (await powerCutAfter(engine, events)) events += eventsBetweenCuts;
+      expect(events).to.be.above(eventsBetweenCuts);
+    }).timeout(0);
+
+    it('lets no removed voter answer a read', async () => {
+      for (const seed of [1, 2, 3]) await memberScenarios['reads-at-removed-voters'](engine, seed);
+    });
+
+    it('reaches a voter that was away while all others were replaced', () =>
+      memberScenarios['return-among-strangers'](engine, 1));
+
+    it('lets no new member vouch for an empty directory', () =>
+      memberScenarios['empty-directory-among-strangers'](engine, 1));
+
+    it('reaches new voters that missed the end of the epoch', async () => {
+      const cluster = await withLearners(engine, 1);
+      for (const machine of [4, 5]) cluster.isolate(machine);
+      const epoch = await change(cluster, 1, [4, 5], [1, 2, 3]);
+      await cluster.pass(3000);
+      cluster.heal();
+      await settled(cluster, 4, epoch);
+      await expectService(cluster);
+    });
+
+    it('is part of a snapshot that is taken before it is in force', () =>
+      memberScenarios['snapshot-during-change'](engine, 1));
+
+    it('is not part of a cluster that is restored from a backup of that time', async () => {
+      const cluster = await withLearners(engine, 1);
+      const { firstSlot } = await change(cluster, 1, [4], [3]);
+      expect(cluster.replica(1).engine.log.applied).to.be.below(firstSlot - 1);
+      const backup: Uint8Array[] = [];
+      const save = async () => {
+        for await (const { chunk } of cluster.replica(1).snapshotProvider.chunks())
+          backup.push(chunk.content);
+      };
+      await cluster.run(save());
+      cluster.cluster.restore(backup);
+      await cluster.until(() => cluster.cluster.periods.length === 2 && cluster.cluster.isUp);
+      const { epochs, nextId } = cluster.replica(1).membership;
+      expect([epochs, nextId]).to.deep.equal([[{ number: 0, firstSlot: 0, voters: [1, 2, 3, 4, 5] }], 8]);
+      await expectService(cluster);
+    });
+
+    it('is refused for a learner whose disk is full', async () => {
+      const cluster = await withLearners(engine, 1);
+      await fillDisk(cluster, 4);
+      await cluster.pass(1000);
+      const { reason } = await rejection(change(cluster, 1, [4], [3]), CallError);
+      expect(reason).to.equal('MEMBERS_NOT_READY');
+      cluster.machine(4).disk.capacityBytes = Infinity;
+      await settled(cluster, 1, await change(cluster, 1, [4], [3]));
+      await expectService(cluster);
+    });
+
+    it('replaces a voter whose disk is full', async () => {
+      const cluster = await withLearners(engine, 1);
+      await fillDisk(cluster, 3);
+      await settled(cluster, 1, await change(cluster, 1, [4], [3]));
+      await expectService(cluster);
+    });
+
+    it('is not proposed before every replica has software that can apply it', async () => {
+      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion: 4 });
+      for (const id of cluster.ids) {
+        const { lastSlot } = cluster.replica(1).engine.log;
+        expect((await rejection(change(cluster, 1, [], [3]), CallError)).code).to.equal('UNIMPLEMENTED');
+        expect(cluster.replica(1).engine.log.lastSlot).to.equal(lastSlot);
+        cluster.crash(id, 'kill');
+        cluster.cluster.upgrade(cluster.machine(id));
+        cluster.boot(id);
+        await cluster.until(() => cluster.cluster.isUp);
+      }
+      await settled(cluster, 1, await change(cluster, 1, [], [3]));
+    });
+  });
+
+  describe(`automatic replacement with ${engine}`, () => {
+    let cluster: SimulatedCluster;
+    beforeEach(async () => {
+      cluster = await withLearners(engine, 1);
+      await cluster.run(cluster.replica(1).memberOperations.setPolicy(3000, never));
+    });
+    const expectNoChange = async (ms = 8000) => {
+      await cluster.pass(ms);
+      expect(votersOf(cluster)).to.deep.equal([1, 2, 3]);
+    };
+
+    it('waits for the time of the policy and for a learner', async () => {
+      cluster.crash(3);
+      await expectNoChange(2900);
+      for (const machine of [4, 5]) cluster.crash(machine);
+      await expectNoChange();
+      cluster.boot(4);
+      await cluster.until(
+        () => !votersOf(cluster).includes(idOn(cluster, 3)) && isSettled(cluster.replica(1).membership),
+      );
+      expect(votersOf(cluster)).to.deep.equal([1, 2, idOn(cluster, 4)]);
+    });
+
+    it('keeps a voter that only a minority has lost', async () => {
+      for (const machine of [1, 4, 5]) cluster.cut(3, machine);
+      await expectNoChange();
+    });
+
+    it('keeps all voters after an outage of the whole network', async () => {
+      for (const machine of cluster.ids) cluster.isolate(machine);
+      await cluster.pass(5000);
+      cluster.heal();
+      await expectNoChange();
+    });
+
+    it('can be turned off', async () => {
+      await cluster.run(cluster.replica(1).memberOperations.setPolicy(0, never));
+      cluster.crash(3);
+      await expectNoChange();
+    });
+  });
+}
