@@ -19,7 +19,9 @@ const layers = {
   replica: ['engines', 'kv', 'mvcc', 'storage', 'replicated-log', 'rpc', 'runtime'],
   etcd: ['replica', 'kv', 'mvcc', 'rpc', 'runtime'],
   status: ['rpc', 'runtime'],
+  page: ['status', 'etcd', 'access', 'replica', 'mvcc', 'rpc', 'runtime'],
   server: [
+    'page',
     'status',
     'etcd',
     'access',
@@ -54,6 +56,7 @@ const layers = {
     'check',
     'client',
     'server',
+    'page',
     'status',
     'access',
     'replica',
@@ -73,7 +76,8 @@ const adapters = ['/(service|[a-z-]+-service)\\.ts$', '^src/client/clerk\\.ts$']
 const codecs = ['/wire\\.ts$', '/[a-z]+-wire\\.ts$', '^src/kv/command\\.ts$', '^src/etcd/'];
 
 /** Programs and workers, which nothing imports. */
-const programs = '^src/(index|cli/(main|viewd|pbd|pbc)|cli/check/checker-worker|cli/sim/worker)\\.ts$';
+const programs =
+  '^src/(index|cli/(main|viewd|pbd|pbc)|cli/check/checker-worker|cli/sim/worker|page/browser/main)\\.tsx?$';
 const testPrograms = [
   '\\.test\\.ts$',
   '^bench/[^/]+\\.ts$',
@@ -110,6 +114,12 @@ export default {
       severity: 'error',
       from: { path: '^src/' },
       to: { path: '^(test|bench)/' },
+    },
+    {
+      name: 'browser-imports-only-the-protocol',
+      severity: 'error',
+      from: { path: '^src/page/browser/' },
+      to: { path: '^(src|gen)/', pathNot: '^src/page/(browser/|protocol\\.ts$)' },
     },
     ...Object.entries(layers).map(([folder, below]) => ({
       name: `layer-${folder.replace('/', '-')}`,

@@ -7,6 +7,7 @@ BIN := node_modules/.bin
 INSTALLED := node_modules/.package-lock.json
 SOURCES := $(shell find src gen test bench proto -type f 2>/dev/null)
 BUILT := build/.built
+PAGE := build/src/page/browser
 
 # Arguments for `make run`, `make mutants` and `make bench`, for instance ARGS='--replicas 5'.
 ARGS ?=
@@ -53,7 +54,7 @@ FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
 
-build: $(BUILT) ## compile to build/
+build: $(BUILT) $(PAGE)/index.html ## compile to build/
 
 $(INSTALLED): package.json package-lock.json .npmrc
 	npm ci
@@ -72,6 +73,16 @@ $(BUILT): $(INSTALLED) $(SOURCES) tsconfig.json
 .PHONY: package
 package: build ## pack the npm package into build/
 	npm pack --silent --pack-destination build
+
+# The files of the live page. Its libraries and fonts are copied, so that the package does not depend on them.
+$(PAGE)/index.html: $(BUILT)
+	$(BIN)/tsc -p src/page/browser
+	@cp node_modules/preact/{dist/preact,hooks/dist/hooks,jsx-runtime/dist/jsxRuntime}.mjs node_modules/uplot/dist/uPlot.min.css \
+	  node_modules/@fontsource-variable/ibm-plex-sans/files/*-latin-wght-normal.woff2 \
+	  node_modules/@fontsource/ibm-plex-mono/files/*-latin-400-normal.woff2 $(PAGE)
+	@cp node_modules/uplot/dist/uPlot.esm.js $(PAGE)/uplot.mjs
+	@(cd node_modules && tail -n +1 {preact,uplot,@fontsource*/ibm-plex-*}/LICENSE) > $(PAGE)/LICENSES.txt
+	@cp src/page/browser/*.{css,svg,html} $(PAGE)
 
 # At a terminal the cluster gets a process group of its own (set -m): Ctrl-C would otherwise end make by the signal, and hide the
 # exit code. Without a terminal it replaces the shell, so that a signal to make reaches it.
@@ -139,6 +150,7 @@ lint: $(INSTALLED) ## check types, style, layers and the compatibility of proto/
 	@diff -r gen build/gen-fresh/gen || { echo 'gen/ differs from what proto/ generates: run make gen and commit it' >&2; exit 1; }
 	for old in test/fixtures/*/descriptors.binpb; do $(BIN)/buf breaking --against "$$old"; done
 	$(BIN)/tsc -p tsconfig.json --noEmit
+	$(BIN)/tsc -p src/page/browser --noEmit
 	$(BIN)/depcruise src test bench --config .dependency-cruiser.js --output-type err
 	$(BIN)/eslint .
 	$(BIN)/prettier --check --log-level warn .

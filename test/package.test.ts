@@ -176,7 +176,7 @@ describe('the package', () => {
     expect(stdout).to.equal(`${version}\n`);
     const names = await readdir(installed, { recursive: true });
     expect(names.filter((name) => /\btest\b|\.map$/.test(name))).to.deep.equal([]);
-    const needed = filesIn('build/src', '').filter((name) => /\.(js|css|html|woff2|svg)$/.test(name));
+    const needed = filesIn('build/src', '').filter((name) => /\.(m?js|css|html|woff2|svg)$/.test(name));
     expect(names).to.include.members(needed);
   });
 });

@@ -15,7 +15,7 @@ const textFiles = (folder: string, pattern: RegExp): string[] =>
 
 const pages = ['README.md', 'CHANGELOG.md', ...textFiles('docs', /\.md$/)];
 const sources = ['src', 'test', 'bench', 'examples', 'proto/synod'].flatMap((folder) =>
-  textFiles(folder, /\.(ts|mjs|proto)$/),
+  textFiles(folder, /\.(tsx?|mjs|proto)$/),
 );
 
 /** The anchors that a page offers, as GitHub derives them from headings. */

@@ -40,6 +40,11 @@ export class AccessControl {
       : { ...handler, open: (call) => (admits(call) ? handler.open(call) : refusedStream) };
   };
 
+  /** Returns the user with its present rights, or the error of a client that is none. */
+  userOf(credentials: Credentials): User | CallError {
+    return identify(this.file.policy, credentials);
+  }
+
   /** Whether a token belongs to the user with this name. */
   readonly isToken = (name: string, token: string): boolean =>
     this.file.policy.userWithToken(token)?.name === name;

@@ -1,4 +1,4 @@
-import { endOf, type KeyRange } from '../mvcc/key-range.js';
+import { endOf, unlimited, type KeyRange } from '../mvcc/key-range.js';
 
 interface Interval {
   readonly start: string;
@@ -28,6 +28,17 @@ export class KeySet {
 
   get isEmpty(): boolean {
     return this.#intervals.length === 0;
+  }
+
+  /** The parts of a range that are in the set, in order. */
+  *within(range: KeyRange): Generator<KeyRange> {
+    const limit = endOf(range);
+    for (const interval of this.#intervals) {
+      const key = interval.start > range.key ? interval.start : range.key;
+      const end = limit === undefined || isBehind(limit, interval) ? interval.end : limit;
+      // Only the empty key, which does not exist, lies before the key that also stands for `unlimited`.
+      if (end === undefined || (key < end && end !== unlimited)) yield { key, end: end ?? unlimited };
+    }
   }
 
   /** Whether all keys of a range are in the set. */

@@ -66,6 +66,7 @@ function parentChannel(): ParentProcess | undefined {
   if (!process.connected) disconnected.abort();
   return {
     disconnected: disconnected.signal,
+    onMessage: (listener) => void process.on('message', listener),
     send: (message) =>
       new Promise((resolve) => {
         if (process.send === undefined || !process.connected) resolve();

@@ -31,6 +31,8 @@ export interface Terminal {
 export interface ParentProcess {
   /** Resolves once the message is sent, or the channel is closed. */
   send(message: unknown): Promise<void>;
+  /** Messages that have arrived before are passed to the first listener. */
+  onMessage(listener: (message: unknown) => void): void;
   /** Aborts when the channel closes, also if the parent is killed. */
   readonly disconnected: AbortSignal;
 }

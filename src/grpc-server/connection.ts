@@ -53,8 +53,8 @@ const maxAbandonedStreams = 1000;
 /** Time for a client to read the last frames, after which the socket is destroyed. */
 const lingerMs = 1000;
 
-/** Whether a connection begins with the G of GET or the H of HEAD. HTTP/2 begins with a P. */
-const isHttp1 = ([first]: Buffer): boolean => first === 0x47 || first === 0x48;
+/** Whether a connection begins like GET, HEAD or POST. HTTP/2 begins with PRI. */
+const isHttp1 = (start: Buffer): boolean => /^(G|H|PO)/.test(start.toString('latin1', 0, 2));
 
 /** Takes a connection over, with the bytes received so far. */
 export type AcceptHttp1 = (socket: Duplex, received: Buffer) => void;

@@ -39,6 +39,7 @@ export const errorCode = {
   cancel: 8,
   compressionError: 9,
   enhanceYourCalm: 11,
+  http11Required: 13,
 } as const;
 
 export type ErrorCode = (typeof errorCode)[keyof typeof errorCode];

@@ -1,3 +1,4 @@
+import { errorCode } from './frames.js';
 import { encodeFields } from './hpack.js';
 import { Stream, type StreamHost } from './stream.js';
 
@@ -33,5 +34,12 @@ export class PlainResponse extends Stream {
 
   protected onEnded(): void {
     // Nothing is held.
+  }
+}
+
+/** Makes the client repeat its request with HTTP/1.1 (RFC 9113, section 7). */
+export class Http1Required extends PlainResponse {
+  override receiveEnd(): void {
+    this.reset(errorCode.http11Required);
   }
 }

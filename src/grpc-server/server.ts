@@ -6,7 +6,7 @@ import { GrpcCall, type CallHead, type CallOptions } from './grpc-call.js';
 import type { HttpRequest } from './http-request.js';
 import type { Encoding } from './message-reader.js';
 import { parseTimeout, ReceivedMetadata } from './metadata.js';
-import { PlainResponse } from './plain-response.js';
+import { Http1Required, PlainResponse } from './plain-response.js';
 import { ReadTurn } from './read-turn.js';
 import type { OpenStream } from './request-decoder.js';
 import { Backlog } from './send-queue.js';
@@ -87,7 +87,7 @@ export class GrpcServer {
     this.onConnectionLimit = onReached;
   }
 
-  /** Passes the connections of clients of HTTP/1.1 on, which begin with GET or HEAD. */
+  /** Passes the connections of clients of HTTP/1.1 on, which begin with GET, HEAD or POST. */
   passHttp1To(accept: AcceptHttp1): void {
     this.http1 = (socket, received) => {
       this.http1Sockets.add(socket);
@@ -177,6 +177,9 @@ export class GrpcServer {
     const refusal = refuse(method, metadata.get('content-type'));
     if (refusal !== undefined) {
       const [status, text] = refusal;
+      // Browsers choose HTTP/2 with TLS.
+      if (this.http1 !== undefined && metadata.get('sec-fetch-mode') !== undefined)
+        return (id, host) => new Http1Required(id, host, status, text);
       return expecting(contentLength, (id, host) => new PlainResponse(id, host, status, text));
     }
     const handler = this.handlers.get(path);

@@ -72,6 +72,7 @@ export class Server {
   readonly #grpc: GrpcServer;
   readonly #listeners: NetServer[] = [];
   #handshakes = Infinity;
+  #isClosed = false;
   #observerFor: ((path: string) => CallObserver) | undefined;
 
   /** @param guard restricts the handler of each method */
@@ -86,13 +87,17 @@ export class Server {
     });
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /** See `GrpcServer.limitConnections`. An eighth of the number may be in the handshake of TLS. Must be called before `listen`. */
   limitConnections(connections: number, onReached: () => void): void {
     this.#grpc.limitConnections(connections, onReached);
     this.#handshakes = Math.ceil(connections / 8);
   }
 
-  /** Answers the requests GET and HEAD of HTTP/1.1 on the same address. */
+  /** Answers the requests GET, HEAD and POST of HTTP/1.1 on the same address. */
   serveHttp(answer: RequestListener): void {
     const http = createHttpServer(answer);
     // The other limits of the module `http` apply only to servers that listen themselves.
@@ -135,6 +140,7 @@ export class Server {
 
   /** Accepts no more connections and calls, waits up to `graceMs` for running calls, then cancels them. */
   async close(graceMs: number): Promise<void> {
+    this.#isClosed = true;
     for (const listener of this.#listeners) listener.close();
     await this.#grpc.close(graceMs);
   }

@@ -2,6 +2,8 @@ import { formatAddress, isWildcard, parseAddress, type Address } from '../rpc/ad
 
 /** Distance from the port for clients up to the port for peers, where only one of the two is given. */
 export const peerPortOffset = 100;
+/** Distance from the first port of `synod dev` up to that of its page. */
+export const pagePortOffset = peerPortOffset - 1;
 const peerSocketSuffix = '.peer';
 const highestPort = 65_535;
 

@@ -25,6 +25,7 @@ import {
   type RunningReplica,
 } from './services/client-services.js';
 import { publishHealth } from './services/health.js';
+import { inspectService } from './services/inspect.js';
 import { openTls, type TlsOptions } from './tls.js';
 
 export interface StartPrimaryBackupOptions extends TlsOptions {
@@ -110,8 +111,11 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
   };
   try {
     serveBackup(peerServer, replica.replica, handlerHooks(logger));
-    await serveOperatorServices(peerServer, ['synod.backup.v1.BackupService']);
-    const health = await serveClientServices(clientServer, replica, logger, access, tls);
+    await serveOperatorServices(peerServer, ['synod.backup.v1.BackupService', inspectService]);
+    const health = await serveClientServices(clientServer, replica, logger, access, tls, {
+      peerServer,
+      channelTo: (peerAddress) => openPeerChannel(peerAddress, [], tls.toPeers),
+    });
     const listening = formatAddress(await clientServer.listen(parseAddress(listen), tls.clients));
     const peerListening = formatAddress(await peerServer.listen(parseAddress(peerListen), tls.peers));
     stopHealth = publishHealth(replica, pingIntervalMs, health, logger);

@@ -20,7 +20,7 @@ import { defaultElectionTimeoutMs } from './defaults.js';
 import { engineNamed } from './engines.js';
 import { joinCluster, searchMembers } from './join.js';
 import { checkAddress, checkMembers, checkPositive, type MemberOption } from './members.js';
-import { PeerChannels } from './peer-channel.js';
+import { openPeerChannel, PeerChannels } from './peer-channel.js';
 import {
   closeGraceMs,
   runningReplica,
@@ -29,6 +29,8 @@ import {
   type RunningReplica,
 } from './services/client-services.js';
 import { publishHealth } from './services/health.js';
+import { inspectService } from './services/inspect.js';
+import type { PageSetting } from './services/page.js';
 import { servePeer } from './services/peer.js';
 import { openJoinedStorage, openStorage, type JoinedStorage, type ReplicaStorage } from './storage.js';
 import { openTls, type TlsOptions } from './tls.js';
@@ -161,8 +163,13 @@ export async function startReplica(
     replica = opened.replica;
     opened.serveEngine(peerServer);
     servePeer(peerServer, replica);
-    await serveOperatorServices(peerServer, [...engine.serviceNames, 'synod.peer.v1.PeerService']);
-    const health = await serveClientServices(clientServer, replica, logger, access, tls);
+    await serveOperatorServices(peerServer, [
+      ...engine.serviceNames,
+      'synod.peer.v1.PeerService',
+      inspectService,
+    ]);
+    const page = pageSetting(options, peerServer, tls.toPeers);
+    const health = await serveClientServices(clientServer, replica, logger, access, tls, page);
     // Peers record this incarnation as soon as they can connect. A replica in memory that failed afterwards could not start
     // again.
     const address = await clientServer.listen(listen, tls.clients);
@@ -185,6 +192,16 @@ export async function startReplica(
     throw error;
   }
 }
+
+const pageSetting = (
+  { dataDirectory, peerInterceptors }: ReplicaProcessOptions,
+  peerServer: Server,
+  tls: ConnectionTls | undefined,
+): PageSetting => ({
+  peerServer,
+  dataDirectory,
+  channelTo: (address, id) => openPeerChannel(address, peerInterceptors?.(id), tls),
+});
 
 /** The address at which the other replicas reach this one. @throws OptionsError */
 function peerAddressIn(options: StartReplicaOptions | JoinClusterOptions): Address {

@@ -13,9 +13,10 @@ import { openChannel } from '../../src/rpc/channel.js';
 import { loadDescriptors } from '../../src/server/services/reflection.js';
 import { freePorts } from '../support/free-ports.js';
 
+const inspect = 'synod.inspect.v1.InspectService';
 const forClients = [
   'synod.kv.v1.KVService',
-  'synod.inspect.v1.InspectService',
+  inspect,
   'synod.snapshot.v1.SnapshotService',
   'synod.members.v1.MembersService',
 ];
@@ -104,7 +105,12 @@ describe('the services', () => {
       const replica = await startReplica({ id: 1, peers: [{ id: 1, address: '127.0.0.1:0' }], engine });
       running.push(replica);
       await expectOffered(replica.address, [...forClients, ...ofEtcd, ...forOperators]);
-      await expectOffered(replica.peerAddress, ['synod.peer.v1.PeerService', service, ...forOperators]);
+      await expectOffered(replica.peerAddress, [
+        'synod.peer.v1.PeerService',
+        service,
+        inspect,
+        ...forOperators,
+      ]);
     });
   }
 
@@ -116,6 +122,6 @@ describe('the services', () => {
     const server = await startPrimaryBackup({ address: `127.0.0.1:${port}`, viewService: views.address });
     running.unshift(server);
     await expectOffered(server.address, [...forClients, ...forOperators]);
-    await expectOffered(server.peerAddress, ['synod.backup.v1.BackupService', ...forOperators]);
+    await expectOffered(server.peerAddress, ['synod.backup.v1.BackupService', inspect, ...forOperators]);
   });
 });

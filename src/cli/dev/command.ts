@@ -12,6 +12,7 @@ import { DevCluster } from './cluster.js';
 import { certificateDirectory, openDevDirectory, type DevDirectory } from './directory.js';
 import { replicaLogLevel } from './log-level.js';
 import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
+import { serveDevPage } from './page/serve.js';
 import { primaryBackupPlan, votingPlan, type DevPlan } from './plan.js';
 import { issueDevCertificates, type DevTls } from './tls.js';
 
@@ -135,8 +136,10 @@ async function startAndWait(
   }
   const stopped = new AbortController();
   const allStopped = cluster.waitUntilStopped().then(() => stopped.abort());
+  const pageLine = await serveDevPage(cluster, plan, stopped.signal);
   if (await cluster.waitUntilReady(AbortSignal.any([stopped.signal, terminal.interrupted]))) {
     terminal.out(readyLine(plan.addresses));
+    terminal.note(pageLine);
     terminal.note(plan.nextSteps);
   }
   await allStopped;

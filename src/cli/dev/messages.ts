@@ -46,6 +46,8 @@ function actionText(action: NextAction, { runningCount, majority }: ClusterSumma
   switch (action.kind) {
     case 'restart':
       return `restart in ${formatDuration(action.delayMs)}${majority === undefined ? ' with empty state' : ''}`;
+    case 'wait':
+      return 'stays down until it is started on the page';
     case 'state-lost':
       return (
         'not restarted, because its votes were in memory: without them it must not return under the same id' +

@@ -19,6 +19,7 @@ export interface DevPlan {
   readonly viewService: ViewServicePlan | undefined;
   /** For status requests. */
   readonly credentials: ClientCredentials;
+  readonly pageTls: DevTls['page'] | undefined;
   /** Returns `serve` with the flags of a replica. */
   readonly serveCommandLine: (id: number, start: 'first' | 'restart') => readonly string[];
   /** Whether a replica may restart under its id (R1). */
@@ -60,6 +61,7 @@ export function votingPlan(options: VotingPlanOptions): DevPlan {
     addresses,
     viewService: undefined,
     credentials: tls?.credentials ?? {},
+    pageTls: tls?.page,
     serveCommandLine: (id, start) => [
       ...['serve', ...serveFlags(options, id)],
       // A restart continues from the rebuilt state.
@@ -146,6 +148,7 @@ export function primaryBackupPlan({
         ...(tls?.viewServiceFlags ?? []),
       ],
     },
+    pageTls: tls?.page,
     serveCommandLine: (id) => [
       ...['serve', '--engine', 'primary-backup', '--id', String(id)],
       ...['--view-service', viewService, '--address', addresses[id - 1] ?? '', ...common],

@@ -1,15 +1,23 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { parseServerMessage } from '../serve/ipc.js';
-import type { ProcessExit, ProcessRun } from './supervisor.js';
+import { parseServerMessage, type DevMessage } from '../serve/ipc.js';
+import type { ProcessExit, ProcessRun, ProcessSignal } from './supervisor.js';
 
 const commandPath = fileURLToPath(new URL('../main.js', import.meta.url));
+
+/** Resumes a paused process when this one exits, even by SIGKILL. It would otherwise keep its ports and its directory for ever. */
+const resumeAfterExit = (pid: number): ChildProcess =>
+  spawn('sh', ['-c', `read line; kill -CONT ${pid}`], {
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore'],
+  }).on('error', () => undefined);
 
 /** Runs a replica or the view service in a child process, which exits when the IPC channel closes. */
 export class ServerProcess implements ProcessRun {
   readonly listening: Promise<boolean>;
   readonly exited: Promise<ProcessExit>;
   #reason: string | undefined;
+  #pauseGuard: ChildProcess | undefined;
   readonly #child: ChildProcess;
 
   /** @param commandLine `serve` or `viewd` with its flags */
@@ -27,8 +35,13 @@ export class ServerProcess implements ProcessRun {
     return this.#child.pid ?? 0;
   }
 
-  signal(signal: 'SIGTERM' | 'SIGKILL'): void {
-    this.#child.kill(signal);
+  signal(signal: ProcessSignal): void {
+    this.#pauseGuard?.kill();
+    if (this.#child.kill(signal) && signal === 'SIGSTOP') this.#pauseGuard = resumeAfterExit(this.pid);
+  }
+
+  send(message: DevMessage): void {
+    this.#child.send(message, () => undefined);
   }
 
   #waitForExit(): Promise<ProcessExit> {
@@ -37,6 +50,7 @@ export class ServerProcess implements ProcessRun {
         resolve({ description, exitCode, reason: this.#reason });
       // `exit` may come before the last IPC message.
       this.#child.once('close', (code, signal) => {
+        this.#pauseGuard?.kill();
         if (signal === null) end(`exited with code ${code ?? 'unknown'}`, code ?? undefined);
         else end(`killed by ${signal}`);
       });

@@ -1,5 +1,8 @@
+import type { ProcessState } from '../../page/protocol.js';
 import type { Clock } from '../../runtime/clock.js';
 import { exitCodes } from '../errors.js';
+import type { DevMessage } from '../serve/ipc.js';
+import { whenAborted } from '../terminal.js';
 
 /** An exit is early if it comes this soon after the start. */
 export const earlyExitMs = 10_000;
@@ -44,6 +47,8 @@ export interface ProcessExit {
   readonly reason: string | undefined;
 }
 
+export type ProcessSignal = 'SIGTERM' | 'SIGKILL' | 'SIGSTOP' | 'SIGCONT';
+
 /** A single run of a supervised process. */
 export interface ProcessRun {
   /** 0 if the process could not be spawned. */
@@ -52,12 +57,15 @@ export interface ProcessRun {
   readonly listening: Promise<boolean>;
   readonly exited: Promise<ProcessExit>;
   /** Has no effect after the exit. */
-  signal(signal: 'SIGTERM' | 'SIGKILL'): void;
+  signal(signal: ProcessSignal): void;
+  send(message: DevMessage): void;
 }
 
 /** The action after an unexpected exit. */
 export type NextAction =
   | { readonly kind: 'restart'; readonly delayMs: number }
+  /** The process was killed on request, and stays down until `resume`. */
+  | { readonly kind: 'wait' }
   /** The process lost state that its peers depend on (R1, R16). */
   | { readonly kind: 'state-lost' }
   /** According to the exit code a restart would fail again. */
@@ -99,6 +107,10 @@ export class SupervisedProcess {
   readonly #stopping = new AbortController();
   #run: ProcessRun;
   #running = true;
+  #state: ProcessState = 'running';
+  /** Exists from `kill` until the next run. Aborts at `resume`. */
+  #hold: AbortController | undefined;
+  #configuration: DevMessage | undefined;
 
   constructor(options: SupervisionOptions) {
     this.name = options.name;
@@ -107,7 +119,9 @@ export class SupervisedProcess {
     const first = options.start();
     this.#run = first;
     this.startFailure = this.#startFailureOf(first);
-    this.stopped = this.#supervise();
+    this.stopped = this.#supervise().then(() => {
+      this.#state = 'ended';
+    });
   }
 
   get pid(): number {
@@ -118,9 +132,46 @@ export class SupervisedProcess {
     return this.#running;
   }
 
+  /** Stays `running` between an unexpected exit and the restart. */
+  get state(): ProcessState {
+    return this.#state;
+  }
+
+  /** Kills the process, and keeps it down until `resume`. Like `pause` and `resume`, returns whether it had an effect. */
+  kill(): boolean {
+    if (!this.#running || this.#state === 'killed') return false;
+    this.#state = 'killed';
+    this.#hold = new AbortController();
+    this.#run.signal('SIGKILL');
+    return true;
+  }
+
+  pause(): boolean {
+    if (!this.#running || this.#hold !== undefined || this.#state === 'paused') return false;
+    this.#state = 'paused';
+    this.#run.signal('SIGSTOP');
+    return true;
+  }
+
+  /** Undoes `kill` or `pause`. */
+  resume(): boolean {
+    if (this.#state !== 'killed' && this.#state !== 'paused') return false;
+    if (this.#state === 'paused') this.#run.signal('SIGCONT');
+    this.#state = this.#state === 'paused' ? 'running' : 'starting';
+    this.#hold?.abort();
+    return true;
+  }
+
+  /** Sends a message to this run and to all later ones. */
+  configure(message: DevMessage): void {
+    this.#configuration = message;
+    this.#run.send(message);
+  }
+
   /** Signals the process and disables restarts. */
   stop(signal: 'SIGTERM' | 'SIGKILL'): void {
     this.#stopping.abort();
+    this.resume();
     if (this.#running) this.#run.signal(signal);
   }
 
@@ -147,14 +198,19 @@ export class SupervisedProcess {
       const [action, nextBackoff] = this.#actionAfter(exit, backoff, clock.now() - startedAtMs);
       backoff = nextBackoff;
       onExit(this, exit, action);
-      if (action.kind !== 'restart') return;
-      await clock.sleep(action.delayMs, this.#stopping.signal);
+      if (action.kind === 'restart') await clock.sleep(action.delayMs, this.#stopping.signal);
+      else if (action.kind === 'wait' && this.#hold !== undefined) await whenAborted(this.#hold.signal);
+      else return;
       if (this.#isStopping()) return;
       startedAtMs = clock.now();
       const next = start();
       this.#run = next;
       this.#running = true;
+      this.#state = 'starting';
+      this.#hold = undefined;
+      if (this.#configuration !== undefined) next.send(this.#configuration);
       void next.listening.then((listens) => {
+        if (listens && this.#state === 'starting') this.#state = 'running';
         if (listens && !this.#isStopping()) onRestarted(this);
       });
     }
@@ -162,6 +218,7 @@ export class SupervisedProcess {
 
   #actionAfter(exit: ProcessExit, backoff: RestartBackoff, uptimeMs: number): [NextAction, RestartBackoff] {
     if (!this.#options.mayRestart) return [{ kind: 'state-lost' }, backoff];
+    if (this.#hold !== undefined) return [{ kind: 'wait' }, backoff];
     if (permanentCodes.includes(exit.exitCode)) return [{ kind: 'permanent-failure' }, backoff];
     const decision = decideRestart(backoff, uptimeMs);
     if (decision.kind === 'stop') return [{ kind: 'too-many-exits' }, backoff];

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
+import type { ServerTls } from '../../server/tls.js';
 
 /** A local cluster with TLS. */
 export interface DevTls {
@@ -7,6 +8,7 @@ export interface DevTls {
   readonly viewServiceFlags: readonly string[];
   /** Flags of `serve`. */
   readonly serveFlags: readonly string[];
+  readonly page: ServerTls;
   /** Those of a client. */
   readonly credentials: ClientCredentials;
   /** The shell command that makes them the defaults of client commands. */
@@ -33,6 +35,7 @@ export async function issueDevCertificates(directory: string): Promise<DevTls> {
   return {
     viewServiceFlags: forClients,
     serveFlags: [...forClients, ...forPeers],
+    page: { cert: file('server.crt'), key: file('server.key'), ca },
     credentials: { tls },
     clientSetup: `export SYNOD_CA=${quoted(tls.ca)} SYNOD_CERT=${quoted(tls.cert)} SYNOD_KEY=${quoted(tls.key)}`,
   };

@@ -13,6 +13,7 @@ import type { Terminal } from '../terminal.js';
 import { parseEndpoint } from '../flags.js';
 import { startFailure } from './failure.js';
 import type { ReadPath } from './flags.js';
+import { linkSwitch } from './link-switch.js';
 import { runServer, type RunningServer, type ServerDefinition } from './run-server.js';
 import {
   checkExposure,
@@ -108,7 +109,7 @@ function votingReplica(
         id,
         peers,
         ...listeners,
-        ...replicaOptions(flags),
+        ...replicaOptions(flags, terminal),
         ...(engine === undefined ? {} : { engine }),
         ...(flags.clusterId === undefined ? {} : { clusterId: flags.clusterId }),
         ...(dataDirectory === undefined ? {} : { dataDirectory }),
@@ -127,7 +128,8 @@ const storageNotice = (id: number, dataDirectory: string | undefined): string =>
       'never restart under the same id without it';
 
 /** Options that do not depend on how the replica finds its cluster. */
-const replicaOptions = (flags: ServeFlags) => ({
+const replicaOptions = (flags: ServeFlags, { parentProcess }: Terminal) => ({
+  ...(parentProcess && { peerInterceptors: linkSwitch(parentProcess) }),
   electionTimeoutMs: flags.electionTimeout,
   ...(flags.advertise === undefined ? {} : { advertise: flags.advertise }),
   rebuild: flags.rebuild ?? false,
@@ -154,7 +156,7 @@ function joiningReplica(flags: ServeFlags, join: readonly string[], terminal: Te
         join,
         peerAddress,
         ...listeners,
-        ...replicaOptions(flags),
+        ...replicaOptions(flags, terminal),
         ...(dataDir === undefined ? {} : { dataDirectory: dataDir }),
         logger: pinoLogger(flags.logLevel, { replica: peerAddress }),
         onFailure,

@@ -29,15 +29,13 @@ export class MethodCounters implements CallObserver {
   }
 }
 
-/** Operations on keys that have ended since the start, through both APIs. */
+/** Operations on keys that have succeeded since the start, through both APIs. */
 export interface OperationTotals {
   readonly reads: number;
   /** Includes all transactions. */
   readonly writes: number;
-  /** Reads and writes with another status than OK. */
-  readonly failures: number;
-  /** Reads and writes in each bucket of `durationBoundsMs`; see `quantile`. */
-  readonly durationCounts: readonly number[];
+  /** Writes, also failed ones, in each bucket of `durationBoundsMs`; see `quantile`. */
+  readonly writeDurations: readonly number[];
 }
 
 const reading = /^(Pipeline\.)?(Get|Range)$/;
@@ -77,13 +75,11 @@ export class CallCounters {
   totals(): OperationTotals {
     const reads = this.#methods.filter(({ method }) => reading.test(method));
     const writes = this.#methods.filter(({ method }) => writing.test(method));
-    const all = [...reads, ...writes];
     return {
-      reads: sum(reads.map(({ ended }) => sum(ended))),
-      writes: sum(writes.map(({ ended }) => sum(ended))),
-      failures: sum(all.map(({ ended }) => sum(ended.subarray(1)))),
-      durationCounts: Array.from({ length: durationBoundsMs.length + 1 }, (_, bucket) =>
-        sum(all.map(({ durationsMs }) => durationsMs.counts[bucket] ?? 0)),
+      reads: sum(reads.map(({ ended }) => ended[status.OK] ?? 0)),
+      writes: sum(writes.map(({ ended }) => ended[status.OK] ?? 0)),
+      writeDurations: Array.from({ length: durationBoundsMs.length + 1 }, (_, bucket) =>
+        sum(writes.map(({ durationsMs }) => durationsMs.counts[bucket] ?? 0)),
       ),
     };
   }

@@ -8,16 +8,16 @@ import type { HandlerHooks } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { ListenerTls } from '../../tls/listener.js';
-import { version } from '../defaults.js';
 import { CallCounters } from '../monitoring/call-counters.js';
 import type { ReplicaTls } from '../tls.js';
 import { etcdServices, serveEtcd } from './etcd.js';
 import { etcdOperatorServices, serveEtcdOperations } from './etcd-operations.js';
 import { checkOn, executeOn } from './execute.js';
 import { Health } from './health.js';
-import { serveInspect } from './inspect.js';
+import { inspectService } from './inspect.js';
 import { keyValueService, serveKeyValue } from './kv.js';
 import { serveMembers } from './members.js';
+import { serveStatusAndPage, type PageSetting } from './page.js';
 import { loadDescriptors, serveReflection } from './reflection.js';
 import { serveSnapshots } from './snapshot.js';
 import { serveWebPages } from './web-pages.js';
@@ -85,6 +85,7 @@ export async function serveClientServices(
   logger: Logger,
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
+  pageSetting: PageSetting,
 ): Promise<Health> {
   const hooks = handlerHooks(logger);
   const calls = new CallCounters();
@@ -106,13 +107,13 @@ export async function serveClientServices(
     serveEtcdOperations(server, replica, access, schemes, realClock, limited);
   }
   serveSnapshots(server, (signal) => replica.save(signal), hooks);
-  serveInspect(server, () => replica.status(), version);
+  const page = serveStatusAndPage({ ...pageSetting, server, replica, access, calls });
   serveMembers(server, replica.memberOperations, hooks);
-  serveWebPages(server, replica);
+  serveWebPages(server, replica, page);
   access?.file.watch();
   return serveReflectionAndHealth(server, [
     keyValueService,
-    'synod.inspect.v1.InspectService',
+    inspectService,
     'synod.snapshot.v1.SnapshotService',
     'synod.members.v1.MembersService',
     ...(offersEtcd ? [...etcdServices, ...etcdOperatorServices] : []),

@@ -1,5 +1,6 @@
 import {
   InspectServiceService as definition,
+  type GetStatusRequest,
   type GetStatusResponse,
   type Leader as LeaderMessage,
   type Peer as PeerMessage,
@@ -11,6 +12,8 @@ import type { LeaderStatus } from '../../replica/engine.js';
 import type { PeerStatus, ReplicaStatus, ViewStatus, VotersStatus } from '../../replica/status.js';
 import { serveUnary } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
+
+export const inspectService = 'synod.inspect.v1.InspectService';
 
 const peerToWire = (peer: PeerStatus): PeerMessage => ({
   replicaId: peer.id,
@@ -47,7 +50,7 @@ const votersToWire = ({ ids, leaving, isSettled, ...voters }: VotersStatus): Vot
   settled: isSettled,
 });
 
-const statusToWire = (status: ReplicaStatus, version: string): GetStatusResponse => {
+export const statusToWire = (status: ReplicaStatus, version: string): Omit<GetStatusResponse, 'activity'> => {
   const refused = (cause: Parameters<typeof status.refusals.get>[0]) => status.refusals.get(cause) ?? 0;
   const { log } = status;
   return {
@@ -89,6 +92,6 @@ const statusToWire = (status: ReplicaStatus, version: string): GetStatusResponse
 };
 
 /** Serves `synod.inspect.v1.InspectService`, from local state alone. */
-export function serveInspect(server: Server, status: () => ReplicaStatus, version: string): void {
-  serveUnary(server, definition.getStatus, () => Promise.resolve(statusToWire(status(), version)));
+export function serveInspect(server: Server, status: (request: GetStatusRequest) => GetStatusResponse): void {
+  serveUnary(server, definition.getStatus, (request) => Promise.resolve(status(request)));
 }

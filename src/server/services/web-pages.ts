@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { apiVersion } from '../../etcd/maintenance.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
@@ -16,8 +16,8 @@ const json = (value: object, status = 200): Page => ({
   text: `${JSON.stringify(value)}\n`,
 });
 
-/** Serves `/health`, `/version` and `/metrics`, as etcd does, on the port for clients. */
-export function serveWebPages(server: Server, replica: ServiceBackend): void {
+/** Serves the live page, and `/health`, `/version` and `/metrics`, as etcd does, on the port for clients. */
+export function serveWebPages(server: Server, replica: ServiceBackend, livePage: RequestListener): void {
   const metrics = new Metrics(replica);
   const pages = new Map<string, () => Page | Promise<Page>>([
     ['/health', () => healthOf(replica)],
@@ -27,14 +27,15 @@ export function serveWebPages(server: Server, replica: ServiceBackend): void {
   const notFound: Page = {
     status: 404,
     type: 'text/plain',
-    text: `There is no such page. The pages are ${[...pages.keys()].join(', ')}.\n`,
+    text: `There is no such page. The pages are /, ${[...pages.keys()].join(', ')}.\n`,
   };
   const answer = async ({ url = '/' }: IncomingMessage, response: ServerResponse) => {
     const { status = 200, type, text } = (await pages.get(url.split('?')[0] ?? '')?.()) ?? notFound;
     response.writeHead(status, { 'content-type': type, 'content-length': Buffer.byteLength(text) }).end(text);
   };
   server.serveHttp((request, response) => {
-    answer(request, response).catch(() => response.destroy());
+    if (/^\/($|\?|page\/)/.test(request.url ?? '')) livePage(request, response);
+    else answer(request, response).catch(() => response.destroy());
   });
 }
 

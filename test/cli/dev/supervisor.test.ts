@@ -14,6 +14,7 @@ class FakeRun implements ProcessRun {
   readonly listening: Promise<boolean>;
   readonly exited: Promise<ProcessExit>;
   readonly signals: string[] = [];
+  readonly messages: unknown[] = [];
   listen!: () => void;
   exit!: (exit: ProcessExit) => void;
 
@@ -23,6 +24,10 @@ class FakeRun implements ProcessRun {
       this.listen = () => resolve(true);
       void this.exited.then(() => resolve(false));
     });
+  }
+
+  send(message: unknown): void {
+    this.messages.push(message);
   }
 
   signal(signal: string): void {
@@ -177,5 +182,35 @@ describe('SupervisedProcess', () => {
     await harness.pass(60_000);
     expect(harness.runs).to.have.length(1);
     expect(harness.run.signals).to.deep.equal([]);
+  });
+});
+
+describe('A process that is killed on request', () => {
+  it('stays down until it is resumed, however often, and keeps its cut links', async () => {
+    const harness = new Harness();
+    const cuts = { kind: 'cut-links' as const, peers: [3] };
+    harness.process.configure(cuts);
+    for (let runs = 1; runs < 8; runs += 1) {
+      harness.process.kill();
+      await harness.exit(killed, 0);
+      harness.clock.advance(60_000);
+      await turns();
+      expect([harness.process.state, harness.runs.length]).to.deep.equal(['killed', runs]);
+      harness.process.resume();
+      await turns();
+      expect(harness.run.messages).to.deep.equal([cuts]);
+    }
+  });
+
+  it('does not start again when it is stopped, or without its state', async () => {
+    for (const mayRestart of [true, false]) {
+      const harness = new Harness({ mayRestart });
+      harness.process.kill();
+      await harness.exit(killed, 0);
+      if (mayRestart) harness.process.stop('SIGTERM');
+      harness.process.resume();
+      await turns();
+      expect([harness.process.state, harness.runs.length]).to.deep.equal(['ended', 1]);
+    }
   });
 });

@@ -43,8 +43,8 @@ describe('the counters of calls', () => {
     expect([...ended('Put').subarray(0, 4)]).to.deep.equal([1, 0, 0, 1]);
     expect(ended('Get')[1]).to.equal(1);
     expect(ended('Pipeline.Put')[0]).to.equal(2);
-    const { durationCounts, ...totals } = calls.totals();
-    expect(totals).to.deep.equal({ reads: 1, writes: 4, failures: 2 });
-    expect(durationCounts.reduce((a, b) => a + b)).to.equal(5);
+    const { writeDurations, ...totals } = calls.totals();
+    expect(totals).to.deep.equal({ reads: 0, writes: 3 });
+    expect(writeDurations.reduce((a, b) => a + b)).to.equal(4);
   });
 });

@@ -17,7 +17,7 @@ describe('a page that fails', () => {
         throw new Error('no status');
       },
     });
-    serveWebPages(server, replica);
+    serveWebPages(server, replica, () => undefined);
     const address = formatAddress(await server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 }));
     const get = (path: string) => fetch(`http://${address}${path}`);
     const failure = await get('/health').catch((error: unknown) => error);
@@ -55,10 +55,10 @@ describe('the pages on the port for clients', () => {
   });
 
   it('are listed in the answer to a request for another one', async () => {
-    const response = await get('/');
+    const response = await get('/other');
     expect([response.status, await response.text()]).to.deep.equal([
       404,
-      'There is no such page. The pages are /health, /version, /metrics.\n',
+      'There is no such page. The pages are /, /health, /version, /metrics.\n',
     ]);
   });
 
@@ -88,6 +88,6 @@ describe('the pages on the port for clients', () => {
       /^HTTP\/1.1 200 OK\r\n/,
     );
     expect(await answerTo('GARBAGE\r\n\r\n')).to.match(/^HTTP\/1.1 400 Bad Request\r\n/);
-    expect(await answerTo('POST / HTTP/1.1\r\n\r\n')).to.include('the client does not speak HTTP/2');
+    expect(await answerTo('PUT / HTTP/1.1\r\n\r\n')).to.include('the client does not speak HTTP/2');
   });
 });

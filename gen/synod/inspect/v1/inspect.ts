@@ -24,6 +24,8 @@ export const protobufPackage = "synod.inspect.v1";
 export const protobufFileName = "synod/inspect/v1/inspect.proto";
 
 export interface GetStatusRequest {
+  /** Requests the field `activity`, with the samples from this Unix time on. */
+  activityFromSecond?: number | undefined;
 }
 
 export interface GetStatusResponse {
@@ -76,7 +78,33 @@ export interface GetStatusResponse {
   /** Address for the other replicas. */
   peerAddress: string;
   /** Absent with the engine primary-backup. */
-  voters: Voters | undefined;
+  voters:
+    | Voters
+    | undefined;
+  /** Absent unless it was requested. */
+  activity: Activity | undefined;
+}
+
+/** Activity is the recent load of a replica, and the resources that it uses. */
+export interface Activity {
+  /** Oldest first, at most 300. */
+  samples: ActivitySample[];
+  residentBytes: number;
+  /**
+   * Use of the file system of the data directory, as measured after an earlier
+   * request. Absent in memory.
+   */
+  diskUsedPercent?: number | undefined;
+}
+
+/** ActivitySample counts the operations on keys that succeeded in one second. */
+export interface ActivitySample {
+  /** Unix time. */
+  second: number;
+  reads: number;
+  writes: number;
+  /** Writes, also failed ones, in each bucket of the duration histograms of /metrics. */
+  writeDurations: number[];
 }
 
 /** Voters are the members that decide; all others are learners. */
@@ -239,11 +267,14 @@ export interface Refusals {
 }
 
 function createBaseGetStatusRequest(): GetStatusRequest {
-  return {};
+  return { activityFromSecond: undefined };
 }
 
 export const GetStatusRequest: MessageFns<GetStatusRequest> = {
-  encode(_: GetStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: GetStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.activityFromSecond !== undefined) {
+      writer.uint32(8).uint64(message.activityFromSecond);
+    }
     return writer;
   },
 
@@ -260,6 +291,14 @@ export const GetStatusRequest: MessageFns<GetStatusRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.activityFromSecond = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -298,6 +337,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     view: undefined,
     peerAddress: "",
     voters: undefined,
+    activity: undefined,
   };
 }
 
@@ -371,6 +411,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.voters !== undefined) {
       Voters.encode(message.voters, writer.uint32(186).fork()).join();
+    }
+    if (message.activity !== undefined) {
+      Activity.encode(message.activity, writer.uint32(194).fork()).join();
     }
     return writer;
   },
@@ -571,6 +614,175 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
 
             message.voters = Voters.decode(reader, reader.uint32());
             continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.activity = Activity.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseActivity(): Activity {
+  return { samples: [], residentBytes: 0, diskUsedPercent: undefined };
+}
+
+export const Activity: MessageFns<Activity> = {
+  encode(message: Activity, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.samples) {
+      ActivitySample.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.residentBytes !== 0) {
+      writer.uint32(16).uint64(message.residentBytes);
+    }
+    if (message.diskUsedPercent !== undefined) {
+      writer.uint32(24).uint32(message.diskUsedPercent);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Activity {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseActivity();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.samples.push(ActivitySample.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.residentBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.diskUsedPercent = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseActivitySample(): ActivitySample {
+  return { second: 0, reads: 0, writes: 0, writeDurations: [] };
+}
+
+export const ActivitySample: MessageFns<ActivitySample> = {
+  encode(message: ActivitySample, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.second !== 0) {
+      writer.uint32(8).uint64(message.second);
+    }
+    if (message.reads !== 0) {
+      writer.uint32(16).uint64(message.reads);
+    }
+    if (message.writes !== 0) {
+      writer.uint32(24).uint64(message.writes);
+    }
+    if (message.writeDurations.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.writeDurations) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ActivitySample {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseActivitySample();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.second = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.reads = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.writes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag === 32) {
+              message.writeDurations.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 34) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.writeDurations.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

@@ -1,0 +1,131 @@
+import { render } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { Frame } from '../protocol.js';
+import { Activity } from './activity.js';
+import { messageOf } from './format.js';
+import { HeadlineView, type Act } from './headline.js';
+import { Keys } from './keys.js';
+import { Replicas } from './replicas.js';
+import { Leases, Members } from './tables.js';
+import { useTheme } from './theme.js';
+import { useCluster, type Connection } from './use-cluster.js';
+import { useStore, type Selection } from './use-store.js';
+import { call, tokenKey } from './wire.js';
+
+function setToken(token: string | undefined): void {
+  if (token === undefined) sessionStorage.removeItem(tokenKey);
+  else sessionStorage.setItem(tokenKey, token);
+  location.reload();
+}
+
+function SignIn() {
+  const [token, setDraft] = useState('');
+  if (!isSecureContext) return <p>The page sends no token, because this connection is not encrypted.</p>;
+  const submit = (event: Event) => {
+    event.preventDefault();
+    setToken(token);
+  };
+  return (
+    <form class="sign-in" onSubmit={submit}>
+      <label class="field">
+        Token
+        <input
+          type="password"
+          required
+          pattern="[!-~]+"
+          onInput={(event) => setDraft(event.currentTarget.value)}
+        />
+      </label>
+      <button class="main">Sign in</button>
+    </form>
+  );
+}
+
+function Store({ frame }: { frame: Frame }) {
+  const [selection, select] = useState<Selection>({ prefix: '', openFolders: [] });
+  const stamp = frame.members.map(({ log, state }) => `${log?.applied ?? 0} ${state}`).join();
+  const frameAtMs = useMemo(() => Date.now(), [frame]);
+  const [store, error] = useStore(selection, stamp);
+  return (
+    <>
+      <Keys store={store} error={error} selection={selection} select={select} />
+      <div class="halves">
+        {store && <Leases store={store} nowMs={frameAtMs} />}
+        <Members frame={frame} />
+      </div>
+    </>
+  );
+}
+
+function titleOf(connection: Connection): string {
+  if (!('frame' in connection)) return 'Synod';
+  const voters = connection.frame.members.filter(({ isVoter }) => isVoter);
+  const serving =
+    connection.kind === 'lost' ? '?' : voters.filter(({ health }) => health === 'serving').length;
+  return `${serving}/${voters.length} Synod`;
+}
+
+function Page() {
+  const [isHeld, setHeld] = useState(false);
+  const [theme, toggleTheme] = useTheme();
+  const [failure, setFailure] = useState('');
+  const connection = useCluster(isHeld);
+  const frame = 'frame' in connection ? connection.frame : undefined;
+  useEffect(() => {
+    document.title = titleOf(connection);
+  }, [connection]);
+  const act: Act = (action) => {
+    setHeld(false);
+    call('dev', action).then(
+      () => setFailure(''),
+      (error: unknown) => setFailure(messageOf(error)),
+    );
+  };
+  return (
+    <>
+      <header class="top">
+        {connection.kind === 'live' && (
+          <a class="skip" href="#keys">
+            Skip to the keys
+          </a>
+        )}
+        <span class="name">Synod</span>
+        {frame && (
+          <span class="where">
+            cluster <code>{frame.clusterId.slice(0, 8)}</code>, engine {frame.engine},{' '}
+            {frame.host.kind === 'dev' ? 'run by synod dev' : `seen from replica ${frame.host.id}`}
+          </span>
+        )}
+        <div class="tools">
+          {frame && (
+            <button class={isHeld ? 'main' : ''} onClick={() => setHeld(!isHeld)}>
+              {isHeld ? 'Held: go on' : 'Hold the picture'}
+            </button>
+          )}
+          <button onClick={toggleTheme}>{theme.isDark ? 'Light' : 'Dark'}</button>
+          {sessionStorage.getItem(tokenKey) !== null && (
+            <button onClick={() => setToken(undefined)}>Sign out</button>
+          )}
+        </div>
+      </header>
+      <main>
+        <HeadlineView connection={connection} act={act} />
+        {connection.kind === 'refused' && connection.refusal.status === 401 && <SignIn />}
+        {failure !== '' && (
+          <p class="error" role="alert">
+            {failure}
+          </p>
+        )}
+        {frame && (
+          <div inert={connection.kind === 'lost'}>
+            <Replicas frame={frame} theme={theme} isLive={connection.kind === 'live' && !isHeld} act={act} />
+            <Activity frame={frame} theme={theme} />
+            <Store frame={frame} />
+          </div>
+        )}
+      </main>
+    </>
+  );
+}
+
+render(<Page />, document.getElementById('page') ?? document.body);

@@ -1,0 +1,202 @@
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { DevControls, Frame, MemberView } from '../protocol.js';
+import { counted, megabytes, messageOf, number, timeOfDay } from './format.js';
+import type { Act } from './headline.js';
+import { Network } from './network.js';
+import { Strips } from './strips.js';
+import type { Theme } from './theme.js';
+import { call } from './wire.js';
+
+interface RowProps {
+  readonly member: MemberView;
+  readonly frame: Frame;
+  readonly act: Act;
+}
+
+function FaultButtons({ member: { id, process }, frame, act }: RowProps) {
+  if (process === undefined) return <small class="acts">not run by synod dev</small>;
+  if (process === 'ended') return <small class="acts">cannot start again</small>;
+  const button = (kind: 'kill' | 'pause' | 'start' | 'isolate' | 'reconnect', verb: string) => (
+    <button
+      class={kind === 'start' || kind === 'reconnect' ? 'start' : ''}
+      aria-label={`${verb} replica ${id}`}
+      onClick={() => act({ kind, id })}
+    >
+      {verb}
+    </button>
+  );
+  const links = frame.links.filter(({ ends }) => ends.includes(id));
+  const isKilled = process === 'killed';
+  const canCut = !isKilled && frame.majority !== undefined && links.length > 0;
+  return (
+    <div class="acts">
+      {canCut &&
+        (links.every(({ state }) => state === 'cut')
+          ? button('reconnect', 'Heal')
+          : button('isolate', 'Cut off'))}
+      {!isKilled && (process === 'paused' ? button('start', 'Resume') : button('pause', 'Pause'))}
+      {isKilled ? button('start', 'Start') : button('kill', 'Kill')}
+    </div>
+  );
+}
+
+function Row(props: RowProps) {
+  const { id, state, health, isLeader, log, slotsBehind, diskPercent, memoryBytes } = props.member;
+  const position =
+    log === undefined ? '' : health === 'serving' ? 'up to date' : `${counted(log.applied, 'slot')} applied`;
+  return (
+    <li class="replica">
+      <div class="who">
+        <h3>Replica {id}</h3>
+        <span class={`part ${isLeader ? 'leads' : health}`}>{state}</span>
+      </div>
+      <canvas class="strip" data-replica={id} aria-hidden="true" />
+      <div class="facts">
+        <div>
+          {slotsBehind > 0 ? <b class="behind">{counted(slotsBehind, 'slot')} behind</b> : <b>{position}</b>}
+        </div>
+        <div>
+          {diskPercent !== undefined && (
+            <span>
+              disk <b>{diskPercent} %</b>{' '}
+            </span>
+          )}
+          {memoryBytes !== undefined && (
+            <span>
+              memory <b>{megabytes(memoryBytes)}</b>
+            </span>
+          )}
+        </div>
+      </div>
+      {props.frame.host.kind === 'dev' && <FaultButtons {...props} />}
+    </li>
+  );
+}
+
+function DevTools({ dev, act, write }: { dev: DevControls; act: Act; write: (() => void) | undefined }) {
+  return (
+    <div class="tools">
+      <label>
+        Load{' '}
+        <select
+          value={dev.writesPerSecond}
+          onChange={(event) => act({ kind: 'load', writesPerSecond: Number(event.currentTarget.value) })}
+        >
+          {[0, 8, 400].map((rate) => (
+            <option key={rate} value={rate}>
+              {rate === 0 ? 'none' : `${rate} writes/s`}
+            </option>
+          ))}
+        </select>
+      </label>
+      {write && <button onClick={write}>Write a key</button>}
+      <button
+        class={dev.demo ? '' : 'main'}
+        disabled={!dev.demo && dev.demoObstacle !== ''}
+        onClick={() => act({ kind: dev.demo ? 'stop-demo' : 'start-demo' })}
+      >
+        {dev.demo ? 'Stop the minute' : 'Play a minute of failures'}
+      </button>
+    </div>
+  );
+}
+
+function Caption({
+  dev: { demo, demoObstacle, writesPerSecond },
+  note,
+}: {
+  dev: DevControls;
+  note: string | undefined;
+}) {
+  const invitation = `This is your own cluster: kill, pause and cut what you like.${writesPerSecond === 0 ? ' Choose a load to see it work.' : ''} ${demoObstacle}`;
+  return (
+    <p class={demo || note ? 'caption' : 'caption idle'}>
+      {demo && <span class="time">0:{String(demo.second).padStart(2, '0')}</span>}
+      <span role="status">{demo?.text ?? note ?? invitation}</span>
+      {demo && <span class="progress" style={`transform:scaleX(${demo.second / 60})`} />}
+    </p>
+  );
+}
+
+/** Writes a key, and describes the result for some seconds. */
+function useSampleWrite() {
+  const [result, setResult] = useState<{ note?: string; slot?: number }>({});
+  useEffect(() => {
+    const timer = setTimeout(() => result.note && setResult({}), 12_000);
+    return () => clearTimeout(timer);
+  }, [result]);
+  const write = () => {
+    call('write', { key: 'demo-greeting', value: `hello at ${timeOfDay(Date.now())}` }).then(
+      ({ slot }) =>
+        setResult({
+          slot,
+          note: `Wrote demo-greeting. Every replica that has applied the marked slot, ${number(slot)}, has the new value.`,
+        }),
+      (error: unknown) => setResult({ note: messageOf(error) }),
+    );
+  };
+  return { ...result, write };
+}
+
+export function Replicas({
+  frame,
+  theme,
+  isLive,
+  act,
+}: {
+  frame: Frame;
+  theme: Theme;
+  isLive: boolean;
+  act: Act;
+}) {
+  const { members, host, points } = frame;
+  const dev = host.kind === 'dev' ? host : undefined;
+  const hasLog = frame.majority !== undefined;
+  const { note, slot, write } = useSampleWrite();
+  const root = useRef<HTMLDivElement>(null);
+  const strips = useMemo(() => new Strips(), []);
+  useEffect(() => {
+    const element = root.current;
+    if (element === null) return undefined;
+    const sizes = new ResizeObserver(() => strips.show(element, { members, theme, markedSlot: slot }));
+    sizes.observe(element);
+    return () => sizes.disconnect();
+  }, [members, theme, slot]);
+  return (
+    <section id="replicas" aria-labelledby="replicas-title">
+      <header>
+        <h2 id="replicas-title">{hasLog ? 'Replicas and their log' : 'Replicas'}</h2>
+        {dev && <DevTools dev={dev} act={act} write={hasLog ? write : undefined} />}
+      </header>
+      {dev && <Caption dev={dev} note={note} />}
+      <div class={members.length > 5 ? 'agreement many' : 'agreement'}>
+        <Network
+          frame={frame}
+          isBusy={isLive && (points.at(-1)?.writes ?? 0) > 0}
+          act={dev && hasLog ? act : undefined}
+        />
+        <div class={dev ? 'log' : 'log calm'} ref={root}>
+          {hasLog && (
+            <div class="axis">
+              <span>Slot</span>
+              <canvas aria-hidden="true" />
+            </div>
+          )}
+          <ol>
+            {members.map((member) => (
+              <Row key={member.id} member={member} frame={frame} act={act} />
+            ))}
+          </ol>
+          {hasLog && (
+            <ul class="legend" aria-label="States of a slot">
+              <li class="accepted">accepted</li>
+              <li>decided by a majority</li>
+              <li class="applied">applied</li>
+              <li class="compacted">compacted</li>
+            </ul>
+          )}
+        </div>
+      </div>
+    </section>
+  );
+}

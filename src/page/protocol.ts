@@ -1,0 +1,185 @@
+// The JSON between the page and its server. Both come from one build, so the format may change with any release.
+
+/** Bytes as a string with one code unit for each byte. */
+export type Binary = string;
+
+export type Level = 'ok' | 'warn' | 'bad';
+
+export interface Headline {
+  readonly level: Level;
+  readonly sentence: string;
+  /** How many replicas may fail; empty if the store does not serve. */
+  readonly tolerance: string;
+  readonly advice: string;
+  readonly command?: string | undefined;
+}
+
+/** The first slot behind each part of a log. */
+export interface LogEnds {
+  readonly compacted: number;
+  readonly applied: number;
+  readonly decided: number;
+  readonly accepted: number;
+}
+
+export type ProcessState = 'starting' | 'running' | 'paused' | 'killed' | 'ended';
+
+export interface MemberView {
+  readonly id: number;
+  /** The address for clients; empty if it is unknown. */
+  readonly address: string;
+  readonly isVoter: boolean;
+  readonly health: 'serving' | 'impaired' | 'down';
+  /** For instance `leads` or `cut off`. */
+  readonly state: string;
+  readonly isLeader: boolean;
+  /** The last reported; undefined without a report or without a log. */
+  readonly log: LogEnds | undefined;
+  readonly slotsBehind: number;
+  readonly incarnation: string;
+  readonly diskPercent: number | undefined;
+  readonly memoryBytes: number | undefined;
+  /** Only for processes of `synod dev`. One that has `ended` cannot be started. */
+  readonly process: ProcessState | undefined;
+}
+
+export type Pair = readonly [number, number];
+
+export interface LinkView {
+  readonly ends: Pair;
+  /** `broken`: both ends run without contact. `cut`: by `synod dev`. `down`: an end does not answer. */
+  readonly state: 'up' | 'broken' | 'cut' | 'down';
+}
+
+/** The requests of all replicas in one second. */
+export interface PlotPoint {
+  readonly second: number;
+  readonly reads: number;
+  readonly writes: number;
+  readonly medianMs: number | null;
+  readonly p99Ms: number | null;
+}
+
+export interface ClusterEvent {
+  readonly atMs: number;
+  readonly kind: 'failure' | 'leader' | 'other';
+  readonly text: string;
+}
+
+export interface ClusterView {
+  readonly clusterId: string;
+  readonly engine: string;
+  readonly headline: Headline;
+  /** Undefined for primary/backup. */
+  readonly majority: number | undefined;
+  readonly isDurable: boolean;
+  readonly members: readonly MemberView[];
+  readonly links: readonly LinkView[];
+}
+
+export interface DevControls {
+  readonly kind: 'dev';
+  readonly writesPerSecond: number;
+  /** Why the scripted minute cannot run; empty if it can. */
+  readonly demoObstacle: string;
+  readonly demo: { readonly second: number; readonly text: string } | undefined;
+}
+
+export type Host = DevControls | { readonly kind: 'replica'; readonly id: number };
+
+/** One event of the stream. */
+export interface Frame extends ClusterView {
+  readonly host: Host;
+  /** All in the first frame, later those that may have changed. */
+  readonly points: readonly PlotPoint[];
+  /** Newest first. */
+  readonly events: readonly ClusterEvent[];
+}
+
+export interface StoreQuery {
+  /** Empty for the tree. */
+  readonly prefix: Binary;
+  readonly openFolders: readonly Binary[];
+  readonly key?: Binary | undefined;
+  /** The version of the key to return. Default: the newest. */
+  readonly revision?: number | undefined;
+  readonly changesAfter: number;
+}
+
+export type KeyRow = { readonly key: Binary; readonly depth: number } & (
+  | { readonly kind: 'key'; readonly preview: Binary }
+  | { readonly kind: 'folder'; readonly count: number; readonly hasMore: boolean }
+);
+
+export interface KeyDetail {
+  readonly key: Binary;
+  /** The start of the value, if `valueBytes` is larger. */
+  readonly value: Binary;
+  readonly valueBytes: number;
+  /** The revision of `value`. */
+  readonly revision: number;
+  readonly newestRevision: number;
+  readonly createRevision: number;
+  readonly version: number;
+  readonly lease: string | undefined;
+  readonly isWritable: boolean;
+  readonly history: readonly { readonly revision: number; readonly preview: Binary }[];
+}
+
+export type KeyChange = { readonly key: Binary; readonly revision: number } & (
+  | { readonly kind: 'put'; readonly preview: Binary }
+  | { readonly kind: 'delete' }
+  /** Changes of one folder or key. */
+  | { readonly kind: 'many'; readonly count: number }
+);
+
+export interface LeaseView {
+  readonly id: string;
+  readonly ttlSeconds: number;
+  readonly remainingMs: number;
+  readonly keys: readonly Binary[];
+  readonly hasMoreKeys: boolean;
+  readonly lock: { readonly name: Binary; readonly isHeld: boolean } | undefined;
+}
+
+export interface StoreView {
+  readonly replica: number;
+  readonly revision: number;
+  readonly keyCount: number;
+  /** Why this user cannot write now; empty if writes are possible. */
+  readonly writeObstacle: string;
+  readonly rows: readonly KeyRow[];
+  readonly hasMoreRows: boolean;
+  readonly detail: KeyDetail | undefined;
+  /** Newest first. */
+  readonly changes: readonly KeyChange[];
+  readonly leases: readonly LeaseView[];
+  readonly hasMoreLeases: boolean;
+}
+
+export interface KeyWrite {
+  readonly key: Binary;
+  /** Null deletes the key. */
+  readonly value: Binary | null;
+  /** The revision that the key must have; 0 if it must not exist. Default: any. */
+  readonly ifRevision?: number | undefined;
+}
+
+export interface Written {
+  readonly revision: number;
+  /** The write is in this slot or in an earlier one. */
+  readonly slot: number;
+}
+
+export type DevAction =
+  | { readonly kind: 'kill' | 'pause' | 'start' | 'isolate' | 'reconnect'; readonly id: number }
+  | { readonly kind: 'cut' | 'heal'; readonly ends: Pair }
+  | { readonly kind: 'load'; readonly writesPerSecond: number }
+  | { readonly kind: 'restore' | 'start-demo' | 'stop-demo' };
+
+/** Request and reply of `POST /page/NAME`. */
+export interface Calls {
+  readonly read: [StoreQuery, StoreView];
+  readonly write: [KeyWrite, Written];
+  readonly dev: [DevAction, object];
+}

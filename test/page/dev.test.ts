@@ -1,0 +1,138 @@
+import { expect } from 'chai';
+import { Clerk } from '../../src/client/clerk.js';
+import { killCommands } from '../processes/command.js';
+import { devCluster, isRunning, replicasIn, type DevCluster } from '../processes/dev-cluster.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { freePorts } from '../support/free-ports.js';
+import { until } from '../support/until.js';
+import { useBrowser } from './browser.js';
+import { click, inspect, inspectHeld, shows } from './live-page.js';
+
+const healthy = '3 of 3 replicas serve. One may fail.';
+const degraded = '2 of 3 replicas serve. None may fail now.';
+
+describe('the page of synod dev', function () {
+  this.timeout(300_000);
+  const open = useBrowser();
+  let directory: TemporaryDirectory;
+  let cluster: DevCluster;
+  let clerk: Clerk;
+
+  before(async () => {
+    directory = await temporaryDirectory();
+    cluster = await devCluster(await freePorts(3), directory.path, ['--election-timeout', '400ms'], 60_000);
+    clerk = new Clerk({ endpoints: cluster.addresses });
+  });
+  after(async () => {
+    await clerk.close();
+    await killCommands();
+    await directory.remove();
+  });
+
+  const openPage = async () => {
+    const [url] = await cluster.dev.printed('stderr', /http:\S+(?=\n)/);
+    expect(url).to.equal(`http://127.0.0.1:${cluster.ports[0]! + 99}/`);
+    const tab = await open(url);
+    await shows(tab.page, 'h1', healthy);
+    return tab;
+  };
+  const pidOf = (id: number) => replicasIn(cluster.dev.stdout).findLast((replica) => replica.id === id)!.pid;
+
+  it('creates, follows, edits and deletes a key, and overwrites no change by accident', async () => {
+    const tab = await openPage();
+    const { page } = tab;
+    const editor = page.getByRole('textbox', { name: 'Value' });
+    await shows(page, '#keys', 'No keys yet');
+    await inspectHeld(tab, 'empty');
+    await click(page, 'New key');
+    await page.getByLabel('Full name of the key').fill('config/größe');
+    await editor.fill('<b>één</b>');
+    await page.keyboard.press('Control+Enter');
+    await shows(page, '.value pre', '<b>één</b>');
+    expect(await clerk.get('config/größe')).to.equal('<b>één</b>');
+
+    await click(page, /^config\/ 1/);
+    await click(page, 'Edit');
+    await editor.fill('mine');
+    await clerk.put('config/größe', 'theirs');
+    const lock = await clerk.lock('locks/reindex');
+    await shows(page, '.changes', 'theirs');
+    await shows(page, '#leases', 'holds the lock locks/reindex');
+    await click(page, 'Save');
+    await shows(page, '.result', 'Not written: the key was changed meanwhile.');
+    expect(await clerk.get('config/größe')).to.equal('theirs');
+    await inspectHeld(tab, 'conflict');
+    await lock.release();
+    await click(page, /^Overwrite revision/);
+    await shows(page, '.value pre', 'mine');
+    await click(page, /^revision \d+ theirs/);
+    await shows(page, '.value pre', 'theirs');
+
+    await page.getByRole('button', { name: /^config\/ 1/ }).focus();
+    await page.keyboard.press('ArrowDown');
+    await page.keyboard.press('Enter');
+    await shows(page, '.value pre', 'mine');
+    await click(page, 'Delete');
+    await click(page, 'Delete on all replicas');
+    await shows(page, '.result', 'Deleted in revision');
+    expect(await clerk.get('config/größe')).to.equal('');
+  });
+
+  it('has the right sentence while replicas are killed, cut off, paused and healed', async () => {
+    const tab = await openPage();
+    const { page } = tab;
+    const after = async (button: string, sentence: string) => {
+      await click(page, button);
+      await shows(page, 'h1', sentence);
+    };
+    await page.getByRole('combobox').selectOption('8');
+    await shows(page, 'figcaption', /writes [1-9]/);
+
+    await after('Kill replica 1', degraded);
+    await shows(page, '.replica', /Replica 1killed[\d,]+ slots behind/);
+    expect(isRunning(pidOf(1))).to.equal(false);
+    await until(
+      'the title has the count',
+      60_000,
+      async () => (await page.title()) === '2/3 Synod' || undefined,
+    );
+    await inspectHeld(tab, 'killed');
+    await after('Pause replica 2', 'The store does not serve.');
+    await shows(page, '#keys', 'the replica does not serve now');
+    await inspectHeld(tab, 'no-majority');
+    await after('Resume replica 2', degraded);
+    await after('Start replica 1', healthy);
+
+    await after('Cut off replica 3', degraded);
+    await shows(page, '.headline', 'Replica 3 cannot reach the leader');
+    await shows(page, '.replica', /Replica 3cut off[\d,]+ slots behind/);
+    await inspectHeld(tab, 'cut-off');
+    await after('Cut the link between replicas 1 and 2', 'The store does not serve.');
+    await shows(page, '.headline', 'no 2 of them reach each other');
+    await after('Heal the link between replicas 1 and 2', degraded);
+    await after('Heal replica 3', healthy);
+    await inspectHeld(tab, 'healed');
+  });
+
+  it('plays the minute, and undoes its faults when it is stopped', async () => {
+    const { page } = await openPage();
+    await click(page, 'Play a minute of failures');
+    await shows(page, '.caption', 'is killed');
+    await shows(page, '.part', 'killed');
+    await click(page, 'Stop the minute');
+    await shows(page, '.caption', 'This is your own cluster');
+    await shows(page, 'h1', healthy);
+  });
+
+  it('reports the end of dev, which leaves no paused replica behind', async () => {
+    const tab = await openPage();
+    await clerk.close();
+    await click(tab.page, 'Pause replica 2');
+    await shows(tab.page, '.part', 'paused');
+    cluster.dev.kill('SIGKILL');
+    await shows(tab.page, 'h1', 'synod dev does not answer.');
+    await inspect(tab, 'ended');
+    // Resolves when all replicas have closed the output that they share with `dev`.
+    await cluster.dev.exited;
+  });
+});
