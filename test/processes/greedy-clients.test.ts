@@ -26,7 +26,11 @@ const maxWindow = 2 ** 31 - 1;
 function startCluster(ports: readonly number[], directory: string) {
   const script = `ulimit -n ${descriptorLimit}; timeout 0.5 cat /dev/zero >&2; exec "$@"`;
   const command = [process.execPath, commandPath, ...devFlags(ports, directory)];
-  return spawn('sh', ['-c', script, 'sh', ...command], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const env = {
+    ...process.env,
+    NODE_OPTIONS: `--import=${new URL('collect-garbage.js', import.meta.url).href}`,
+  };
+  return spawn('sh', ['-c', script, 'sh', ...command], { env, stdio: ['ignore', 'pipe', 'pipe'] });
 }
 
 const residentMiB = (pids: readonly number[]): number =>
@@ -118,8 +122,12 @@ describe('A cluster with clients that use up all they can', () => {
           `${answered} of the others; ${Math.round(beforeMiB)} MiB before, ${Math.round(duringMiB)} MiB meanwhile`,
       );
       expect(p99).to.be.lessThan(1000);
-      // Node.js collects garbage some seconds after the last work.
-      await until('the memory is released', 30_000, () => residentMiB(pids) <= 1.5 * beforeMiB || undefined);
+      await until('the memory is released', 30_000, async () => {
+        for (const pid of pids) process.kill(pid, 'SIGUSR2');
+        await sleep(1000);
+        return residentMiB(pids) <= 1.5 * beforeMiB || undefined;
+      });
+      console.log(`    ${Math.round(residentMiB(pids))} MiB afterwards`);
       expect(replicasIn(stdout).map(({ pid }) => pid)).to.deep.equal(pids);
     } finally {
       for (const socket of sockets) socket.destroy();
