@@ -39,6 +39,7 @@ const votingOnly = new Map<string, UnsupportedFlag>([
       explanation: 'its address for clients is its name; set it with --address instead',
     },
   ],
+  ['spares', { flag: '--spares', explanation: 'all servers but two are spares; use --replicas instead' }],
   ['dataDir', { flag: '--data-dir', explanation: 'it keeps all state in memory; omit the flag' }],
   [
     'rebuild',

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { realClock } from '../../nodejs/clock.js';
 import { CommandFailure, exitCodes, type FailureKind } from '../errors.js';
 import { StatusClient } from '../../status/client.js';
-import type { DevPlan } from './plan.js';
+import type { DevPlan, SparePlan } from './plan.js';
 import { ServerProcess } from './server-process.js';
 import { SupervisedProcess, type ProcessExit, type NextAction } from './supervisor.js';
 
@@ -64,10 +64,23 @@ export class DevCluster {
     // Before the replicas: if another view service occupied the address, they would join its views.
     if (this.#viewService !== undefined) await requireStarted(this.#viewService);
     if (this.#stopping.signal.aborted) return;
-    this.#replicas = this.#options.plan.addresses.map((address, index) =>
-      this.#startReplica(index + 1, address),
-    );
+    const { addresses, spares } = this.#options.plan;
+    this.#replicas = [
+      ...addresses.map((address, index) => this.#startFounder(index + 1, address)),
+      ...spares.filter(({ isNew }) => !isNew).map((spare) => this.#startSpare(spare)),
+    ];
     await Promise.all(this.#replicas.map(({ process }) => requireStarted(process)));
+  }
+
+  /** Starts the new spares one after the other, and yields each when it has joined. The cluster must be ready. @throws CommandFailure */
+  async *joinSpares(): AsyncGenerator<DevReplica> {
+    for (const spare of this.#options.plan.spares) {
+      if (!spare.isNew || this.#stopping.signal.aborted) continue;
+      const replica = this.#startSpare(spare);
+      this.#replicas = [...this.#replicas, replica];
+      await requireStarted(replica.process);
+      yield replica;
+    }
   }
 
   /** Resolves to true once the cluster is ready, or to false after `signal` aborts. */
@@ -123,19 +136,48 @@ export class DevCluster {
     });
   }
 
-  #startReplica(id: number, address: string): DevReplica {
-    const { plan, onReplicaExit, onReplicaRestarted } = this.#options;
+  #startFounder(id: number, address: string): DevReplica {
     const starts: ('first' | 'restart')[] = ['first'];
-    const process: SupervisedProcess = new SupervisedProcess({
-      name: `replica ${id}`,
+    return this.#startReplica(
+      `replica ${id}`,
       address,
-      mayRestart: plan.mayRestart,
-      start: () => new ServerProcess(plan.serveCommandLine(id, starts.pop() ?? 'restart')),
-      clock: realClock,
-      onExit: (_, exit, action) => onReplicaExit({ id, process }, exit, action),
-      onRestarted: () => onReplicaRestarted({ id, process }),
-    });
-    return { id, process };
+      () => this.#options.plan.serveCommandLine(id, starts.pop() ?? 'restart'),
+      id,
+    );
+  }
+
+  #startSpare({ address, commandLine }: SparePlan): DevReplica {
+    return this.#startReplica(`replica at ${address}`, address, () => commandLine);
+  }
+
+  /** A spare gets its id from the cluster, and another one after it has lost its directory. */
+  #startReplica(
+    name: string,
+    address: string,
+    commandLine: () => readonly string[],
+    firstId = 0,
+  ): DevReplica {
+    const { plan, onReplicaExit, onReplicaRestarted } = this.#options;
+    const runs: ServerProcess[] = [];
+    const replica: DevReplica = {
+      get id() {
+        return runs.findLast(({ id }) => id !== undefined)?.id ?? firstId;
+      },
+      process: new SupervisedProcess({
+        name,
+        address,
+        mayRestart: plan.mayRestart,
+        start: () => {
+          const run = new ServerProcess(commandLine());
+          runs.push(run);
+          return run;
+        },
+        clock: realClock,
+        onExit: (_, exit, action) => onReplicaExit(replica, exit, action),
+        onRestarted: () => onReplicaRestarted(replica),
+      }),
+    };
+    return replica;
   }
 }
 

@@ -14,10 +14,12 @@ import { replicaLogLevel } from './log-level.js';
 import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
 import { serveDevPage } from './page/serve.js';
 import { primaryBackupPlan, votingPlan, type DevPlan } from './plan.js';
+import { enableReplacement, existingSpares } from './spares.js';
 import { issueDevCertificates, type DevTls } from './tls.js';
 
 export interface DevFlags {
   readonly replicas: number;
+  readonly spares: number;
   /** Default: that of the data directory. */
   readonly engine?: AnyEngineName;
   readonly electionTimeout: number;
@@ -66,7 +68,12 @@ async function runVotingCluster(
   try {
     const { clusterId, engine } = data;
     const tls = await tlsOf(flags);
-    const plan = votingPlan({ ...flags, addresses, clusterId, engine, dataDirectory, rebuild, tls });
+    const existing = await existingSpares(dataDirectory);
+    const spareCount = Math.max(flags.spares, ...existing.map((index) => index + 1));
+    const spares = replicaAddresses({ ...flags, replicas: replicas + spareCount })
+      .slice(replicas)
+      .map((address, index) => ({ address, isNew: !existing.includes(index) }));
+    const plan = votingPlan({ ...flags, addresses, spares, clusterId, engine, dataDirectory, rebuild, tls });
     return await runCluster(plan, terminal);
   } finally {
     await data.close();
@@ -138,6 +145,15 @@ async function startAndWait(
   const allStopped = cluster.waitUntilStopped().then(() => stopped.abort());
   const pageLine = await serveDevPage(cluster, plan, stopped.signal);
   if (await cluster.waitUntilReady(AbortSignal.any([stopped.signal, terminal.interrupted]))) {
+    for await (const { id, process } of cluster.joinSpares()) {
+      terminal.out(replicaLine(id, process.pid, process.address));
+    }
+    if (plan.spares.some(({ isNew }) => isNew))
+      await enableReplacement(
+        cluster.replicas.map(({ process }) => process.address),
+        plan.credentials,
+        terminal,
+      );
     terminal.out(readyLine(plan.addresses));
     terminal.note(pageLine);
     terminal.note(plan.nextSteps);

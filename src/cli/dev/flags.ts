@@ -5,6 +5,7 @@ import {
   logLevelOption,
   parseDirectory,
   parseId,
+  parseWholeNumber,
   portOption,
   replicasOption,
   withUsageError,
@@ -20,6 +21,9 @@ export const defaultDirectory = 'data';
 
 export const devOptions = (): Option[] => [
   replicasOption('number of replicas').default(defaultReplicaCount),
+  new Option('--spares <count>', 'further replicas, which do not vote until they replace a lost one')
+    .default(0)
+    .argParser(withUsageError((text) => parseWholeNumber(text, 0, 15))),
   engineOption(),
   electionTimeoutOption(),
   pingIntervalOption(),

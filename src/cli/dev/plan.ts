@@ -9,12 +9,14 @@ import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 import { replicaDirectory } from './directory.js';
 import { defaultDirectory } from './flags.js';
 import { faultToleranceText, nextSteps } from './messages.js';
+import { spareDirectory } from './spares.js';
 import type { DevTls } from './tls.js';
 
 /** Processes and messages of a cluster that `dev` runs. */
 export interface DevPlan {
   /** Addresses of the replicas for clients, in order of their ids, which start at 1. */
   readonly addresses: readonly string[];
+  readonly spares: readonly SparePlan[];
   /** Undefined unless the engine is primary/backup. */
   readonly viewService: ViewServicePlan | undefined;
   /** For status requests. */
@@ -34,6 +36,14 @@ export interface DevPlan {
   readonly nextSteps: string;
 }
 
+/** A replica that joins the cluster as a learner. */
+export interface SparePlan {
+  readonly address: string;
+  /** Whether it has no directory yet. */
+  readonly isNew: boolean;
+  readonly commandLine: readonly string[];
+}
+
 export interface ViewServicePlan {
   readonly address: string;
   /** `viewd` with its flags. */
@@ -42,6 +52,7 @@ export interface ViewServicePlan {
 
 export interface VotingPlanOptions {
   readonly addresses: readonly string[];
+  readonly spares?: readonly Omit<SparePlan, 'commandLine'>[];
   readonly clusterId: string;
   readonly engine: EngineName;
   readonly electionTimeout: number;
@@ -54,11 +65,15 @@ export interface VotingPlanOptions {
 }
 
 export function votingPlan(options: VotingPlanOptions): DevPlan {
-  const { addresses, dataDirectory, rebuild, tls } = options;
+  const { addresses, dataDirectory, rebuild, tls, spares = [] } = options;
   const majority = majorityOf(addresses.length);
   const storage = dataDirectory === undefined ? 'all data in memory' : `data directory ${dataDirectory}`;
   return {
     addresses,
+    spares: spares.map((spare, index) => ({
+      ...spare,
+      commandLine: ['serve', ...spareFlags(options, spare.address, index)],
+    })),
     viewService: undefined,
     credentials: tls?.credentials ?? {},
     pageTls: tls?.page,
@@ -73,12 +88,18 @@ export function votingPlan(options: VotingPlanOptions): DevPlan {
     startupNotice: `${faultToleranceText(addresses.length)}; ${storage}`,
     nextSteps: nextSteps(
       endpointsFlag(addresses),
-      addresses.length > majority
-        ? 'then kill a replica with kill -9 PID, and read the key again'
-        : undefined,
+      addresses.length > majority ? failureToTry(options) : undefined,
       tls?.clientSetup,
     ),
   };
+}
+
+function failureToTry({ addresses: { length }, spares = [], dataDirectory }: VotingPlanOptions): string {
+  if (!spares.some(({ isNew }) => isNew))
+    return 'then kill a replica with kill -9 PID, and read the key again';
+  const deletion =
+    dataDirectory === undefined ? '' : `delete ${replicaDirectory(dataDirectory, length)} and `;
+  return `then ${deletion}kill replica ${length}: a spare takes its place`;
 }
 
 /**
@@ -89,18 +110,32 @@ const isReady = (running: readonly EndpointStatus[], majority: number): boolean 
   running.length >= majority && running.every((status) => status.reachable && status.serving);
 
 function serveFlags(options: VotingPlanOptions, id: number): string[] {
-  const { addresses, clusterId, engine, electionTimeout, logLevel, dataDirectory, tls } = options;
+  const { addresses, clusterId, engine, dataDirectory } = options;
   const peers = addresses.map((address, index) => `${index + 1}=${peerAddressOf(address)}`).join(',');
-  const storage =
-    dataDirectory === undefined ? ['--in-memory'] : ['--data-dir', replicaDirectory(dataDirectory, id)];
   return [
     ...['--id', String(id), '--peers', peers, '--listen', addresses[id - 1] ?? '', '--cluster-id', clusterId],
-    ...['--engine', engine, '--log-level', logLevel],
-    ...['--election-timeout', `${electionTimeout}ms`],
-    ...storage,
-    ...(tls?.serveFlags ?? []),
+    ...['--engine', engine],
+    ...processFlags(options, dataDirectory && replicaDirectory(dataDirectory, id)),
   ];
 }
+
+function spareFlags(options: VotingPlanOptions, own: string, index: number): string[] {
+  const { addresses, spares = [], dataDirectory } = options;
+  const others = [...addresses, ...spares.map(({ address }) => address)].filter((address) => address !== own);
+  return [
+    ...['--join', others.map((address) => peerAddressOf(address)).join(','), '--listen', own],
+    ...processFlags(options, dataDirectory && spareDirectory(dataDirectory, index)),
+  ];
+}
+
+const processFlags = (
+  { electionTimeout, logLevel, tls }: VotingPlanOptions,
+  directory: string | undefined,
+): string[] => [
+  ...['--log-level', logLevel, '--election-timeout', `${electionTimeout}ms`],
+  ...(directory === undefined ? ['--in-memory'] : ['--data-dir', directory]),
+  ...(tls?.serveFlags ?? []),
+];
 
 /** The flag that client commands need to find the cluster; empty at the default addresses. */
 function endpointsFlag(addresses: readonly string[]): string {
@@ -140,6 +175,7 @@ export function primaryBackupPlan({
   const isDefault = port === defaultPort && addresses.length === defaultReplicaCount;
   return {
     addresses,
+    spares: [],
     credentials: tls?.credentials ?? {},
     viewService: {
       address: viewService,

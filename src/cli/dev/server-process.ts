@@ -16,6 +16,8 @@ const resumeAfterExit = (pid: number): ChildProcess =>
 export class ServerProcess implements ProcessRun {
   readonly listening: Promise<boolean>;
   readonly exited: Promise<ProcessExit>;
+  /** The id of the replica, once it listens. */
+  id: number | undefined;
   #reason: string | undefined;
   #pauseGuard: ChildProcess | undefined;
   readonly #child: ChildProcess;
@@ -64,7 +66,10 @@ export class ServerProcess implements ProcessRun {
     return new Promise((resolve) => {
       this.#child.on('message', (value) => {
         const message = parseServerMessage(value);
-        if (message?.kind === 'listening') resolve(true);
+        if (message?.kind === 'listening') {
+          this.id = message.id;
+          resolve(true);
+        }
         if (message?.kind === 'failed') this.#reason = message.message;
       });
       void this.exited.then(() => resolve(false));

@@ -97,7 +97,7 @@ export class SupervisedProcess {
   readonly name: string;
   readonly address: string;
   /**
-   * The exit of the first run if it never listened. Undefined for a storage failure, which `onExit` reports, because the
+   * The exit of the first run if it never listened. Undefined for a storage failure or a removal, which `onExit` reports, because the
    * cluster can run without this replica.
    */
   readonly startFailure: Promise<ProcessExit | undefined>;
@@ -182,7 +182,7 @@ export class SupervisedProcess {
   async #startFailureOf(first: ProcessRun): Promise<ProcessExit | undefined> {
     if (await first.listening) return undefined;
     const exit = await first.exited;
-    return exit.exitCode === exitCodes.storage ? undefined : exit;
+    return exit.exitCode === exitCodes.storage || exit.exitCode === exitCodes.removed ? undefined : exit;
   }
 
   async #supervise(): Promise<void> {

@@ -1,5 +1,12 @@
 import { Option } from 'commander';
-import { clientOptions, jsonOption, parseDirectory, parseId, withUsageError } from '../flags.js';
+import {
+  clientOptions,
+  jsonOption,
+  parseDirectory,
+  parseId,
+  parseWholeNumber,
+  withUsageError,
+} from '../flags.js';
 import { parseDuration } from '../format.js';
 import type { ClientFlags } from '../kv/commands.js';
 
@@ -56,12 +63,7 @@ export const salvageOptions = (): Option[] => [
     ]),
   new Option('--accept-loss <slots>', 'save although so many slots are known to be lost')
     .default(0)
-    .argParser(withUsageError(parseSlots)),
+    .argParser(withUsageError((text) => parseWholeNumber(text, 0, Number.MAX_SAFE_INTEGER))),
   new Option('--force', 'overwrite an existing file'),
   jsonOption(),
 ];
-
-function parseSlots(text: string): number {
-  if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw new RangeError('Expected a number of slots, for example 36');
-}

@@ -2,7 +2,7 @@ import { z } from 'zod';
 
 /** Messages from a server process to the `dev` that started it. */
 const serverMessage = z.discriminatedUnion('kind', [
-  z.object({ kind: z.literal('listening'), address: z.string() }),
+  z.object({ kind: z.literal('listening'), address: z.string(), id: z.number().optional() }),
   z.object({
     kind: z.literal('failed'),
     /** A single line. */

@@ -19,6 +19,8 @@ export interface ServerDefinition {
 export interface RunningServer {
   /** The listen address, for clients. */
   readonly address: string;
+  /** The id of a replica. */
+  readonly id?: number;
   close(): Promise<void>;
 }
 
@@ -62,7 +64,7 @@ async function runUntilStopped(
   const started = await Promise.race([starting, stopped]);
   if (started === undefined) return;
   announce(started, server, terminal);
-  await notifyParent(terminal, { kind: 'listening', address: started.address });
+  await notifyParent(terminal, { kind: 'listening', address: started.address, id: started.id });
   const error = await Promise.race([stopped, failure.then(stopFailure)]);
   await Promise.race([started.close(), sleep(closeLimitMs)]);
   if (error !== undefined) {
