@@ -25,7 +25,7 @@ TIMED_TESTS := processes/kill-replica processes/kill-leader processes/busy-machi
 # them.
 LONG_TESTS := $(TIMED_TESTS) scenarios/durability/* scenarios/omnipaxos/kv-* sim/impostor sim/members fuzz/fuzzer \
   check/linearizable/large-histories $(addprefix processes/,any-replica catch-up dev-data dev-data-loss kubernetes log-truncation \
-  members-* primary-backup-* sim snapshot-restore tls viewd)
+  members-* primary-backup-* sim snapshot-restore tls viewd) server/monitoring/tracing
 compiled = $(foreach test,$(1),$(2)'build/test/$(test).test.js')
 MOCHA_PARALLEL = $(BIN)/mocha --parallel --jobs $(TEST_JOBS) --reporter build/test/progress-reporter.js
 

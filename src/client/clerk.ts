@@ -10,6 +10,7 @@ import { streamTo, unaryCall } from '../rpc/channel.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
 import { Listeners } from '../runtime/events.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
+import { parseTraceparent, sendTraceparent } from '../rpc/traceparent.js';
 import { BaseClerk } from './base-clerk.js';
 import { ClusterBinding } from './cluster-binding.js';
 import type { EndpointSelector, ReplicaConnection, ViewServiceConnection } from './endpoint-selector.js';
@@ -47,7 +48,14 @@ export type ClerkOptions = ClerkTarget &
     readonly attemptTimeoutMs?: number;
     /** Timeout of a call that has none of its own, in milliseconds. Default: 60,000. Infinity: no limit. */
     readonly timeoutMs?: number;
+    /**
+     * Returns the W3C `traceparent` of the present span, so that replicas add their spans to its trace. Called for each attempt, in the
+     * asynchronous context of the caller. Must not throw.
+     */
+    readonly traceparent?: () => string | undefined;
   };
+
+type ConnectionOptions = ClientCredentials & Pick<ClerkOptions, 'traceparent'>;
 
 /**
  * A client of the key/value store that fails over between replicas. Connects on the first call.
@@ -214,7 +222,7 @@ function selectorFor(
     endpoints,
     viewService,
     ...credentials
-  }: ClientCredentials & { readonly endpoints?: readonly string[]; readonly viewService?: string },
+  }: ConnectionOptions & { readonly endpoints?: readonly string[]; readonly viewService?: string },
   timeoutMs: number,
   closing: CancelSignal,
 ): EndpointSelector {
@@ -267,22 +275,22 @@ function connectToViewService(endpoint: string, { tls }: ClientCredentials): Vie
 
 function connectToReplica(
   endpoint: string,
-  credentials: ClientCredentials,
+  { traceparent, ...credentials }: ConnectionOptions,
   onMembers: (hash: number) => void,
 ): ReplicaConnection {
   const address = parseAddress(endpoint);
-  const channel = openClientChannel(address, credentials);
+  const channel = openClientChannel(address, credentials, traceparent && [sendTraceparent(traceparent)]);
   const openSession = unaryCall(channel, definition.openSession);
   const closeSession = unaryCall(channel, definition.closeSession);
-  const pipeline = new Pipeline(
-    (clusterId) => streamTo(channel, pipelineMethod, clusterId),
-    realClock,
-    onMembers,
-  );
+  const newPipeline = () =>
+    new Pipeline((clusterId) => streamTo(channel, pipelineMethod, clusterId), realClock, onMembers);
+  const shared = newPipeline();
+  // A stream has one traceparent, so a sampled operation gets a stream of its own.
+  const pipeline = () => (parseTraceparent(traceparent?.())?.isSampled ? newPipeline() : shared);
   const execute = (request: Request, options: CallOptions): Promise<Result> => {
     switch (request.kind) {
       case 'operation':
-        return pipeline.execute(request.operation, request.session, options);
+        return pipeline().execute(request.operation, request.session, options);
       case 'open-session':
         return openSession({}, options).then((opened) => ({
           kind: 'session-opened',

@@ -44,6 +44,8 @@ export const defaultWatchSettings: WatchSettings = {
 export class WatchApi {
   readonly headers: Headers;
   readonly feed: WatchFeed;
+  /** Number of watches in all streams. */
+  count = 0;
 
   constructor(
     private readonly backend: Pick<ServiceBackend, 'identity' | 'versions' | 'stateChanged'>,
@@ -121,6 +123,7 @@ export class WatchStream {
 
   close(): void {
     for (const watch of this.#watches.values()) this.api.feed.delete(watch);
+    this.api.count -= this.#watches.size;
     this.#watches.clear();
     this.#held.clear();
     this.#progressTimer?.cancel();
@@ -153,6 +156,7 @@ export class WatchStream {
       onCompacted: (compacted) => this.#cancel(watch, { compactRevision: BigInt(compacted) }),
     };
     this.#watches.set(watch.id, watch);
+    this.api.count += 1;
     this.#send(revision, { watchId: watch.id, created: true });
     if (watch.next < compactRevision) watch.onCompacted(compactRevision);
     else this.api.feed.add(watch);
@@ -190,7 +194,7 @@ export class WatchStream {
   #cancel(watch: Watch, why: Pick<WatchReply, 'compactRevision' | 'cancelReason'>): void {
     this.api.feed.delete(watch);
     this.#held.delete(watch);
-    this.#watches.delete(watch.id);
+    if (this.#watches.delete(watch.id)) this.api.count -= 1;
     const revision = why.compactRevision === undefined ? this.api.store.revision : 0;
     this.#send(revision, { watchId: watch.id, canceled: true, ...why });
   }

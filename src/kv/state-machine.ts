@@ -53,6 +53,7 @@ import {
   writeIdentity,
   type WriteIdentity,
 } from './write-identity.js';
+import type { LogObserver } from '../replicated-log/observer.js';
 
 /** Interval at which the replicas compare their digests (R13). */
 const defaultCheckpointIntervalSlots = 1024;
@@ -115,6 +116,7 @@ export interface KeyValueStateOptions {
   readonly onCheckpoint?: (slot: Slot, digest: Uint8Array) => void;
   readonly checkpointIntervalSlots?: number;
   readonly onApply?: ApplyObserver;
+  readonly observer?: LogObserver | undefined;
 }
 
 /**
@@ -189,11 +191,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const expected = (this.#applied ?? -1) + 1;
     if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
     this.#applied = slot;
+    this.#options.observer?.onApplyStart(slot);
     const results = commands.map((command) => this.#run(slot, command));
     if (this.#store instanceof VersionedTexts) this.#store.versions.sweep();
     this.#options.onApply?.(slot, commands, results);
     this.changed.emit();
     if (this.#schedule.isDueAfter(slot, commands)) this.#options.onCheckpoint?.(slot, this.digest());
+    this.#options.observer?.onApplyEnd(commands.length);
     return results;
   }
 

@@ -11,6 +11,9 @@ export type CheckpointMismatch =
   /** All voters have reported their digests, and no majority shares one. */
   | { readonly kind: 'no-majority'; readonly slot: Slot };
 
+/** Numbers of checkpoints since the start whose digest a majority shares with this replica, or does not. */
+export type DigestChecks = Readonly<Record<'agreed' | 'mismatch', number>>;
+
 export interface DivergenceDetectorOptions {
   readonly me: ReplicaId;
   /** Learners are compared, but only voters decide which state is right. */
@@ -26,6 +29,7 @@ const toHex = (digest: Uint8Array): string => Buffer.from(digest).toString('hex'
  * majority. Without a majority it is unknown which state is wrong, so all replicas go on.
  */
 export class DivergenceDetector {
+  readonly checks = { agreed: 0, mismatch: 0 };
   readonly #options: DivergenceDetectorOptions;
   /** Digests in hexadecimal, by replica and slot. */
   readonly #reports = new Map<ReplicaId, Map<Slot, string>>();
@@ -87,7 +91,10 @@ export class DivergenceDetector {
     const shared = digests.find((digest) => digests.filter((other) => other === digest).length >= majority);
     if (shared === own) {
       if (this.#disputed === slot) this.#disputed = undefined;
-      if (slot > (this.#agreed?.slot ?? -1)) this.#agreed = { slot, digest: Buffer.from(own, 'hex') };
+      if (slot > (this.#agreed?.slot ?? -1)) {
+        this.#agreed = { slot, digest: Buffer.from(own, 'hex') };
+        this.checks.agreed += 1;
+      }
     } else if (shared !== undefined) {
       this.#reportMismatch({ kind: 'diverged', slot });
     } else if (digests.length >= majority) {
@@ -101,6 +108,7 @@ export class DivergenceDetector {
     if (mismatch.kind === 'diverged') this.#hasDiverged = true;
     else if (mismatch.slot <= this.#reportedThrough) return;
     else this.#reportedThrough = mismatch.slot;
+    this.checks.mismatch += 1;
     this.#options.onMismatch(mismatch);
   }
 }

@@ -11,6 +11,7 @@ import type { Random } from '../runtime/random.js';
 import type { Journal } from '../storage/journal.js';
 import type { LogRecord } from '../storage/wal/record.js';
 import type { RecoveredLog } from '../storage/wal/write-ahead-log.js';
+import type { LogObserver } from '../replicated-log/observer.js';
 
 /** Consensus engines: replicas vote and persist their votes. */
 export type EngineName = 'paxos' | 'omnipaxos';
@@ -84,6 +85,7 @@ export interface EngineOptions<Link, Recovered> {
   /** Called when this replica needs slots that `peer` has compacted; the log of `peer` starts at `firstSlot`. */
   readonly onSnapshotRequired: (peer: ReplicaId, firstSlot: Slot) => void;
   readonly trace: Trace;
+  readonly observer?: LogObserver | undefined;
   /** Called after an invariant violation, a journal failure or a failed apply. The engine is closed then. */
   readonly fatal: (error: unknown) => void;
 }

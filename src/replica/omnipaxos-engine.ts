@@ -56,6 +56,7 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     onPeerCompacted: options.onSnapshotRequired,
     onFatalError: fatal,
     trace,
+    observer: options.observer,
   });
   return {
     peer,

@@ -53,6 +53,7 @@ function open(options: EngineOptions<PaxosLink, RecoveredPaxos>): PaxosEngine {
     ...(loadedThrough === undefined ? {} : { recoveredThrough: loadedThrough }),
     onFatalError: fatal,
     trace,
+    observer: options.observer,
   });
   return {
     peer,

@@ -15,6 +15,7 @@ import type { BackendIdentity, ServiceBackend } from './service-backend.js';
 import { readyToSave, snapshotChunks } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
 import type { ReplicaStatus, ViewStatus } from './status.js';
+import type { LogObserver } from '../replicated-log/observer.js';
 
 export interface PrimaryBackupServerOptions {
   /** Shown in the status; 0 for none. */
@@ -35,6 +36,7 @@ export interface PrimaryBackupServerOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly observer?: LogObserver | undefined;
   readonly onApplied?: ApplyObserver;
   /** Called at named points; tests crash the process there. */
   readonly trace?: (event: string) => void;
@@ -53,14 +55,14 @@ export class PrimaryBackupServer implements ServiceBackend {
   readonly #closing = new AbortController();
 
   constructor(options: PrimaryBackupServerOptions) {
-    const { address, sessionParameters, onApplied, logger } = options;
+    const { address, sessionParameters, onApplied, observer, logger } = options;
     this.#options = options;
     this.replica = new PrimaryBackupReplica<Result, KeyValueStateMachine>({
       ...options,
       me: serverAddress(address),
       results: { encode: encodeResult, decode: decodeResult, coversEarlierCopies },
       newState: () =>
-        new KeyValueStateMachine({ sessionParameters, ...(onApplied && { onApply: onApplied }) }),
+        new KeyValueStateMachine({ sessionParameters, observer, ...(onApplied && { onApply: onApplied }) }),
       trace: (event, details) => {
         options.trace?.(event);
         logger.debug(event, event, details);
@@ -156,6 +158,7 @@ export class PrimaryBackupServer implements ServiceBackend {
       refusals: this.replica.refusals,
       storage: undefined,
       agreedCheckpoint: undefined,
+      digestChecks: undefined,
       trouble: unavailableReason,
       digest: Buffer.from(state.digest()).toString('hex'),
       view: this.#view(),

@@ -11,6 +11,7 @@ import type { Engine, EngineFactory, RecoveredEngine } from './engine.js';
 import type { HelloLink } from './membership/handshake.js';
 import type { LogLimits } from './snapshots/compactor.js';
 import type { SnapshotLink } from './snapshots/transfer.js';
+import type { LogObserver } from '../replicated-log/observer.js';
 
 /** Peer calls that do not depend on the engine. */
 export type CommonLink = HelloLink & SnapshotLink;
@@ -57,6 +58,7 @@ export interface ReplicaSettings {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly observer?: LogObserver | undefined;
   readonly onApplied?: ApplyObserver;
   /** Called at named points; tests crash the process there. */
   readonly trace?: (event: string) => void;

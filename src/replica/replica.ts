@@ -103,6 +103,7 @@ export class Replica<Opened extends Engine = Engine> {
           random: options.random,
           roundTimeoutMs: options.roundTimeoutMs,
           electionTimeoutMs: options.electionTimeoutMs,
+          observer: options.observer,
           ...hooks,
         }),
       registry,
@@ -306,6 +307,7 @@ export class Replica<Opened extends Engine = Engine> {
       inContact: this.registry.activeReplicas(2 * this.#settings.helloIntervalMs),
       directory: this.#settings.directory,
       agreedCheckpoint: this.#divergenceDetector.agreed,
+      digestChecks: { ...this.#divergenceDetector.checks },
       unavailableReason: this.#unavailableReason(),
     });
   }

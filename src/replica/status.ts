@@ -4,6 +4,7 @@ import { isSettled, latestEpoch, neededReplicas, type Membership } from '../repl
 import type { PeerRegistry, RefusalCause } from '../replicated-log/peer-registry.js';
 import type { LogStatus, ReplicatedLog } from '../replicated-log/replicated-log.js';
 import type { DataDirectory } from './directory/data-directory.js';
+import type { DigestChecks } from './divergence.js';
 import type { AnyEngineName, EngineName, LeaderStatus } from './engine.js';
 import type { Checkpoint, HelloProtocol } from './membership/handshake.js';
 
@@ -86,6 +87,8 @@ export interface ReplicaStatus {
   readonly storage: StorageStatus | undefined;
   /** The last checkpoint whose digest (hexadecimal) a majority shares (R13). */
   readonly agreedCheckpoint: { readonly slot: Slot; readonly digest: string } | undefined;
+  /** Undefined for an engine without checkpoints. */
+  readonly digestChecks: DigestChecks | undefined;
   /** Why this replica does not fully participate; empty if it does. */
   readonly trouble: string;
   /** Digest of the current state, in hexadecimal. */
@@ -118,6 +121,7 @@ export interface StatusSources {
   readonly inContact: readonly ReplicaId[];
   readonly directory: DataDirectory | undefined;
   readonly agreedCheckpoint: Checkpoint | undefined;
+  readonly digestChecks: DigestChecks;
   readonly unavailableReason: string;
 }
 
@@ -147,6 +151,7 @@ export function replicaStatus(sources: StatusSources): ReplicaStatus {
       slot: agreedCheckpoint.slot,
       digest: Buffer.from(agreedCheckpoint.digest).toString('hex'),
     },
+    digestChecks: sources.digestChecks,
     trouble: sources.unavailableReason,
     digest: Buffer.from(state.digest()).toString('hex'),
     view: undefined,

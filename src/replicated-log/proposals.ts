@@ -3,10 +3,12 @@ import type { Batch } from './batch.js';
 import { LogError, type LogFailure } from './errors.js';
 import type { Slot } from './ids.js';
 import { limits } from './limits.js';
+import type { CommandObserver, LogObserver } from './observer.js';
 
 /** A command whose caller waits for the result. */
 export interface Proposal<Result> {
   readonly command: Uint8Array;
+  observer?: CommandObserver | undefined;
   readonly settle: (outcome: { readonly result: Result } | { readonly failure: LogFailure }) => void;
 }
 
@@ -14,6 +16,16 @@ export interface Proposal<Result> {
 export class ProposalQueue<Result> {
   readonly #queued = new Set<Proposal<Result>>();
   #bytes = 0;
+  #hasBatchLeft = false;
+
+  constructor(private readonly observer?: LogObserver) {}
+
+  /** Returns the observer for the command that is added next. */
+  observe(signal: CancelSignal): CommandObserver | undefined {
+    const isFirst = this.#hasBatchLeft || this.#queued.size === 0;
+    this.#hasBatchLeft = false;
+    return this.observer?.onQueued(signal, isFirst);
+  }
 
   get commands(): number {
     return this.#queued.size;
@@ -54,7 +66,11 @@ export class ProposalQueue<Result> {
       if (batch.length === limits.batchCommands || (batch.length > 0 && bytes > limits.batchBytes)) break;
       batch.push(proposal);
     }
-    for (const proposal of batch) this.remove(proposal);
+    for (const proposal of batch) {
+      this.remove(proposal);
+      proposal.observer?.onProposed(batch.length);
+    }
+    this.#hasBatchLeft = true;
     return batch;
   }
 
@@ -86,7 +102,10 @@ export function submit<Result>(
     };
     const proposal: Proposal<Result> = {
       command,
+      observer: queue.observe(signal),
       settle: (outcome) => {
+        proposal.observer?.onSettled('result' in outcome);
+        proposal.observer = undefined;
         signal.removeEventListener('abort', cancel);
         if ('result' in outcome) {
           resolve(outcome.result);

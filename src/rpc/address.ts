@@ -56,3 +56,5 @@ export function isLoopback(address: Address): boolean {
     /^127(\.\d{1,3}){3}$/.test(address.host)
   );
 }
+
+export const isHttpUrl = (text: string): boolean => /^https?:\/\//.test(text) && URL.canParse(text);

@@ -1,4 +1,4 @@
-import type { Client } from '@grpc/grpc-js';
+import type { Client, Interceptor } from '@grpc/grpc-js';
 import { CredentialFiles } from '../tls/credential-files.js';
 import type { Address } from './address.js';
 import { bearerToken } from './bearer-token.js';
@@ -22,10 +22,14 @@ export interface ClientCredentials {
 }
 
 /** Opens a channel of a client. @throws RangeError if the credentials cannot be used for this address */
-export function openClientChannel(address: Address, { token, tls }: ClientCredentials): Client {
+export function openClientChannel(
+  address: Address,
+  { token, tls }: ClientCredentials,
+  further: readonly Interceptor[] = [],
+): Client {
   const interceptors = token === undefined ? [] : [bearerToken(token, address, tls !== undefined)];
   const files = tls && clientFiles(tls);
-  return openChannel(address, interceptors, files && { files, expects: 'host' });
+  return openChannel(address, [...interceptors, ...further], files && { files, expects: 'host' });
 }
 
 /** @throws RangeError for a certificate without a key, or a key without a certificate */

@@ -67,13 +67,15 @@ const isForeignAddress = (error: unknown): boolean =>
   'code' in error &&
   (error.code === 'EADDRNOTAVAIL' || error.code === 'EAFNOSUPPORT');
 
+type ObserverFor = (path: string, request: MethodHandler['request']) => CallObserver;
+
 /** A gRPC server on one address. */
 export class Server {
   readonly #grpc: GrpcServer;
   readonly #listeners: NetServer[] = [];
   #handshakes = Infinity;
   #isClosed = false;
-  #observerFor: ((path: string) => CallObserver) | undefined;
+  #observerFor: ObserverFor | undefined;
 
   /** @param guard restricts the handler of each method */
   constructor(
@@ -109,14 +111,14 @@ export class Server {
   }
 
   /** Observes the calls of all methods that are added from now on. */
-  observeCalls(observerFor: (path: string) => CallObserver): void {
+  observeCalls(observerFor: ObserverFor): void {
     this.#observerFor = observerFor;
   }
 
   /** Serves a method. @param path `/package.Service/Method` */
   add(path: string, handler: MethodHandler): void {
     const guarded = this.guard?.(path, handler) ?? handler;
-    const observer = this.#observerFor?.(path);
+    const observer = this.#observerFor?.(path, handler.request);
     this.#grpc.add(path, observer === undefined ? guarded : { ...guarded, observer });
   }
 

@@ -8,6 +8,7 @@ export type LogEvent =
   | 'request-malformed'
   | 'connection-limit-reached'
   | 'handler-failed'
+  | 'traces-dropped'
   | 'peer-message-refused'
   | 'replica-stopped'
   | 'replica-suspended'

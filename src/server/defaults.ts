@@ -11,3 +11,6 @@ export const defaultDeadPings = 5;
 
 /** Equal to the version in package.json, which a test checks. */
 export const version = '0.1.0';
+
+/** Share of the calls without a `traceparent` that are traced, if traces are on. */
+export const defaultTraceRatio = 0.01;

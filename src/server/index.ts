@@ -16,6 +16,7 @@ export { makeOmnipaxosPeer, type OmnipaxosPeerOptions, type RunningOmnipaxosPeer
 export type { Decision, DecisionsOptions } from './omnipaxos-peer.js';
 export type { OmnipaxosPeer, ProposalOutcome } from '../engines/omnipaxos/peer.js';
 export type { Leadership } from '../engines/omnipaxos/core.js';
+export type { TracingOptions } from './monitoring/monitoring.js';
 export type { PeerTls, ServerTls } from './tls.js';
 export { CredentialsError } from '../tls/credentials.js';
 export { OptionsError, type MemberOption } from './members.js';

@@ -15,6 +15,7 @@ import { peerAddressOf } from './addresses.js';
 import { limitConnections } from './connection-limit.js';
 import { defaultPingIntervalMs } from './defaults.js';
 import { checkPositive } from './members.js';
+import { Monitoring, type TracingOptions } from './monitoring/monitoring.js';
 import { openPeerChannel } from './peer-channel.js';
 import {
   closeGraceMs,
@@ -50,6 +51,8 @@ export interface StartPrimaryBackupOptions extends TlsOptions {
   readonly sessionParameters?: SessionParameters;
   /** File with the rights of clients, which is read again when it changes. Default: every client may do everything. */
   readonly access?: string;
+  /** Sends traces with OpenTelemetry. Default: off. */
+  readonly tracing?: TracingOptions;
   /** Default: silent. */
   readonly logger?: Logger;
   /** For tests: called at named points. */
@@ -72,6 +75,7 @@ export interface StartPrimaryBackupOptions extends TlsOptions {
  */
 export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Promise<RunningReplica> {
   const logger = options.logger ?? silentLogger;
+  const monitoring = new Monitoring(options);
   const access = await openAccessControl(options.access, logger);
   const tls = await openTls(options, logger);
   const address = formatAddress(parseAddress(options.address));
@@ -96,6 +100,7 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
     random: realRandom,
     logger,
     ...(options.trace === undefined ? {} : { trace: options.trace }),
+    observer: monitoring.times,
     onFailure: (error) => options.onFailure?.(error),
   });
   const clientServer = new Server(options.injectFault, access?.guard);
@@ -108,11 +113,12 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
     await replica.close();
     viewChannel.close();
     await Promise.all([clientServer.close(closeGraceMs), peerServer.close(closeGraceMs)]);
+    await monitoring.close();
   };
   try {
     serveBackup(peerServer, replica.replica, handlerHooks(logger));
     await serveOperatorServices(peerServer, ['synod.backup.v1.BackupService', inspectService]);
-    const health = await serveClientServices(clientServer, replica, logger, access, tls, {
+    const health = await serveClientServices(clientServer, replica, logger, monitoring, access, tls, {
       peerServer,
       channelTo: (peerAddress) => openPeerChannel(peerAddress, [], tls.toPeers),
     });

@@ -20,6 +20,7 @@ import { defaultElectionTimeoutMs } from './defaults.js';
 import { engineNamed } from './engines.js';
 import { joinCluster, searchMembers } from './join.js';
 import { checkAddress, checkMembers, checkPositive, type MemberOption } from './members.js';
+import { Monitoring, type TracingOptions } from './monitoring/monitoring.js';
 import { openPeerChannel, PeerChannels } from './peer-channel.js';
 import {
   closeGraceMs,
@@ -97,6 +98,8 @@ interface ReplicaProcessOptions extends TlsOptions {
   readonly trace?: (event: string) => void;
   /** File with the rights of clients, which is read again when it changes. Default: every client may do everything. */
   readonly access?: string;
+  /** Sends traces with OpenTelemetry. Default: off. */
+  readonly tracing?: TracingOptions;
   /** Default: silent. */
   readonly logger?: Logger;
   /** Called when the replica closes itself after a fatal error. */
@@ -123,18 +126,17 @@ interface ReplicaProcessOptions extends TlsOptions {
 export async function startReplica(
   options: StartReplicaOptions | JoinClusterOptions,
 ): Promise<RunningReplica> {
-  const ownAddress = peerAddressIn(options);
+  const { ownAddress, peerListen, listen, advertise } = addressesIn(options);
   const logger = options.logger ?? silentLogger;
+  const monitoring = new Monitoring(options);
   const access = await openAccessControl(options.access, logger);
   const tls = await openTls(options, logger);
-  const peerListen = options.peerListen === undefined ? ownAddress : checkAddress(options.peerListen);
-  const listen = options.listen === undefined ? freePortBeside(peerListen) : checkAddress(options.listen);
-  const advertise = options.advertise === undefined ? undefined : checkAddress(options.advertise);
   const channels = new PeerChannels((peer) => options.peerInterceptors?.(peer), tls.toPeers);
   const closing = new AbortController();
   let replica: Replica | undefined;
   const onDiskFailure = (error: unknown) => (replica?.fail ?? options.onFailure)?.(error);
-  const storage = await storageFor(options, onDiskFailure, tls.toPeers);
+  const trace = monitoring.onStorageEvent;
+  const storage = await storageFor({ ...options, trace }, onDiskFailure, tls.toPeers);
   const { me } = storage;
   let stopHealth: (() => void) | undefined;
   const clientServer = new Server(options.injectFault, access?.guard);
@@ -147,6 +149,7 @@ export async function startReplica(
     await (replica?.close() ?? storage.directory?.log.close());
     channels.retain([]);
     await Promise.all([clientServer.close(closeGraceMs), peerServer.close(closeGraceMs)]);
+    await monitoring.close();
     await storage.release();
   };
   try {
@@ -155,6 +158,7 @@ export async function startReplica(
       ...storage,
       ...settingsFrom(options),
       logger,
+      observer: monitoring.times,
       onFailure: (error) => options.onFailure?.(error),
     };
     const opened = await engine.openReplica(settings, (peer) => channels.open(peer));
@@ -163,13 +167,10 @@ export async function startReplica(
     replica = opened.replica;
     opened.serveEngine(peerServer);
     servePeer(peerServer, replica);
-    await serveOperatorServices(peerServer, [
-      ...engine.serviceNames,
-      'synod.peer.v1.PeerService',
-      inspectService,
-    ]);
+    const peerServices = [...engine.serviceNames, 'synod.peer.v1.PeerService', inspectService];
+    await serveOperatorServices(peerServer, peerServices);
     const page = pageSetting(options, peerServer, tls.toPeers);
-    const health = await serveClientServices(clientServer, replica, logger, access, tls, page);
+    const health = await serveClientServices(clientServer, replica, logger, monitoring, access, tls, page);
     // Peers record this incarnation as soon as they can connect. A replica in memory that failed afterwards could not start
     // again.
     const address = await clientServer.listen(listen, tls.clients);
@@ -191,6 +192,15 @@ export async function startReplica(
     await close();
     throw error;
   }
+}
+
+/** @throws OptionsError */
+function addressesIn(options: StartReplicaOptions | JoinClusterOptions) {
+  const ownAddress = peerAddressIn(options);
+  const peerListen = options.peerListen === undefined ? ownAddress : checkAddress(options.peerListen);
+  const listen = options.listen === undefined ? freePortBeside(peerListen) : checkAddress(options.listen);
+  const advertise = options.advertise === undefined ? undefined : checkAddress(options.advertise);
+  return { ownAddress, peerListen, listen, advertise };
 }
 
 const pageSetting = (

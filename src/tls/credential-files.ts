@@ -15,6 +15,11 @@ export class CredentialFiles {
     private readonly onUnusable: (problem: string) => void = () => undefined,
   ) {}
 
+  /** The result of the last `refresh`. */
+  get inUse(): Credentials | undefined {
+    return this.current;
+  }
+
   /**
    * Reads the files again, and returns the last usable content: the same object as before if nothing has changed.
    * @throws CredentialsError if there was no usable content yet

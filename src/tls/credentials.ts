@@ -65,6 +65,19 @@ export function checkCredentials(pem: Pem, paths: CredentialPaths, now = new Dat
   }
 }
 
+/** When the own certificate and the last of the authorities expire, in milliseconds of Unix time. */
+export function expiriesOf({
+  certificate,
+  pem,
+}: Credentials): Record<'own' | 'authority', number | undefined> {
+  const endOf = ({ validTo }: X509Certificate) => Date.parse(validTo);
+  return {
+    own: certificate && endOf(certificate),
+    authority:
+      pem.ca === undefined ? undefined : Math.max(...parseCertificates(pem.ca, 'the authority').map(endOf)),
+  };
+}
+
 async function readText(path: string | undefined): Promise<string | undefined> {
   if (path === undefined) return undefined;
   try {

@@ -41,6 +41,16 @@ describe('Lazy loading of commands', () => {
     });
   }
 
+  it('starts a replica or a client without OpenTelemetry and prom-client', () => {
+    const importsLibrary = (file: string) =>
+      /from '(@opentelemetry|prom-client)/.test(readFileSync(join(root, file), 'utf8'));
+    const files = ['cli/serve/command.js', 'server/start-primary-backup.js', 'client/clerk.js'].flatMap(
+      staticImportsOf,
+    );
+    expect(files.filter(importsLibrary)).to.deep.equal([]);
+    expect(importsLibrary('server/monitoring/tracing.js')).to.equal(true);
+  });
+
   it('loads the code of replicas for serve', () => {
     expect(serverFiles(staticImportsOf('cli/serve/command.js'))).to.include('replica/replica.js');
   });

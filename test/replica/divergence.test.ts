@@ -50,6 +50,15 @@ describe('the divergence detector', () => {
     expect([...three.mismatches, ...five.mismatches]).to.deep.equal([]);
   });
 
+  it('counts each checkpoint once, by its result', () => {
+    const three = new DetectorFixture(3);
+    for (const slot of [1024, 2048]) {
+      three.passed(slot, 'own');
+      for (const peer of [2, 3, 3]) three.report(peer, slot, slot === 1024 ? 'own' : `of ${peer}`);
+    }
+    expect(three.checkpoints.checks).to.deep.equal({ agreed: 1, mismatch: 1 });
+  });
+
   it('agrees at once if there is only one member', () => {
     const alone = new DetectorFixture(1);
     alone.passed(1024, 'any');

@@ -50,6 +50,8 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly reads: ReadPath;
   readonly insecure?: boolean;
   readonly access?: string;
+  readonly traceEndpoint?: string;
+  readonly traceRatio: number;
   readonly logLevel: LogLevel;
 }
 
@@ -127,6 +129,9 @@ const storageNotice = (id: number, dataDirectory: string | undefined): string =>
     : `replica ${id} stores its state in ${dataDirectory}; it can restart at any time with this directory, and must ` +
       'never restart under the same id without it';
 
+const tracingOption = ({ traceEndpoint: endpoint, traceRatio: ratio }: ServeFlags) =>
+  endpoint === undefined ? {} : { tracing: { endpoint, ratio } };
+
 /** Options that do not depend on how the replica finds its cluster. */
 const replicaOptions = (flags: ServeFlags, { parentProcess }: Terminal) => ({
   ...(parentProcess && { peerInterceptors: linkSwitch(parentProcess) }),
@@ -136,6 +141,7 @@ const replicaOptions = (flags: ServeFlags, { parentProcess }: Terminal) => ({
   logLimitSlots: flags.logLimitSlots,
   logLimitBytes: flags.logLimitBytes,
   reads: flags.reads,
+  ...tracingOption(flags),
   ...(flags.access === undefined ? {} : { access: flags.access }),
 });
 
@@ -267,6 +273,7 @@ async function startServer(
       ...listeners,
       ...(id === undefined ? {} : { id }),
       ...(flags.access === undefined ? {} : { access: flags.access }),
+      ...tracingOption(flags),
       logger: pinoLogger(logLevel, id === undefined ? { server: address } : { replica: id }),
       onFailure,
     });

@@ -1,6 +1,11 @@
 import { Option } from 'commander';
-import { formatAddress, parseAddress } from '../../rpc/address.js';
-import { defaultDeadPings, defaultElectionTimeoutMs, defaultPingIntervalMs } from '../../server/defaults.js';
+import { formatAddress, isHttpUrl, parseAddress } from '../../rpc/address.js';
+import {
+  defaultDeadPings,
+  defaultElectionTimeoutMs,
+  defaultPingIntervalMs,
+  defaultTraceRatio,
+} from '../../server/defaults.js';
 import {
   defaultPort,
   engineOption,
@@ -70,6 +75,26 @@ const configOption = () =>
     '--config <file>',
     'YAML file with values for the other flags; the command line takes precedence',
   ).argParser(withUsageError(parseFile));
+
+function parseUrl(text: string): string {
+  if (isHttpUrl(text)) return text;
+  throw new RangeError('Expected a URL, for example http://localhost:4318');
+}
+
+function parseRatio(text: string): number {
+  if (/^[01](\.\d+)?$/.test(text) && Number(text) <= 1) return Number(text);
+  throw new RangeError('Expected a number from 0 to 1, for example 0.01');
+}
+
+const traceOptions = (): Option[] => [
+  new Option('--trace-endpoint <url>', 'send traces to this receiver of OTLP over HTTP; none if absent')
+    .env('SYNOD_TRACE_ENDPOINT')
+    .argParser(withUsageError(parseUrl)),
+  new Option('--trace-ratio <ratio>', 'share of the calls without a traceparent that are traced')
+    .env('SYNOD_TRACE_RATIO')
+    .default(defaultTraceRatio)
+    .argParser(withUsageError(parseRatio)),
+];
 
 /** How a replica finds its cluster. */
 const clusterOptions = (): Option[] => [
@@ -149,6 +174,7 @@ export const serveOptions = (): Option[] => [
     '--access <file>',
     'users and what they may do; every client may do everything if absent',
   ).argParser(withUsageError(parseFile)),
+  ...traceOptions(),
   logLevelOption('info'),
 ];
 

@@ -14,6 +14,7 @@ import type { OmnipaxosPeer } from './peer.js';
 import type { Phase } from './phase.js';
 import { ReadBarrier } from './read-barrier.js';
 import { Submissions } from './submissions.js';
+import type { LogObserver } from '../../replicated-log/observer.js';
 
 export interface OmnipaxosLogOptions<Result> {
   readonly peer: OmnipaxosPeer;
@@ -29,6 +30,7 @@ export interface OmnipaxosLogOptions<Result> {
    */
   readonly onFatalError: (error: unknown) => void;
   readonly trace?: Trace;
+  readonly observer?: LogObserver | undefined;
 }
 
 /** Limit of open slots in the status. */
@@ -54,7 +56,7 @@ const acceptsSubmissions = (phase: Phase): boolean => phase.kind !== 'following'
  */
 export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   readonly #peer: OmnipaxosPeer;
-  readonly #queue = new ProposalQueue<Result>();
+  readonly #queue: ProposalQueue<Result>;
   readonly #inflight = new InflightBatches<Result>();
   readonly #batches: BatchFactory;
   readonly #clock: Clock;
@@ -73,6 +75,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
 
   constructor(options: OmnipaxosLogOptions<Result>) {
     const { peer, stateMachine, clock, recoveredThrough, onPeerCompacted, trace = () => undefined } = options;
+    this.#queue = new ProposalQueue(options.observer);
     this.#peer = peer;
     this.#onFatalError = options.onFatalError;
     this.#onPeerCompacted = onPeerCompacted;

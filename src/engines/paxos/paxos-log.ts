@@ -15,6 +15,7 @@ import type { Random } from '../../runtime/random.js';
 import { GapFiller } from './gap-filler.js';
 import type { InstanceStatus, PaxosPeer } from './peer.js';
 import { ReadBarrier } from './read-barrier.js';
+import type { LogObserver } from '../../replicated-log/observer.js';
 
 const firstPollMs = 10;
 /** The Paxos lab lets the interval grow to 10 s, which delays recovery after a partition heals. */
@@ -70,6 +71,7 @@ export interface PaxosLogOptions<Result> {
    */
   readonly onFatalError: (error: unknown) => void;
   readonly trace?: Trace;
+  readonly observer?: LogObserver | undefined;
 }
 
 /** A write within this time after the previous one suggests that another one follows. */
@@ -84,7 +86,7 @@ const maxOpenInstances = 64;
  */
 export class PaxosLog<Result> implements ReplicatedLog<Result> {
   readonly #peer: PaxosPeer;
-  readonly #queue = new ProposalQueue<Result>();
+  readonly #queue: ProposalQueue<Result>;
   readonly #waiters: DecisionWaiters;
   readonly #gapFiller: GapFiller;
   readonly #loop: ApplyLoop<Result>;
@@ -102,6 +104,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
 
   constructor(options: PaxosLogOptions<Result>) {
     const { peer, stateMachine, clock, random, recoveredThrough, trace = () => undefined } = options;
+    this.#queue = new ProposalQueue(options.observer);
     const { registry } = peer;
     this.#peer = peer;
     this.#clock = clock;

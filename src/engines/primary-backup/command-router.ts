@@ -10,6 +10,7 @@ import type { Trace } from '../../runtime/events.js';
 import type { ServerAddress } from './ids.js';
 import type { PrimaryBackupLog } from './primary-backup-log.js';
 import type { ViewMembership } from './role.js';
+import type { LogObserver } from '../../replicated-log/observer.js';
 
 /** Encodes the results of commands for other servers. */
 export interface ResultCodec<Result> {
@@ -38,6 +39,7 @@ export interface CommandRouterOptions<Result> {
   readonly roundTimeoutMs: number;
   readonly clock: Clock;
   readonly trace: Trace;
+  readonly observer?: LogObserver | undefined;
 }
 
 type Outcome<Result> = { readonly result: Result } | { readonly failure: LogFailure };
@@ -54,7 +56,7 @@ const outcomeUnknown: LogFailure = { kind: 'outcome-unknown', stage: 'leadership
  */
 export class CommandRouter<Result> implements Pick<ReplicatedLog<Result>, 'propose' | 'readBarrier'> {
   readonly #options: CommandRouterOptions<Result>;
-  readonly #queue = new ProposalQueue<Result>();
+  readonly #queue: ProposalQueue<Result>;
   /** Aborts calls to the previous primary. */
   #viewChanged = new Cancellation();
   #isSending = false;
@@ -62,6 +64,7 @@ export class CommandRouter<Result> implements Pick<ReplicatedLog<Result>, 'propo
 
   constructor(options: CommandRouterOptions<Result>) {
     this.#options = options;
+    this.#queue = new ProposalQueue(options.observer);
   }
 
   /** The primary, if it is another server to which this one passes commands on. */

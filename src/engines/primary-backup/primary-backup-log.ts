@@ -12,6 +12,7 @@ import type { ServerAddress } from './ids.js';
 import { checkPrimarySlot } from './invariants.js';
 import type { Forward, ForwardAnswer } from './messages.js';
 import type { ViewMembership } from './role.js';
+import type { LogObserver } from '../../replicated-log/observer.js';
 
 /** The replicated state. A state transfer replaces it. */
 export interface ReplicaState<Result> extends StateMachine<Result> {
@@ -32,6 +33,7 @@ export interface PrimaryBackupLogOptions<Result> {
   /** Called after a failed apply. The log is closed then, because the state may differ from the backup's. */
   readonly fatal: (error: unknown) => void;
   readonly trace: Trace;
+  readonly observer?: LogObserver | undefined;
 }
 
 /** The batch that is being replicated. It does not change, and no other batch starts until it is committed. */
@@ -59,7 +61,7 @@ export class PrimaryBackupLog<Result> implements Pick<
   'propose' | 'readBarrier' | 'status' | 'close'
 > {
   readonly #options: PrimaryBackupLogOptions<Result>;
-  readonly #queue = new ProposalQueue<Result>();
+  readonly #queue: ProposalQueue<Result>;
   readonly #readers = new PendingReads();
   #inFlight: InFlightBatch<Result> | undefined;
   /** Aborts the current forward when the view changes. */
@@ -70,6 +72,7 @@ export class PrimaryBackupLog<Result> implements Pick<
 
   constructor(options: PrimaryBackupLogOptions<Result>) {
     this.#options = options;
+    this.#queue = new ProposalQueue(options.observer);
   }
 
   propose(command: Uint8Array, signal: CancelSignal): Promise<Result> {

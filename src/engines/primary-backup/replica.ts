@@ -21,6 +21,7 @@ import { Pinger } from './pinger.js';
 import { PrimaryBackupLog, type ReplicaState } from './primary-backup-log.js';
 import { ViewMembership } from './role.js';
 import { transferState } from './state-transfer.js';
+import type { LogObserver } from '../../replicated-log/observer.js';
 
 /** The replicated state of a server. */
 type ServerState<Result> = ReplicaState<Result> & CommandChecker & Snapshotable;
@@ -40,6 +41,7 @@ export interface PrimaryBackupReplicaOptions<Result, State extends ServerState<R
   /** Longest timeout of a forward to the backup. */
   readonly roundTimeoutMs: number;
   readonly trace: Trace;
+  readonly observer?: LogObserver | undefined;
   /** Called after an invariant violation or a failed apply. The replica is closed then. */
   readonly fatal: (error: unknown) => void;
 }
@@ -95,6 +97,7 @@ export class PrimaryBackupReplica<Result, State extends ServerState<Result>> {
       onStaleView: () => this.#pinger.pingIfStale(),
       fatal: (error) => this.#fail(error),
       trace,
+      observer: options.observer,
     });
     this.router = new CommandRouter<Result>({
       ...options,

@@ -38,6 +38,8 @@ export interface OperationTotals {
   readonly writeDurations: readonly number[];
 }
 
+export const operationNames = { get: 'Get', put: 'Put', append: 'Append', 'put-hash': 'PutHash' } as const;
+
 const reading = /^(Pipeline\.)?(Get|Range)$/;
 const writing = /^(Pipeline\.)?(Put|Append|PutHash|DeleteRange|Txn)$/;
 
@@ -59,12 +61,8 @@ export class CallCounters {
 
   /** Adds counters for the operations within Pipeline streams, as the methods `Pipeline.Get`, `Pipeline.Put` and so on. */
   addPipeline(path: string): OperationObserver {
-    const byKind = {
-      get: this.add(`${path}.Get`),
-      put: this.add(`${path}.Put`),
-      append: this.add(`${path}.Append`),
-      'put-hash': this.add(`${path}.PutHash`),
-    };
+    const add = (kind: keyof typeof operationNames) => this.add(`${path}.${operationNames[kind]}`);
+    const byKind = { get: add('get'), put: add('put'), append: add('append'), 'put-hash': add('put-hash') };
     return {
       onStart: (kind) => byKind[kind].onStart(),
       onEnd: (kind, outcome, startMs) =>

@@ -8,7 +8,7 @@ import type { HandlerHooks } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { ListenerTls } from '../../tls/listener.js';
-import { CallCounters } from '../monitoring/call-counters.js';
+import type { Monitoring } from '../monitoring/monitoring.js';
 import type { ReplicaTls } from '../tls.js';
 import { etcdServices, serveEtcd } from './etcd.js';
 import { etcdOperatorServices, serveEtcdOperations } from './etcd-operations.js';
@@ -83,23 +83,27 @@ export async function serveClientServices(
   server: Server,
   replica: ServiceBackend,
   logger: Logger,
+  monitoring: Monitoring,
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
   pageSetting: PageSetting,
 ): Promise<Health> {
   const hooks = handlerHooks(logger);
-  const calls = new CallCounters();
-  server.observeCalls((path) => calls.add(path));
+  const { engine, peerAddress } = replica.status();
+  const { calls } = monitoring;
+  const tracing = await monitoring.startTracing(peerAddress);
+  server.observeCalls(monitoring.observerFor);
   const operations = calls.addPipeline(`/${keyValueService}/Pipeline`);
   const leader = () => replica.leaderAddress;
   const checkFor = checkOn(replica, access);
-  const execute = executeOn(replica, checkFor);
+  const untraced = executeOn(replica, checkFor);
+  const execute = tracing?.follow(untraced) ?? untraced;
   serveKeyValue(server, execute, { ...hooks, leader, operations }, () => replica.membersHash);
-  const { engine } = replica.status();
   const offersEtcd = engine !== 'primary-backup';
+  let watches: { readonly count: number } | undefined;
   if (offersEtcd) {
     const limited = { ...hooks, receiveLimitBytes: etcdReceiveLimitBytes };
-    serveEtcd({
+    watches = serveEtcd({
       ...{ server, backend: replica, executeFor: execute, checkFor },
       ...{ clock: realClock, random: realRandom, hooks: limited },
     });
@@ -109,7 +113,9 @@ export async function serveClientServices(
   serveSnapshots(server, (signal) => replica.save(signal), hooks);
   const page = serveStatusAndPage({ ...pageSetting, server, replica, access, calls });
   serveMembers(server, replica.memberOperations, hooks);
-  serveWebPages(server, replica, page);
+  serveWebPages(server, replica, page, () =>
+    monitoring.metricsPage({ replica, tls, watches: watches?.count }),
+  );
   access?.file.watch();
   return serveReflectionAndHealth(server, [
     keyValueService,

@@ -74,8 +74,8 @@ interface Methods {
 
 const requiresLeader = ({ call }: CallContext): boolean => call.metadata.get('hasleader') === 'true';
 
-/** Serves the parts of the etcd API that use keys. */
-export function serveEtcd(options: EtcdServiceOptions): void {
+/** Serves the parts of the etcd API that use keys. Returns the watches, for their number. */
+export function serveEtcd(options: EtcdServiceOptions): Pick<WatchApi, 'count'> {
   const { server, backend, executeFor, clock, random, hooks } = options;
   const leaderRequirement = new LeaderRequirement(backend, clock);
   /**
@@ -121,10 +121,12 @@ export function serveEtcd(options: EtcdServiceOptions): void {
   const leases = new LeaseApi(backend, random);
   serveKeys(ofKeys, backend, clock);
   serveLeases(ofKeys, leases, options);
-  serveWatches(leaderRequirement, options);
+  const watches = new WatchApi(backend, clock);
+  serveWatches(watches, leaderRequirement, options);
   // What a call for a lock has begun must end, also if the client gives up.
   const ofLocks = methods(toLockError, ({ call }) => executeFor({ call, signal: new Cancellation() }));
   serveLocks(ofLocks, leases, backend, clock);
+  return watches;
 }
 
 function serveKeys({ unary, replyStream }: Methods, backend: ServiceBackend, clock: Clock): void {
@@ -200,10 +202,10 @@ function serveLeases(
 }
 
 function serveWatches(
+  watches: WatchApi,
   leaderRequirement: LeaderRequirement,
-  { server, backend, executeFor, checkFor, clock, hooks }: EtcdServiceOptions,
+  { server, executeFor, checkFor, hooks }: EtcdServiceOptions,
 ): void {
-  const watches = new WatchApi(backend, clock);
   serveStream(
     server,
     { ...watchDefinition.watch, responseSerialize: encodeWatchReply },

@@ -104,7 +104,9 @@ export function publishHealth(
     () => replica.serving,
     (status) => {
       for (const service of ['', keyValueService]) health.setStatus(service, status);
-      if (status === 'SERVING') logger.info('serving', 'serving clients');
+      // The end of an outage has the level of its start, so that a log never shows only the start.
+      if (status === 'SERVING' && hasServed) logger.warn('serving', 'serving clients again');
+      else if (status === 'SERVING') logger.info('serving', 'serving clients');
       else if (hasServed) logger.warn('not-serving', 'stopped serving clients');
       hasServed ||= status === 'SERVING';
     },

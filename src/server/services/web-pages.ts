@@ -2,7 +2,6 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import { apiVersion } from '../../etcd/maintenance.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
-import { Metrics } from '../monitoring/metrics.js';
 
 interface Page {
   readonly status?: number;
@@ -17,12 +16,16 @@ const json = (value: object, status = 200): Page => ({
 });
 
 /** Serves the live page, and `/health`, `/version` and `/metrics`, as etcd does, on the port for clients. */
-export function serveWebPages(server: Server, replica: ServiceBackend, livePage: RequestListener): void {
-  const metrics = new Metrics(replica);
+export function serveWebPages(
+  server: Server,
+  replica: ServiceBackend,
+  livePage: RequestListener,
+  metricsPage: () => Promise<Page>,
+): void {
   const pages = new Map<string, () => Page | Promise<Page>>([
     ['/health', () => healthOf(replica)],
     ['/version', () => json({ etcdserver: apiVersion, etcdcluster: apiVersion })],
-    ['/metrics', () => metrics.page()],
+    ['/metrics', metricsPage],
   ]);
   const notFound: Page = {
     status: 404,

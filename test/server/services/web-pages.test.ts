@@ -17,7 +17,12 @@ describe('a page that fails', () => {
         throw new Error('no status');
       },
     });
-    serveWebPages(server, replica, () => undefined);
+    serveWebPages(
+      server,
+      replica,
+      () => undefined,
+      () => Promise.reject(new Error('no metrics')),
+    );
     const address = formatAddress(await server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 }));
     const get = (path: string) => fetch(`http://${address}${path}`);
     const failure = await get('/health').catch((error: unknown) => error);

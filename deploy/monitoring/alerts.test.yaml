@@ -1,0 +1,146 @@
+# For `promtool test rules`. Each case lists all alerts that fire after 20 minutes.
+rule_files: [alerts.yaml]
+tests:
+  - name: a healthy cluster
+    interval: 1m
+    input_series:
+      - series: 'up{job="synod"}'
+        values: '1x20'
+      - series: 'synod_serving{job="synod"}'
+        values: '1x20'
+      - series: 'synod_voters{job="synod"}'
+        values: '3x20'
+      - series: 'synod_voters_in_contact{job="synod"}'
+        values: '3x20'
+      - series: 'synod_leader_round{job="synod"}'
+        values: '1x20'
+      - series: 'synod_disk_full{job="synod"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: a single replica
+    interval: 1m
+    input_series:
+      - series: 'synod_voters{job="synod"}'
+        values: '1x20'
+      - series: 'synod_voters_in_contact{job="synod"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+  - name: no replica answers
+    interval: 1m
+    input_series:
+      - series: 'up{job="synod"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodNotServing"}', value: 1 }
+          - { labels: '{alertname="SynodReplicaDown"}', value: 1 }
+  - name: a lost majority
+    interval: 1m
+    input_series:
+      - series: 'up{job="synod"}'
+        values: '1x20'
+      - series: 'synod_serving{job="synod"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodNotServing"}', value: 1 }
+          - { labels: '{alertname="SynodReplicaNotServing"}', value: 1 }
+  - name: a lost peer
+    interval: 1m
+    input_series:
+      - series: 'synod_voters{job="synod"}'
+        values: '3x20'
+      - series: 'synod_voters_in_contact{job="synod"}'
+        values: '2x20'
+      - series: 'synod_peer_in_contact{job="synod"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodNoFailureTolerated"}', value: 1 }
+          - { labels: '{alertname="SynodPeerUnreachable"}', value: 1 }
+  - name: an unsteady cluster
+    interval: 1m
+    input_series:
+      - series: 'synod_leader_round{job="synod"}'
+        values: '1+1x20'
+      - series: 'synod_behind_slots{job="synod"}'
+        values: '5000x20'
+      - series: 'synod_voters_settled{job="synod"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodFrequentElections"}', value: 1 }
+          - { labels: '{alertname="SynodReplicaBehind"}', value: 1 }
+          - { labels: '{alertname="SynodMemberChangeStuck"}', value: 1 }
+  - name: a disk that hangs
+    interval: 1m
+    input_series:
+      - series: 'synod_sync_running_seconds{job="synod"}'
+        values: '0+60x20'
+      - series: 'synod_agree_seconds_bucket{job="synod",le="1"}'
+        values: '0x20'
+      - series: 'synod_agree_seconds_bucket{job="synod",le="+Inf"}'
+        values: '0+9x20'
+      - series: 'grpc_server_handled_total{job="synod",grpc_service="etcdserverpb.KV",grpc_code="Unavailable"}'
+        values: '0+9x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodSlowDisk"}', value: 1 }
+          - { labels: '{alertname="SynodSlowAgreement"}', value: 1 }
+          - { labels: '{alertname="SynodCallsFailing"}', value: 1 }
+  - name: exhausted resources
+    interval: 1m
+    input_series:
+      - series: 'synod_disk_full{job="synod"}'
+        values: '1x20'
+      - series: 'synod_disk_free_bytes{job="synod"}'
+        values: '1x20'
+      - series: 'synod_disk_size_bytes{job="synod"}'
+        values: '100x20'
+      - series: 'nodejs_heap_size_used_bytes{job="synod"}'
+        values: '90x20'
+      - series: 'nodejs_heap_size_limit_bytes{job="synod"}'
+        values: '100x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodDiskFull"}', value: 1 }
+          - { labels: '{alertname="SynodDiskAlmostFull"}', value: 1 }
+          - { labels: '{alertname="SynodHeapAlmostFull"}', value: 1 }
+  - name: different states
+    interval: 1m
+    input_series:
+      - series: 'synod_digest_checks_total{job="synod",result="mismatch"}'
+        values: '0x9 1x10'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodStatesDiffer"}', value: 1 }
+  - name: an old certificate
+    interval: 1m
+    input_series:
+      - series: 'synod_certificate_expiry_timestamp_seconds{job="synod"}'
+        values: '86400x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodCertificateExpiring"}', value: 1 }

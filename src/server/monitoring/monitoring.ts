@@ -1,0 +1,91 @@
+import { statfs } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { CallObserver } from '../../grpc-server/call.js';
+import { isHttpUrl } from '../../rpc/address.js';
+import { silentLogger, type Logger } from '../../runtime/logger.js';
+import { OptionsError } from '../members.js';
+import { defaultTraceRatio } from '../defaults.js';
+import { CallCounters } from './call-counters.js';
+import { LogTimes } from './log-times.js';
+import type { MetricSources } from './metrics.js';
+import type { Tracing } from './tracing.js';
+
+export interface TracingOptions {
+  /** URL of a receiver of OTLP over HTTP, such as `http://localhost:4318`. Without a path, `/v1/traces` is used. */
+  readonly endpoint: string;
+  /** Share of the calls without a `traceparent` that are traced; default 0.01. */
+  readonly ratio?: number;
+}
+
+interface MonitoringOptions {
+  readonly tracing?: TracingOptions;
+  readonly dataDirectory?: string;
+  readonly logger?: Logger;
+  readonly trace?: (event: string) => void;
+}
+
+/** A scrape must succeed while the disk hangs. */
+const diskTimeoutMs = 1000;
+
+/** The metrics and traces of one replica. Loads prom-client at the first scrape, and OpenTelemetry only for traces. */
+export class Monitoring {
+  readonly calls = new CallCounters();
+  readonly times = new LogTimes();
+  #tracing: Tracing | undefined;
+  /** One request at a time: each would block a thread while the disk hangs. */
+  #diskSpace: Promise<MetricSources['disk']> | undefined;
+
+  /** @throws OptionsError */
+  constructor(private readonly options: MonitoringOptions) {
+    if (options.tracing === undefined) return;
+    const { endpoint, ratio = defaultTraceRatio } = options.tracing;
+    if (!isHttpUrl(endpoint))
+      throw new OptionsError('the endpoint for traces must be a URL with http or https');
+    if (!(ratio >= 0 && ratio <= 1)) throw new OptionsError('the ratio of traces must be from 0 to 1');
+  }
+
+  /** Receives the named points of the storage, and passes them on to the option `trace`. */
+  readonly onStorageEvent = (event: string): void => {
+    this.times.onStorageEvent(event);
+    this.options.trace?.(event);
+  };
+
+  /** Returns undefined if traces are off. @param instance names the replica in its traces */
+  async startTracing(instance: string): Promise<Tracing | undefined> {
+    const { tracing, logger = silentLogger } = this.options;
+    if (tracing === undefined) return undefined;
+    const library = await import('./tracing.js');
+    return (this.#tracing = new library.Tracing(
+      tracing.endpoint,
+      tracing.ratio ?? defaultTraceRatio,
+      instance,
+      logger,
+    ));
+  }
+
+  readonly observerFor = (path: string, request: 'single' | 'stream'): CallObserver => {
+    const counters = this.calls.add(path);
+    return (request === 'single' ? this.#tracing?.observe(path, counters) : undefined) ?? counters;
+  };
+
+  async metricsPage(sources: Pick<MetricSources, 'replica' | 'watches' | 'tls'>) {
+    const { metricsPage } = await import('./metrics.js');
+    return metricsPage({ ...sources, calls: this.calls, times: this.times, disk: await this.#measureDisk() });
+  }
+
+  async close(): Promise<void> {
+    await this.#tracing?.close();
+  }
+
+  async #measureDisk(): Promise<MetricSources['disk']> {
+    const { dataDirectory } = this.options;
+    if (dataDirectory === undefined) return undefined;
+    this.#diskSpace ??= statfs(dataDirectory)
+      .then(
+        ({ bsize, bavail, blocks }) => ({ freeBytes: bsize * bavail, sizeBytes: bsize * blocks }),
+        () => undefined,
+      )
+      .finally(() => (this.#diskSpace = undefined));
+    return Promise.race([this.#diskSpace, sleep(diskTimeoutMs, undefined, { ref: false })]);
+  }
+}
