@@ -109,7 +109,7 @@ export class GrpcServer {
     socket.once('close', () => (this.openSockets -= 1));
     const connection = new Connection(
       socket,
-      refusal === undefined ? (request) => this.route(request) : () => this.failing(refusal),
+      (request) => (refusal === undefined ? this.route(request) : this.refusing(request, refusal)),
       this.limits,
       this.backlog,
       this.turn,
@@ -178,7 +178,7 @@ export class GrpcServer {
     if (refusal !== undefined) {
       const [status, text] = refusal;
       // Browsers choose HTTP/2 with TLS.
-      if (this.http1 !== undefined && metadata.get('sec-fetch-mode') !== undefined)
+      if (this.http1 !== undefined && isBrowser(request))
         return (id, host) => new Http1Required(id, host, status, text);
       return expecting(contentLength, (id, host) => new PlainResponse(id, host, status, text));
     }
@@ -210,6 +210,12 @@ export class GrpcServer {
     };
   }
 
+  /** A browser would download a status of gRPC as an empty file, so it receives the reason as text. */
+  private refusing(request: HttpRequest | undefined, refusal: CallStatus): OpenStream {
+    if (request === undefined || !isBrowser(request)) return this.failing(refusal);
+    return (id, host) => new PlainResponse(id, host, 403, refusal.message ?? '');
+  }
+
   /** Calls that fail at once with this status. */
   private failing(status: CallStatus): OpenStream {
     const handler: MethodHandler = {
@@ -231,6 +237,8 @@ function refuse(method: string, contentType = ''): readonly [status: number, tex
     return [415, 'This server speaks gRPC: the content-type must be application/grpc.'];
   return method === 'POST' ? undefined : [405, 'This server speaks gRPC: the method must be POST.'];
 }
+
+const isBrowser = ({ fields }: HttpRequest): boolean => fields.some(({ name }) => name === 'sec-fetch-mode');
 
 const isEncoding = (name: string): name is Encoding => ['identity', 'gzip', 'deflate'].includes(name);
 

@@ -20,6 +20,17 @@ describe('the page of a replica', function () {
     await authority.remove();
   });
 
+  it('is refused with the reason if the browser lacks a required certificate', async () => {
+    const tls = { ...authority.issue('strict', forLoopback).identity, ca: authority.ca };
+    const cluster = await startLocalCluster(1, { tls });
+    try {
+      const { page } = await open(`https://${cluster.endpoints[0]}/`, { ignoreHTTPSErrors: true });
+      await shows(page, 'body', /^TLS: .*certificate/);
+    } finally {
+      await cluster.close();
+    }
+  });
+
   it('follows the members over TLS, and shows a user only its keys', async () => {
     const { ca } = authority;
     const options = {

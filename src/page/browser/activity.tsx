@@ -9,6 +9,7 @@ interface Chart {
   readonly title: string;
   /** The second one is emphasized. */
   readonly series: readonly (readonly [field: keyof PlotPoint, label: string])[];
+  /** Latencies are plotted as their logarithms. */
   readonly isLatency: boolean;
 }
 
@@ -72,7 +73,7 @@ function optionsOf({ isLatency }: Chart, theme: Theme): Omit<uPlot.Options, 'wid
     scales: {
       x: { range: (_, first, last) => [Math.max(last - plotSeconds, Math.min(first, last - 60)), last] },
       y: isLatency
-        ? { distr: 3, range: (_, least, most) => [least > 0 && least < 1 ? 0.1 : 1, Math.max(1000, most)] }
+        ? { range: (_, least, most) => [Math.min(0, Math.floor(least)), Math.max(3, most)] }
         : { range: (_, _least, most) => [0, Math.max(10, most * 1.15)] },
     },
     axes: [
@@ -89,12 +90,8 @@ function optionsOf({ isLatency }: Chart, theme: Theme): Omit<uPlot.Options, 'wid
         ...axis,
         size: 44,
         space: 40,
-        filter: (_, ticks) => ticks,
-        values: (_, ticks) => ticks.map((tick) => (isLatency ? String(tick) : compact.format(tick))),
-        ...(isLatency && {
-          splits: (_plot, _axis, least, most) =>
-            [0.1, 1, 10, 100, 1000, 10_000].filter((tick) => tick >= least && tick <= most),
-        }),
+        values: (_, ticks) => ticks.map((tick) => (isLatency ? String(10 ** tick) : compact.format(tick))),
+        ...(isLatency && { incrs: [1, 2], space: 20 }),
       },
     ],
     series: [{}, line(theme.muted, 1), line(theme.agree, 2)],
@@ -128,10 +125,11 @@ function Plot({ chart, frame, theme }: { chart: Chart; frame: Frame; theme: Them
     };
   }, [theme]);
   const { points } = frame;
+  const scaled = (value: number | null) => (chart.isLatency && value !== null ? Math.log10(value) : value);
   useEffect(() => {
     plot?.setData([
       points.map(({ second }) => second),
-      ...chart.series.map(([field]) => points.map((point) => point[field])),
+      ...chart.series.map(([field]) => points.map((point) => scaled(point[field]))),
     ]);
   }, [plot, points.at(-1)?.second]);
   const figure = (value: number | null = null) =>

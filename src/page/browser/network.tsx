@@ -69,6 +69,16 @@ function Node({
   );
 }
 
+function Line({ from, to, kind, isBusy }: { from: Point; to: Point; kind: string; isBusy: boolean }) {
+  const way = `--to:translate(${to.x - from.x}px,${to.y - from.y}px)`;
+  return (
+    <g>
+      <path class={`link ${kind}`} d={`M${from.x} ${from.y}L${to.x} ${to.y}`} />
+      {isBusy && kind === 'carries' && <circle class="dot" r="4" cx={from.x} cy={from.y} style={way} />}
+    </g>
+  );
+}
+
 /** @param place puts the button on the line of the link */
 function LinkButton({ link: { ends, state }, act, place }: { link: LinkView; act: Act; place?: string }) {
   if (state === 'down') return null;
@@ -125,23 +135,8 @@ export function Network({ frame, isBusy, act }: { frame: Frame; isBusy: boolean;
             const [one, other] = link.ends;
             const [from, to] =
               other === leader ? [placeOf(other), placeOf(one)] : [placeOf(one), placeOf(other)];
-            return (
-              <g key={link.ends.join()}>
-                <path
-                  class={`link ${carries(link) ? 'carries' : link.state}`}
-                  d={`M${from.x} ${from.y}L${to.x} ${to.y}`}
-                />
-                {isBusy && carries(link) && (
-                  <circle
-                    class="dot"
-                    r="4"
-                    cx={from.x}
-                    cy={from.y}
-                    style={`--to:translate(${to.x - from.x}px,${to.y - from.y}px)`}
-                  />
-                )}
-              </g>
-            );
+            const kind = carries(link) ? 'carries' : link.state;
+            return <Line key={link.ends.join()} from={from} to={to} kind={kind} isBusy={isBusy} />;
           })}
           {members.map((member) => (
             <Node

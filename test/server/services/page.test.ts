@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { request, type IncomingMessage } from 'node:http';
+import { IncomingMessage, request } from 'node:http';
+import { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { json } from 'node:stream/consumers';
 import { Clerk } from '../../../src/client/clerk.js';
@@ -73,7 +74,9 @@ describe('the calls of the live page', () => {
 
   it('refuse writes from other machines if there are no users', async () => {
     const calls = new StoreCalls({ serving: true } as ServiceBackend, undefined);
-    const remote = { headers: {}, socket: { remoteAddress: '192.0.2.1' } } as IncomingMessage;
+    const remote = new IncomingMessage(
+      Object.defineProperty(new Socket(), 'remoteAddress', { value: '192.0.2.1' }),
+    );
     expect(await calls.write(write, remote).catch(String)).to.include('writes from other machines');
   });
 

@@ -100,7 +100,7 @@ function withCause({ headline, majority, isDurable }: ClusterView, members: read
           .join(' ');
   const outlook =
     headline.level === 'bad'
-      ? `It takes ${majority} connected voters to serve.${isDurable ? ' Nothing acknowledged is lost.' : ''}`
+      ? `The store needs a majority of ${majority}.${isDurable ? ' Nothing acknowledged is lost.' : ''}`
       : `${down.length === 1 ? 'It' : 'Each'} catches up by itself when it runs again.`;
   return { ...headline, advice: `${causes} ${outlook}`, command: undefined };
 }

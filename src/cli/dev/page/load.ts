@@ -2,16 +2,21 @@ import type { Clerk } from '../../../client/clerk.js';
 
 const keyCount = 64;
 const tickMs = 20;
+const verifyLimitMs = 10_000;
 
 type LoadClerk = Pick<Clerk, 'put' | 'get' | 'close'>;
 
-/** Writes ascending numbers to some keys, and reads each twice. A key has one call at a time, which bounds the calls in an outage. */
+/**
+ * Writes ascending numbers to some keys. Reads a key before and after each write, so that no write hides the loss of an earlier one.
+ * A key has one call at a time, which bounds the calls in an outage.
+ */
 export class Load {
   readonly #idleKeys = Array.from(
     { length: keyCount },
     (_, index) => `demo-load/${String(index).padStart(2, '0')}`,
   );
   readonly #acknowledged = new Map<string, number>();
+  readonly #outdated = new Set<string>();
   #writesPerSecond = 0;
   #count = 0;
   #clerk: LoadClerk | undefined;
@@ -37,14 +42,17 @@ export class Load {
     }, tickMs);
   }
 
-  /** Reads all written keys, and counts those with an older value than the last acknowledged one. @throws ClerkError */
+  /** Starts a new check: the user may have changed the keys. */
+  forget(): void {
+    this.#acknowledged.clear();
+    this.#outdated.clear();
+  }
+
+  /** Reads all written keys, and counts those that have ever had an older value than the acknowledged one. @throws ClerkError */
   async verify(): Promise<{ readonly keys: number; readonly outdated: number }> {
-    const results = await Promise.all(
-      [...this.#acknowledged].map(
-        async ([key, count]) => Number(await this.#clerk?.get(key, { timeoutMs: 10_000 })) >= count,
-      ),
-    );
-    return { keys: results.length, outdated: results.filter((isCurrent) => !isCurrent).length };
+    const keys = [...this.#acknowledged.keys()];
+    await Promise.all(keys.map((key) => this.#check(key, verifyLimitMs)));
+    return { keys: keys.length, outdated: this.#outdated.size };
   }
 
   close(): void {
@@ -52,14 +60,20 @@ export class Load {
     void this.#clerk?.close();
   }
 
+  async #check(key: string, timeoutMs = Infinity): Promise<void> {
+    const acknowledged = this.#acknowledged.get(key) ?? 0;
+    if (Number(await this.#clerk?.get(key, { timeoutMs })) < acknowledged) this.#outdated.add(key);
+  }
+
   async #write(key: string): Promise<void> {
     this.#count += 1;
     const count = this.#count;
     try {
       this.#clerk ??= this.connect();
+      await this.#check(key);
       await this.#clerk.put(key, String(count));
       this.#acknowledged.set(key, count);
-      await Promise.all([this.#clerk.get(key), this.#clerk.get(key)]);
+      await this.#check(key);
     } catch {
       // The plots show that writes fail.
     }

@@ -33,12 +33,17 @@ const factsOf = ({ members, headline, majority }: ClusterView): Fact[] => [
     ),
     isReported: process === 'killed' || process === 'paused',
   })),
-  healthFact(
-    'store',
-    headline.level !== 'bad',
-    'The store serves again.',
-    'The store stopped serving writes.',
-  ),
+  // During an election the store neither serves nor has failed.
+  ...(headline.level === 'bad' || members.some(({ health }) => health === 'serving')
+    ? [
+        healthFact(
+          'store',
+          headline.level !== 'bad',
+          'The store serves again.',
+          'The store stopped serving writes.',
+        ),
+      ]
+    : []),
   ...leaderFacts(members.find(({ isLeader }) => isLeader)?.id),
   ...(majority === undefined
     ? []
@@ -166,6 +171,7 @@ export class DevSite {
     const obstacle = demoObstacle(this.#view);
     if (obstacle !== '') throw new PageError(409, obstacle);
     this.#demo?.stop();
+    this.#load.forget();
     // The script needs the current leader, also after the last page is closed.
     const stopViewing = this.#feed.add({ send: () => undefined, end: () => this.#demo?.stop() });
     this.#demo = new Demo(

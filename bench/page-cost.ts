@@ -1,0 +1,75 @@
+// Measures the processor time that an open page costs the replicas of a busy cluster. See docs/page.md.
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Clerk } from '../src/client/clerk.js';
+import type { StoreQuery } from '../src/page/protocol.js';
+import { killCommands } from '../test/processes/command.js';
+import { devCluster } from '../test/processes/dev-cluster.js';
+import { freePorts } from '../test/support/free-ports.js';
+import { cpuSeconds } from './systems/usage.js';
+
+const keyCount = 20_000;
+const writesPerSecond = 2000;
+const burstsPerSecond = 10;
+const windowSeconds = 5;
+const warmUpRounds = 3;
+const rounds = 20;
+
+const { addresses, replicas } = await devCluster(
+  await freePorts(3),
+  undefined,
+  ['--election-timeout', '1s'],
+  60_000,
+);
+const clerk = new Clerk({ endpoints: addresses });
+const pageUrl = `http://${addresses[0] ?? ''}/page`;
+const headers = { 'synod-page': '1' };
+const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0);
+const usage = () => replicas.map(({ pid }) => cpuSeconds(readFileSync(`/proc/${pid}/stat`, 'utf8')));
+let written = 0;
+
+/** Makes the same number of writes in every window, however busy the machine is. */
+async function write(): Promise<void> {
+  for (let burst = 0; burst < windowSeconds * burstsPerSecond; burst += 1) {
+    const puts = Array.from({ length: writesPerSecond / burstsPerSecond }, () => {
+      written += 1;
+      return clerk.put(`folder-${written % 10}/${written % keyCount}`, 'v'.repeat(100));
+    });
+    await Promise.all([...puts, sleep(1000 / burstsPerSecond)]);
+  }
+}
+
+/** Sends the requests of a browser that shows a large folder and a key. */
+async function view(): Promise<void> {
+  const events = await fetch(`${pageUrl}/events`, { headers });
+  const query: StoreQuery = { prefix: '', openFolders: ['folder-9/'], key: 'folder-9/9', changesAfter: 1 };
+  for (let second = 0; second < windowSeconds; second += 1) {
+    const read = fetch(`${pageUrl}/read`, { method: 'POST', headers, body: JSON.stringify(query) });
+    await Promise.all([read.then((response) => response.json()), sleep(1000)]);
+  }
+  await events.body?.cancel();
+}
+
+/** Returns the percent of a core for each replica. */
+async function measure(tasks: readonly (() => Promise<void>)[]): Promise<number[]> {
+  const before = usage();
+  await Promise.all(tasks.map((task) => task()));
+  return usage().map((seconds, index) => (100 * (seconds - (before[index] ?? 0))) / windowSeconds);
+}
+
+try {
+  const costs = replicas.map((): number[] => []);
+  for (let round = -warmUpRounds; round < rounds; round += 1) {
+    const [closed, open] = [await measure([write]), await measure([write, view])];
+    if (round >= 0) costs.forEach((values, index) => values.push((open[index] ?? 0) - (closed[index] ?? 0)));
+  }
+  console.log('Cost of the page of replica 1, in percent of a core, with the standard error:');
+  for (const [index, values] of costs.entries()) {
+    const mean = sum(values) / rounds;
+    const error = Math.sqrt(sum(values.map((value) => (value - mean) ** 2)) / rounds / (rounds - 1));
+    console.log(`replica ${index + 1}: ${mean.toFixed(1)} ± ${error.toFixed(1)}`);
+  }
+} finally {
+  await clerk.close();
+  await killCommands();
+}
