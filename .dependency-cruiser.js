@@ -38,7 +38,9 @@ const layers = {
   ],
   client: ['kv', 'rpc', 'nodejs', 'runtime'],
   check: ['client', 'kv', 'mvcc', 'runtime'],
+  diagram: ['runtime'],
   sim: [
+    'diagram',
     'check',
     'client',
     'etcd',
@@ -52,6 +54,7 @@ const layers = {
     'runtime',
   ],
   cli: [
+    'diagram',
     'sim',
     'check',
     'client',
@@ -77,7 +80,7 @@ const codecs = ['/wire\\.ts$', '/[a-z]+-wire\\.ts$', '^src/kv/command\\.ts$', '^
 
 /** Programs and workers, which nothing imports. */
 const programs =
-  '^src/(index|cli/(main|viewd|pbd|pbc)|cli/check/checker-worker|cli/sim/worker|page/browser/main)\\.tsx?$';
+  '^src/(index|cli/(main|viewd|pbd|pbc)|cli/check/checker-worker|cli/sim/worker|(page|diagram)/browser/main)\\.tsx?$';
 const testPrograms = [
   '\\.test\\.ts$',
   '^bench/[^/]+\\.ts$',

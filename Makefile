@@ -74,9 +74,11 @@ $(BUILT): $(INSTALLED) $(SOURCES) tsconfig.json
 package: build ## pack the npm package into build/
 	npm pack --silent --pack-destination build
 
-# The files of the live page. Its libraries and fonts are copied, so that the package does not depend on them.
+# The files of the live page and the diagrams. Libraries and fonts are copied, so that the package does not depend on them.
 $(PAGE)/index.html: $(BUILT)
 	$(BIN)/tsc -p src/page/browser
+	$(BIN)/tsc -p src/diagram/browser
+	@cp src/diagram/browser/*.css build/src/diagram/browser
 	@cp node_modules/preact/{dist/preact,hooks/dist/hooks,jsx-runtime/dist/jsxRuntime}.mjs node_modules/uplot/dist/uPlot.min.css \
 	  node_modules/@fontsource-variable/ibm-plex-sans/files/*-latin-wght-normal.woff2 \
 	  node_modules/@fontsource/ibm-plex-mono/files/*-latin-400-normal.woff2 $(PAGE)
@@ -151,6 +153,7 @@ lint: $(INSTALLED) ## check types, style, layers and the compatibility of proto/
 	for old in test/fixtures/*/descriptors.binpb; do $(BIN)/buf breaking --against "$$old"; done
 	$(BIN)/tsc -p tsconfig.json --noEmit
 	$(BIN)/tsc -p src/page/browser --noEmit
+	$(BIN)/tsc -p src/diagram/browser --noEmit
 	$(BIN)/depcruise src test bench --config .dependency-cruiser.js --output-type err
 	$(BIN)/eslint .
 	$(BIN)/prettier --check --log-level warn .

@@ -13,7 +13,7 @@ export async function simulateTwice(
   simulateOnce: Simulate = simulate,
 ): Promise<Outcome> {
   const first = await simulateOnce(options);
-  const second = await simulateOnce({ ...options, onTraceLine: undefined });
+  const second = await simulateOnce({ ...options, onTraceLine: undefined, recordedEvents: undefined });
   if (first.traceHash === second.traceHash) return first;
   const message = `not deterministic: ${await firstDifference(options, simulateOnce)}`;
   return { ...first, verdict: { kind: 'failed', check: 'determinism', message, atMs: first.simulatedMs } };

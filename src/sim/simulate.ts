@@ -6,6 +6,7 @@ import type { SimulatedCluster } from './clusters/cluster.js';
 import { PrimaryBackupCluster } from './clusters/primary-backup-cluster.js';
 import { VotingCluster } from './clusters/voting-cluster.js';
 import type { Machine } from './core/machine.js';
+import type { Recording } from './core/recording.js';
 import { Simulation, type Violation } from './core/simulation.js';
 import { Impostor } from './faults/impostor.js';
 import { Nemesis } from './faults/nemesis.js';
@@ -19,6 +20,8 @@ export interface RunOptions extends SimulationOptions {
   readonly steps?: number | undefined;
   /** Called for each line of the trace. */
   readonly onTraceLine?: ((line: string) => void) | undefined;
+  /** Records up to this many events; default none. */
+  readonly recordedEvents?: number | undefined;
 }
 
 /** Result of one simulated run. */
@@ -35,6 +38,7 @@ export interface Outcome {
    * of several periods are not linearizable together, because a restore loses writes.
    */
   readonly history: History;
+  readonly recording?: Recording | undefined;
 }
 
 export type Verdict =
@@ -66,7 +70,11 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
   // `VirtualTime.step` detects the end of all promise callbacks only if it runs in one itself.
   await Promise.resolve();
   const plan = drawPlan(options);
-  const simulation = new Simulation({ ...plan, onTraceLine: options.onTraceLine });
+  const simulation = new Simulation({
+    ...plan,
+    onTraceLine: options.onTraceLine,
+    recordedEvents: options.recordedEvents,
+  });
   const run = new Run(simulation, plan, options.steps ?? stepLimit);
   await run.execute();
   return run.outcome(options.steps !== undefined);
@@ -101,7 +109,10 @@ class Run {
     this.#steps = steps;
     this.#cluster = newCluster(simulation, plan, {
       isImpostorActive: () => !this.#isHealed,
-      onRestored: () => this.#storeClients.beginPeriod(),
+      onRestored: () => {
+        simulation.recording?.add({ kind: 'restored' });
+        this.#storeClients.beginPeriod();
+      },
     });
     this.#clients = new Clients(simulation, this.#cluster, plan);
     this.#storeClients = new StoreClients(simulation, this.#cluster, plan, plan.storeClients);
@@ -144,6 +155,7 @@ class Run {
       traceHash: trace.digest(),
       steps: time.steps,
       simulatedMs: time.nowMs,
+      recording: this.#simulation.recording,
       tally: counters.toObject(),
       history: period ?? (this.#cluster.periods.length === 1 ? history : []),
     };

@@ -39,7 +39,7 @@ export function formatTimes({ calledAt, end }: HistoryEntry): string {
 const describeValue = (held: string | undefined): string =>
   held === undefined ? 'the key was missing' : `the key held ${formatValue(held)}`;
 
-function answeredValue({ end }: HistoryEntry): string | undefined {
+export function answeredValue({ end }: HistoryEntry): string | undefined {
   if (end.kind === 'unknown') return undefined;
   if (end.answer.kind === 'get') return end.answer.value;
   return end.answer.kind === 'put-hash' ? end.answer.previousValue : undefined;
@@ -47,9 +47,13 @@ function answeredValue({ end }: HistoryEntry): string | undefined {
 
 function commonPrefixNote(one: string, other: string): string {
   if (Math.max(one.length, other.length) <= defaultLength) return '';
+  return ` The two agree in the first ${commonLength(one, other)} characters.`;
+}
+
+export function commonLength(one: string, other: string): number {
   let same = 0;
   while (same < one.length && one[same] === other[same]) same += 1;
-  return ` The two agree in the first ${same} characters.`;
+  return same;
 }
 
 /** Explains a violation in a few sentences. */

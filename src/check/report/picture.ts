@@ -1,129 +1,152 @@
-import type { History } from '../history/history.js';
+import { escapeHtml } from '../../runtime/html.js';
+import type { History, HistoryEntry } from '../history/history.js';
 import type { Violation } from '../linearizable/linearizable.js';
-import { explainViolation, formatOperation, formatOutcome, formatTimes, formatValue } from './explanation.js';
-import { layoutPicture, type PictureBar, type PictureLayout } from './layout.js';
-import { rowPixels, script, style } from './style.js';
+import {
+  answeredValue,
+  commonLength,
+  explainViolation,
+  formatOperation,
+  formatOutcome,
+  formatValue,
+} from './explanation.js';
+import { findingOf } from './finding.js';
+import { axisOf, callsAround, intervalOf, pausesIn, type Disturbance, type Interval } from './layout.js';
 
 export interface PictureOptions {
-  /**
-   * Approximate number of calls shown before the illegal answer; default 200. Infinity shows all operations on the
-   * key.
-   */
-  readonly around?: number;
+  /** The command that found the violation. */
+  readonly command: string;
+  /** The injected faults. Undefined if they are unknown, as for a real cluster. */
+  readonly faults?: readonly Disturbance[] | undefined;
 }
 
-const defaultAround = 200;
-const labelLength = 20;
-const detailLength = 400;
+interface Row extends Interval {
+  readonly kind: 'placed' | 'unplaced' | 'unknown' | 'culprit' | 'fault';
+  readonly number?: number | undefined;
+  readonly html: string;
+  readonly remark: string;
+}
 
-const entities: Readonly<Record<string, string>> = {
-  '&': '&amp;',
-  '<': '&lt;',
-  '>': '&gt;',
-  '"': '&quot;',
-  "'": '&#39;',
-};
+const [fewCalls, manyCalls] = [8, 200];
+/** Longer values open on request. */
+const labelLength = 48;
+/** Keeps the page small if values have a megabyte. */
+const detailLength = 10_000;
+/** Characters shown before and after the first difference of two values. */
+const contextLength = 120;
 
-/** Escapes text for HTML content and quoted attributes. */
-const escapeHtml = (text: string): string =>
-  text.toWellFormed().replace(/[&<>"']/g, (character) => entities[character] ?? '');
-
-/**
- * Renders a self-contained HTML page that shows why a history is not linearizable: the operations on the key as bars
- * in time, the longest legal prefix in its order, and the illegal answer.
- * @throws RangeError if `around` is not a number from 1
- */
-export function renderPicture(history: History, violation: Violation, options: PictureOptions = {}): string {
-  const { around = defaultAround } = options;
-  if (!(around >= 1)) throw new RangeError(`around is ${around}; it must be a number from 1`);
-  const layout = layoutPicture(history, violation, around);
+/** Renders why a history is not linearizable: the finding, and the calls on the key and the faults as bars in time. `body` is HTML. */
+export function renderPicture(
+  history: History,
+  violation: Violation,
+  { command, faults }: PictureOptions,
+): { title: string; body: string } {
+  const { sentence, evidence } = findingOf(history, violation);
+  const onKey = history.filter(({ operation }) => operation.key === violation.key);
+  const disturbances = (faults ?? pausesIn(history)).filter(
+    ({ fromMs }) => fromMs <= intervalOf(violation.culprit).toMs,
+  );
+  const select = (count: number) => [...new Set([...evidence, ...callsAround(onKey, violation, count)])];
+  const [few, many] = [select(fewCalls), select(manyCalls)];
+  const draw = (calls: History) => timeline(calls, disturbances, violation, evidence);
   const title = `Key ${formatValue(violation.key)} is not linearizable`;
-  return `<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>${escapeHtml(title)}</title>
-<style>${style}</style>
-</head>
-<body>
+  const source =
+    faults === undefined
+      ? 'Clients cannot see crashes or cuts. They see pauses, in which calls wait and none is answered.'
+      : `To step through this run: <code>${escapeHtml(command)} --page run.html</code>`;
+  const faultList = disturbances.map(
+    (fault) => `<li><small>${timesOf(fault)}</small> ${escapeHtml(fault.text)}</li>`,
+  );
+  // The word joiner keeps a line from ending after an opening quote.
+  const body = `<header class="top"><span class="name">Synod</span><code>${escapeHtml(command)}</code></header>
 <main>
-<h1>${escapeHtml(title)}</h1>
-<p class="why">${escapeHtml(explainViolation(violation))}</p>
-<div class="controls" role="group" aria-label="View">
-<button type="button" data-action="out" aria-label="Zoom out" title="Zoom out">−</button>
-<button type="button" data-action="in" aria-label="Zoom in" title="Zoom in">+</button>
-<button type="button" data-action="fault">To the fault</button>
-<button type="button" data-action="all">Whole width</button>
-</div>
-${timeline(layout)}
-<output class="details" aria-live="polite">Point at an operation, or move to one with the Tab key, to read all of it.</output>
-${legend(layout)}
-</main>
-<script>${script}</script>
-</body>
-</html>
-`;
+<div class="headline bad"><h1>${escapeHtml(sentence.replace('"(', '"\u2060('))}</h1>
+<p>${escapeHtml(title)}: a single copy of the data could not have given this answer.</p></div>
+<section><h2>The answer</h2><p class="aside">Underlined from the first difference on.</p>${comparison(violation)}</section>
+<section><h2>The calls that led to it</h2>
+<p class="aside">${few.length} of ${onKey.length} calls on this key. A call must take effect at one moment within its bar. The numbers show an order
+that explains all earlier answers. Time runs to the right, not to scale; the shaded band is the impossible call.</p>
+${draw(few)}
+${many.length > few.length ? `<details class="more"><summary>Show ${many.length} calls</summary>${draw(many)}</details>` : ''}
+</section>
+<section><h2>${faults === undefined ? 'Signs of faults' : 'Faults'} before the answer</h2>
+<p class="aside">${source}</p>
+${faultList.length === 0 ? '<p>There were none.</p>' : `<ul class="faults">${faultList.join('\n')}</ul>`}
+</section>
+<section><h2>The report of the checker</h2><p>${escapeHtml(explainViolation(violation))}</p></section>
+</main>`;
+  return { title, body };
 }
 
-function timeline({ lanes, bars, columns }: PictureLayout): string {
-  const laneMarkup = lanes.map(({ client, rows }, index) => {
-    const own = bars.filter(({ lane }) => lane === index).map(barMarkup);
-    const name = escapeHtml(client);
-    return `<div class="lane" role="group" aria-label="client ${name}" style="--rows:${rows}"><span class="client" title="client ${name}">client ${name}</span>
-${own.join('\n')}
-</div>`;
-  });
-  return `<figure class="timeline" data-columns="${columns}" style="--columns:${columns}" aria-label="Operations of each client in time">
-<div class="track">
-${laneMarkup.join('\n')}
-${orderLine(lanes, bars, columns)}
-</div>
-</figure>`;
+/** Shows the answer beside the value of the legal order, marked from their first difference on. */
+function comparison({ culprit, valueBefore }: Violation): string {
+  const read = answeredValue(culprit) ?? '';
+  const same = commonLength(read, valueBefore ?? '');
+  const [start, end] = [Math.max(0, same - contextLength), same + contextLength];
+  const marked = (value: string, empty: string) =>
+    value === ''
+      ? `<i>${empty}</i>`
+      : [
+          start > 0 ? `<i>${start} equal characters, then</i> ` : '',
+          `<code>${escapeHtml(value.slice(start, same))}<mark>${escapeHtml(value.slice(same, end))}</mark></code>`,
+          value.length > end ? ` <i>and ${value.length - end} more characters</i>` : '',
+        ].join('');
+  return `<dl class="values">
+<dt>Client ${escapeHtml(culprit.client)} read</dt><dd>${marked(read, formatOutcome(culprit) === 'missing' ? 'a missing key' : 'an empty value')}</dd>
+<dt>The order below gives</dt><dd>${marked(valueBefore ?? '', valueBefore === undefined ? 'a missing key' : 'an empty value')}</dd>
+</dl>`;
 }
 
-function barMarkup(bar: PictureBar): string {
-  const { entry, row, start, end, place, isCulprit } = bar;
-  const classes = ['bar'];
-  if (place !== undefined) classes.push('placed');
-  if (entry.end.kind === 'unknown') classes.push('unknown');
-  if (isCulprit) classes.push('culprit');
-  const mark = isCulprit ? '✗ ' : '';
-  const number = place === undefined ? '' : `<b>${place.number}</b>`;
-  const label = `${mark}${formatOperation(entry, labelLength)} → ${formatOutcome(entry, labelLength)}`;
-  const details = escapeHtml(describeBar(bar));
-  const position = `--start:${start};--span:${end - start};--row:${row}`;
-  return `<button type="button" class="${classes.join(' ')}" style="${position}" title="${details}" aria-label="${details}">${number}${escapeHtml(label)}</button>`;
+function timeline(
+  calls: History,
+  faults: readonly Disturbance[],
+  { culprit, prefix }: Violation,
+  evidence: History,
+): string {
+  const numbers = new Map(prefix.map((entry, index) => [entry, index + 1]));
+  const firstMs = Math.min(...calls.map(({ calledAt }) => calledAt));
+  const rows = [
+    ...calls.map((entry) => callRow(entry, numbers.get(entry), entry === culprit, evidence.includes(entry))),
+    ...faults
+      .filter(({ toMs }) => toMs >= firstMs)
+      .map((fault): Row => ({ ...fault, kind: 'fault', html: escapeHtml(fault.text), remark: 'fault' })),
+  ].sort((one, other) => one.fromMs - other.fromMs);
+  const axis = axisOf(rows);
+  const box = (name: string, interval: Interval) => {
+    const { left, width } = axis(interval);
+    return `<span class="${name}" style="left:${left.toFixed(2)}%;width:${width.toFixed(2)}%"></span>`;
+  };
+  const items = rows.map(
+    (row) => `<li class="${row.kind}"><b class="number">${row.number ?? ''}</b>
+<div>${row.html}<small>${timesOf(row)}${row.remark === '' ? '' : ` · <b>${row.remark}</b>`}</small></div>
+<div class="track">${box('band', intervalOf(culprit))}${box('bar', row)}</div></li>`,
+  );
+  return `<ul class="timeline">${items.join('\n')}</ul>`;
 }
 
-function describeBar({ entry, place, isCulprit }: PictureBar): string {
-  const called = `client ${entry.client}: ${formatOperation(entry, detailLength)}`;
-  const lines = [called, `→ ${formatOutcome(entry, detailLength)}`, `time ${formatTimes(entry)}`];
-  if (place !== undefined) lines.push(`number ${place.number} in the longest legal order`);
-  if (isCulprit) lines.push('this answer is impossible here');
-  return lines.join('\n');
+function callRow(
+  entry: HistoryEntry,
+  number: number | undefined,
+  isCulprit: boolean,
+  isEvidence: boolean,
+): Row {
+  const text = (length: number) =>
+    `<code>${escapeHtml(`${formatOperation(entry, length)} → ${formatOutcome(entry, length)}`)}</code>`;
+  const [short, full] = [text(labelLength), text(detailLength)];
+  const label = `Client ${escapeHtml(entry.client)}: ${short}`;
+  const row = {
+    ...intervalOf(entry),
+    number,
+    html: short === full ? label : `<details><summary>${label}</summary>${full}</details>`,
+  };
+  if (isCulprit) return { ...row, kind: 'culprit', remark: 'impossible answer' };
+  if (entry.end.kind === 'unknown')
+    return { ...row, kind: 'unknown', remark: 'may also take effect later, or never' };
+  if (number === undefined) return { ...row, kind: 'unplaced', remark: 'answered later' };
+  return { ...row, kind: 'placed', remark: isEvidence ? 'acknowledged before the impossible call' : '' };
 }
 
-/** Connects the operations of the prefix in order, at the columns where they take effect. */
-function orderLine(lanes: PictureLayout['lanes'], bars: readonly PictureBar[], columns: number): string {
-  const tops: number[] = [];
-  let rows = 0;
-  for (const lane of lanes) {
-    tops.push(rows);
-    rows += lane.rows;
-  }
-  const points = bars
-    .flatMap(({ lane, row, place }) =>
-      place === undefined ? [] : [{ ...place, y: (tops[lane] ?? 0) + row + 0.5 }],
-    )
-    .sort((one, other) => one.number - other.number)
-    .map(({ column, y }) => `${column + 0.3},${y * rowPixels}`);
-  return `<svg class="order" viewBox="0 0 ${columns} ${rows * rowPixels}" preserveAspectRatio="none" aria-hidden="true"><polyline points="${points.join(' ')}"/></svg>`;
-}
-
-function legend({ omitted }: PictureLayout): string {
-  const left = omitted === 0 ? '' : ` ${omitted} more operations on this key are too far away to be shown.`;
-  return `<p class="legend">Time runs to the right, one column for every call and every answer, independent of the time between them. Numbers and the dotted line
-show the longest legal order: all operations answered before the impossible answer (✗), and the concurrent ones that had to run. Fading bars have
-an unknown outcome: they may take effect at any later time, or never.${left}</p>`;
+function timesOf({ fromMs, toMs }: Interval): string {
+  const seconds = (ms: number) => (ms / 1000).toFixed(4);
+  if (toMs === Infinity) return `from ${seconds(fromMs)} s`;
+  return fromMs === toMs ? `at ${seconds(fromMs)} s` : `${seconds(fromMs)} to ${seconds(toMs)} s`;
 }

@@ -3,6 +3,7 @@ import type { CheckLimits, ExhaustedLimit } from '../../check/linearizable/budge
 import { checkLinearizable } from '../../check/linearizable/linearizable.js';
 import { explainViolation } from '../../check/report/explanation.js';
 import { renderPicture } from '../../check/report/picture.js';
+import { violationDocument } from '../../diagram/document.js';
 
 /** The result of a check, in a form that can be sent between threads. */
 export type CheckVerdict =
@@ -35,7 +36,7 @@ export function checkHistory(history: History, limits: CheckLimits): CheckVerdic
       return { kind: 'linearizable', steps };
     case 'violated': {
       const { violation } = verdict;
-      const picture = renderPicture(history, violation);
+      const picture = violationDocument(renderPicture(history, violation, { command: 'synod check' }));
       return {
         kind: 'violated',
         key: violation.key,

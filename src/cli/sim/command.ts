@@ -38,8 +38,8 @@ export async function simCommand(
   if (terminal.interrupted.aborted) close();
   try {
     if (plan.kind === 'seeds') return await simulateSeeds(plan, pool, { json, terminal, dependencies });
-    const { request, picture } = plan;
-    return await simulateSeed(request, { runner: pool.idle, picture, json, terminal });
+    const { request, picture, page } = plan;
+    return await simulateSeed(request, { runner: pool.idle, picture, page, json, terminal });
   } finally {
     terminal.interrupted.removeEventListener('abort', close);
     close();

@@ -61,6 +61,9 @@ export const simOptions = (): Option[] => [
     .default(undefined, 'one per core')
     .argParser(whole(1, mostJobs)),
   new Option('--trace', 'with --seed: print every event').conflicts('json'),
+  new Option('--page <file>', 'with --seed: draw the run in this HTML file, step by step').argParser(
+    withUsageError(parseFile),
+  ),
   new Option('--picture <file>', 'with --seed: HTML file for a linearizability violation')
     .default(undefined, 'synod-sim-ENGINE-SEED.html')
     .argParser(withUsageError(parseFile)),
@@ -73,7 +76,7 @@ export const simOptions = (): Option[] => [
   new Option('--totals <file>', 'print the totals recorded in this file; simulate nothing')
     .conflicts([
       ...['engine', 'seed', 'seeds', 'from', 'replicas', 'operations', 'steps', 'faults'],
-      ...['jobs', 'trace', 'picture', 'record'],
+      ...['jobs', 'trace', 'page', 'picture', 'record'],
     ])
     .argParser(withUsageError(parseFile)),
   jsonOption(),

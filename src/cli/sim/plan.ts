@@ -19,6 +19,7 @@ export interface SimFlags {
   readonly jobs?: number;
   readonly trace?: boolean;
   readonly json?: boolean;
+  readonly page?: string;
   readonly picture?: string;
   readonly record?: string;
   readonly totals?: string;
@@ -40,7 +41,12 @@ export interface SeedsPlan {
 
 export type SimPlan =
   | { readonly kind: 'totals'; readonly file: string }
-  | { readonly kind: 'seed'; readonly request: SeedRequest; readonly picture: string | undefined }
+  | {
+      readonly kind: 'seed';
+      readonly request: SeedRequest;
+      readonly picture: string | undefined;
+      readonly page: string | undefined;
+    }
   | SeedsPlan;
 
 /** @throws CommandFailure if the flags conflict */
@@ -68,11 +74,12 @@ export async function simPlan(flags: SimFlags): Promise<SimPlan> {
 }
 
 async function seedPlan(flags: SimFlags, seed: number, size: SimulationSize): Promise<SimPlan> {
-  const { engine, faults, trace, picture } = flags;
+  const { engine, faults, trace, picture, page } = flags;
   if (engine === allEngines) {
     throw usage(`--seed simulates a single engine: use --engine ${simulatedEngines.join(', ')}`);
   }
   await requireWritable('--picture', picture);
+  await requireWritable('--page', page);
   const { length } = drawPlan({ engine, seed, ...size }).faults;
   const unknown = faults?.find((number) => number >= length);
   if (unknown !== undefined) {
@@ -87,20 +94,13 @@ async function seedPlan(flags: SimFlags, seed: number, size: SimulationSize): Pr
     isExplained: false,
     isTraced: trace ?? false,
   };
-  return { kind: 'seed', request, picture };
+  return { kind: 'seed', request, picture, page };
 }
 
 /** @throws CommandFailure if a flag requires `--seed` */
-function rejectSingleSeedFlags({ faults, trace, picture }: SimFlags): void {
-  const flag =
-    faults !== undefined
-      ? '--faults'
-      : trace === true
-        ? '--trace'
-        : picture === undefined
-          ? undefined
-          : '--picture';
-  if (flag !== undefined) throw usage(`${flag} requires --seed: add --seed SEED, or omit ${flag}`);
+function rejectSingleSeedFlags(flags: SimFlags): void {
+  const flag = (['faults', 'trace', 'page', 'picture'] as const).find((name) => Boolean(flags[name]));
+  if (flag !== undefined) throw usage(`--${flag} requires --seed: add --seed SEED, or omit --${flag}`);
 }
 
 const usage = (message: string): CommandFailure => new CommandFailure({ kind: 'usage', message });

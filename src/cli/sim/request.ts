@@ -1,11 +1,8 @@
 import { z } from 'zod';
-import type { History } from '../../check/history/history.js';
-import { checkLinearizable } from '../../check/linearizable/linearizable.js';
-import { explainViolation } from '../../check/report/explanation.js';
-import { renderPicture } from '../../check/report/picture.js';
 import { simulateTwice, type Simulate } from '../../sim/determinism.js';
 import { seedResult, seedResultOf, simulatedEngines } from '../../sim/seed-result.js';
 import type { RunOptions } from '../../sim/simulate.js';
+import { replayCommand } from './replay.js';
 
 /** Schema of a `SeedRequest`, for IPC. */
 export const seedRequest = z.object({
@@ -23,6 +20,8 @@ export const seedRequest = z.object({
   isExplained: z.boolean(),
   /** Whether to print the trace. */
   isTraced: z.boolean(),
+  /** Whether to draw the run. */
+  isDrawn: z.boolean().optional(),
 });
 
 const violation = z.object({
@@ -37,6 +36,8 @@ export const seedReply = z.object({
   result: seedResult,
   /** Null unless `isExplained` was set and the history is not linearizable. */
   violation: violation.nullable(),
+  /** The run as a page of HTML, if `isDrawn` was set. */
+  page: z.string().optional(),
   /** End of the worker's standard error; empty unless the worker crashed. */
   stderr: z.string(),
 });
@@ -60,28 +61,27 @@ export interface SeedRequestOptions {
   readonly onTraceLine: (line: string) => void;
 }
 
-const checkLimits = { stepLimit: 2_000_000 };
+/** More than ten times the events of a run of the default size. A browser needs seconds to open a page with more. */
+const eventLimit = 300_000;
 
 /** Simulates a seed. Rejects if the simulated code throws an uncaught error. */
 export async function runSeedRequest(
   request: SeedRequest,
   { simulate, onTraceLine }: SeedRequestOptions,
 ): Promise<SeedReply> {
-  const { isRepeated, isExplained, isTraced, ...simulation } = request;
-  const options: RunOptions = { ...simulation, onTraceLine: isTraced ? onTraceLine : undefined };
+  const { isRepeated, isExplained, isTraced, isDrawn = false, ...simulation } = request;
+  const recordedEvents = isDrawn || isExplained ? eventLimit : undefined;
+  const options: RunOptions = {
+    ...simulation,
+    recordedEvents,
+    onTraceLine: isTraced ? onTraceLine : undefined,
+  };
   const outcome = isRepeated ? await simulateTwice(options, simulate) : await simulate(options);
-  return {
-    result: seedResultOf(outcome),
-    violation: isExplained && outcome.verdict.kind === 'failed' ? explained(outcome.history) : null,
-    stderr: '',
-  };
-}
-
-function explained(history: History): SeedReply['violation'] {
-  const verdict = checkLinearizable(history, checkLimits);
-  if (verdict.kind !== 'violated') return null;
-  return {
-    explanation: explainViolation(verdict.violation),
-    picture: renderPicture(history, verdict.violation),
-  };
+  const reply = { result: seedResultOf(outcome), violation: null, stderr: '' };
+  if (recordedEvents === undefined) return reply;
+  const { drawRun, drawViolation } = await import('./pages.js');
+  const command = replayCommand(request);
+  return isDrawn
+    ? { ...reply, page: drawRun(outcome, command) }
+    : { ...reply, violation: drawViolation(outcome, command) };
 }

@@ -1,6 +1,8 @@
+import { writeFile } from 'node:fs/promises';
 import { describeFault } from '../../sim/faults/fault.js';
 import { drawPlan } from '../../sim/plan.js';
-import { exitCodes, type ExitCode } from '../errors.js';
+import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { describeSystemError } from '../format.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { explainFailure, explanationText, failureLine, toSeedFailure } from './failure.js';
 import { formatLongDuration } from './progress.js';
@@ -10,6 +12,8 @@ import type { SeedReply, SeedRequest, SeedRunner } from './request.js';
 export interface OneSeedOptions {
   readonly runner: SeedRunner;
   readonly picture: string | undefined;
+  /** HTML file for the diagram of the run. */
+  readonly page: string | undefined;
   readonly json: boolean;
   readonly terminal: Terminal;
 }
@@ -17,15 +21,16 @@ export interface OneSeedOptions {
 /** Simulates one seed, and prints its fault schedule, event counts, verdict and trace hash. */
 export async function simulateSeed(
   request: SeedRequest,
-  { runner, picture, json, terminal }: OneSeedOptions,
+  { runner, picture, page, json, terminal }: OneSeedOptions,
 ): Promise<ExitCode> {
   if (!json) terminal.out(scheduleText(request));
-  const reply = await runner.run(request);
+  const reply = await runner.run(page === undefined ? request : { ...request, isDrawn: true });
   if (reply === undefined) {
     terminal.note('interrupted; no verdict');
     return exitCodes.done;
   }
   if (!json) terminal.out(verdictText(request, reply));
+  if (page !== undefined) await writePage(page, reply, terminal);
   const failure = toSeedFailure(request, reply);
   const { interrupted } = terminal;
   if (failure !== undefined && !json) terminal.progress('minimizing the fault schedule');
@@ -36,6 +41,21 @@ export async function simulateSeed(
     terminal.out(failureLine(explained) + explanationText(explained));
   }
   return failure === undefined ? exitCodes.done : exitCodes.violated;
+}
+
+/** @throws CommandFailure */
+async function writePage(file: string, { page }: SeedReply, terminal: Terminal): Promise<void> {
+  if (page === undefined) {
+    terminal.note(`${file} was not written, because the simulation crashed; --steps ends it earlier`);
+    return;
+  }
+  await writeFile(file, page).catch((error: unknown) => {
+    throw new CommandFailure({
+      kind: 'usage',
+      message: `--page ${file} cannot be written: ${describeSystemError(error)}`,
+    });
+  });
+  terminal.note(`run drawn in ${file}; open it in a browser`);
 }
 
 interface ScheduledFault {

@@ -10,6 +10,7 @@ import { InvariantViolation } from '../../replicated-log/errors.js';
 import type { LogEvent, Logger } from '../../runtime/logger.js';
 import { Machine, type DiskLatency } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
+import { recordingLogger } from '../core/recording.js';
 import type { Simulation } from '../core/simulation.js';
 import { ApplyOrder } from '../monitors/apply-order.js';
 import type { Period } from '../periods.js';
@@ -178,12 +179,15 @@ export class PrimaryBackupCluster implements SimulatedCluster, FaultModel {
       viewLink: this.#viewService.linkFrom(address, process),
       openLink: (to) => this.#hostAt(to).backupLink({ network, from: address, caller: process }),
       sessionParameters: this.#options.sessionParameters,
-      onApplied: this.#applyOrder.observe,
+      onApplied: (slot, commands, results) => {
+        this.#simulation.recording?.add({ kind: 'applied', host: address, slot, commands });
+        this.#applyOrder.observe(slot, commands, results);
+      },
       pingIntervalMs,
       roundTimeoutMs,
       clock: process.clock,
       random,
-      logger: this.#logger(address),
+      logger: recordingLogger(this.#simulation.recording, address, this.#logger(address)),
       onFailure: (error) => this.#onServerStopped(machine, process, error),
     });
   }

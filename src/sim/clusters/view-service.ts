@@ -7,6 +7,7 @@ import type { ServerPing, ViewLink, ViewState } from '../../engines/primary-back
 import { ViewServer } from '../../engines/primary-backup/view-server.js';
 import { silentLogger, type LogEvent } from '../../runtime/logger.js';
 import type { SimulatedProcess } from '../core/process.js';
+import { recordingLogger } from '../core/recording.js';
 import type { Simulation } from '../core/simulation.js';
 import { PrimaryBackupFaultModel } from '../monitors/primary-backup-fault-model.js';
 import { remoteCall } from '../network/calls.js';
@@ -106,14 +107,14 @@ export class SimulatedViewService {
     const server = new ViewServer({
       incarnation: viewServiceIncarnation(this.#simulation.randomFor(`process ${this.host}`).hex(32)),
       clock: this.#process.clock,
-      logger: {
+      logger: recordingLogger(this.#simulation.recording, this.host, {
         ...silentLogger,
         info: (event) => {
           record(event);
           counters.add('elections');
         },
         warn: record,
-      },
+      }),
       pingIntervalMs,
       deadPings,
     });

@@ -15,6 +15,7 @@ import type { LogEvent, Logger } from '../../runtime/logger.js';
 import type { Random } from '../../runtime/random.js';
 import { Machine, type DiskLatency } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
+import { recordingLogger } from '../core/recording.js';
 import type { Simulation } from '../core/simulation.js';
 import type { Impostor } from '../faults/impostor.js';
 import { checkDurableDone, checkRefusals } from '../monitors/peers.js';
@@ -339,6 +340,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const random = this.#simulation.randomFor(`process ${process.name}`);
     const directory = await this.#directory(host, process, random);
     const { voters, applyOrder } = this.#period;
+    const { recording } = this.#simulation;
+    recording?.add({ kind: 'member', host: host.machine.host, id, voters });
     const settings: ReplicaSettings = {
       members: this.#members,
       ...(host.joined && { knownMembers: host.joined.cluster.members }),
@@ -355,6 +358,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
       reads: this.#options.reads,
       onApplied: (slot, commands, results) => {
+        recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });
         voters.observe(slot, commands, results);
         applyOrder.observe(slot, commands, results);
       },
@@ -363,7 +367,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       electionTimeoutMs,
       clock: process.clock,
       random,
-      logger: this.#logger(host),
+      logger: recordingLogger(recording, host.machine.host, this.#logger(host)),
       onFailure: (error) => this.#onServerStopped(host, process, error),
     };
     return await this.#period.engine.open(settings, this.#transportFrom(host, process));

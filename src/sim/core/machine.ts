@@ -1,6 +1,7 @@
 import type { Random } from '../../runtime/random.js';
 import { SimulatedDisk, type WriteLosses } from '../disk/disk.js';
 import type { SimulatedProcess } from './process.js';
+import type { ProcessChange } from './recording.js';
 import type { Simulation } from './simulation.js';
 import { traceText } from './trace.js';
 
@@ -66,6 +67,8 @@ export class Machine {
     const process = this.#simulation.newProcess(`${this.host}.${this.#processCount}`);
     this.#process = process;
     this.#mount(process);
+    this.#record('start');
+    process.onPauseChange = (change) => this.#record(change);
     return process;
   }
 
@@ -80,6 +83,7 @@ export class Machine {
     counters.add('writes lost', losses.lost);
     counters.add('torn writes', losses.torn);
     trace.add(`end ${process.name} ${crashKind} lost ${losses.lost} torn ${losses.torn}`);
+    this.#record(crashKind);
     process.end();
   }
 
@@ -94,6 +98,10 @@ export class Machine {
     this.injectedFaults.clear();
     this.retiredReason = undefined;
     this.replaceDisk(disk);
+  }
+
+  #record(change: ProcessChange): void {
+    this.#simulation.recording?.add({ kind: 'process', host: this.host, change });
   }
 
   #mount(process: SimulatedProcess): void {

@@ -26,6 +26,7 @@ interface PendingTimer {
 export class SimulatedProcess {
   readonly name: string;
   readonly clock: Clock;
+  onPauseChange: (change: 'pause' | 'resume') => void = () => undefined;
   readonly #options: ProcessOptions;
   readonly #timers = new Set<PendingTimer>();
   readonly #ended = new Set<() => void>();
@@ -62,13 +63,16 @@ export class SimulatedProcess {
 
   /** Defers all events of this process until `resume`. */
   pause(): void {
-    if (this.#state === 'running') this.#state = 'paused';
+    if (this.#state !== 'running') return;
+    this.#state = 'paused';
+    this.onPauseChange('pause');
   }
 
   /** Runs the deferred events in their original order. */
   resume(): void {
     if (this.#state !== 'paused') return;
     this.#state = 'running';
+    this.onPauseChange('resume');
     const deferred = this.#deferred;
     this.#deferred = [];
     for (const run of deferred) this.after(0, run);

@@ -2,6 +2,7 @@ import { seededRandom, type Random } from '../../runtime/random.js';
 import { Network, type NetworkConditions } from '../network/network.js';
 import { Counters } from './counters.js';
 import { SimulatedProcess } from './process.js';
+import { Recording } from './recording.js';
 import { TraceHash } from './trace.js';
 import { VirtualTime } from './virtual-time.js';
 
@@ -19,12 +20,15 @@ export interface SimulationSettings {
   readonly clockDrift: number;
   /** Called for each line of the trace. */
   readonly onTraceLine?: ((line: string) => void) | undefined;
+  /** Records up to this many events; default none. */
+  readonly recordedEvents?: number | undefined;
 }
 
 /** Shared context of one simulated run: time, network, randomness, trace, counters and the first violation. */
 export class Simulation {
   readonly time = new VirtualTime();
   readonly trace: TraceHash;
+  readonly recording: Recording | undefined;
   readonly network: Network;
   readonly counters = new Counters();
   readonly #options: SimulationSettings;
@@ -35,7 +39,10 @@ export class Simulation {
   constructor(options: SimulationSettings) {
     this.#options = options;
     this.trace = new TraceHash(options.onTraceLine);
+    const { recordedEvents } = options;
+    this.recording = recordedEvents === undefined ? undefined : new Recording(this.time, recordedEvents);
     this.network = new Network({
+      recording: this.recording,
       time: this.time,
       random: this.randomFor('network'),
       trace: this.trace,

@@ -56,10 +56,12 @@ export class Nemesis {
       this.#schedule(retryIntervalMs, () => this.begin(fault));
       return;
     }
-    const { trace, counters } = this.#options.simulation;
+    const { trace, counters, recording } = this.#options.simulation;
     trace.add(`fault ${fault.kind} ${fault.atMs.toFixed(3)} ${fault.durationMs.toFixed(3)}`);
+    const host = 'victim' in fault ? this.#victim(fault.victim)?.host : undefined;
     const hasBegun = this.#inject(fault);
     if (!hasBegun) return;
+    recording?.add({ kind: 'fault', seed: fault.seed, host });
     counters.add('faults');
     counters.add(fault.kind === 'partition' ? `partition ${fault.shape}` : `fault ${fault.kind}`);
   }
@@ -118,17 +120,17 @@ export class Nemesis {
       case 'partition':
         return this.#partition(fault);
       case 'degraded-network':
-        this.#endAfter(fault.durationMs, simulation.network.degrade(fault.conditions));
+        this.#endFault(fault, simulation.network.degrade(fault.conditions));
         return true;
       case 'message-interference':
-        this.#endAfter(fault.durationMs, simulation.network.injectMessageFault(fault.name, fault.effect));
+        this.#endFault(fault, simulation.network.injectMessageFault(fault.name, fault.effect));
         return true;
       case 'session-flood':
         floodSessions(fault.count);
         return true;
       case 'change-members':
         this.#hasChangedMembers = true;
-        this.#endAfter(fault.durationMs, cluster.operator?.changeMembers() ?? (() => undefined));
+        this.#endFault(fault, cluster.operator?.changeMembers() ?? (() => undefined));
         return true;
       case 'upgrade':
         return this.#upgrade(fault.durationMs);
@@ -171,7 +173,7 @@ export class Nemesis {
         process.advanceClock(fault.byMs);
         return true;
       case 'slow-disk':
-        this.#endAfter(durationMs, machine.slowSyncs(fault.slowSyncLimitMs));
+        this.#endFault(fault, machine.slowSyncs(fault.slowSyncLimitMs));
         return true;
       case 'sync-error':
         machine.injectedFaults.add('sync-error');
@@ -180,7 +182,7 @@ export class Nemesis {
       case 'full-disk':
         machine.injectedFaults.add('full');
         machine.disk.capacityBytes = machine.disk.usedBytes + seededRandom(fault.seed).below(freeBytesLimit);
-        this.#endAfter(durationMs, () => void (machine.disk.capacityBytes = Infinity));
+        this.#endFault(fault, () => void (machine.disk.capacityBytes = Infinity));
         return true;
       case 'restore':
         return this.#restore(machine, durationMs);
@@ -382,6 +384,14 @@ export class Nemesis {
     if (leader !== undefined) return leader;
     const running = cluster.machines.filter(({ process }) => process !== undefined);
     return running[index % running.length];
+  }
+
+  /** As `endAfter`, for a fault whose end changes no process and no link, and would therefore not be recorded. */
+  #endFault({ seed, durationMs }: Fault, end: () => void): void {
+    this.#endAfter(durationMs, () => {
+      end();
+      this.#options.simulation.recording?.add({ kind: 'fault-ended', seed });
+    });
   }
 
   /** Heals a fault after this time, or with `end`. */

@@ -143,7 +143,7 @@ class PendingCall<Request, Reply> {
 
   #reply(reply: unknown, complete: () => void): void {
     const { network, caller, from, to, name } = this.method;
-    const link = { from: to, to: from, name: `${name} reply` };
+    const link = { from: to, to: from, name: `${name} reply`, request: this.request };
     network.send(link, reply, caller, () => this.#settle(complete), this.#connection);
   }
 }

@@ -8,6 +8,8 @@ export interface DirectedLink {
   readonly to: string;
   /** Name of the messages on the link, for the trace. */
   readonly name: string;
+  /** The request that the message answers, for the recording. */
+  readonly request?: unknown;
 }
 
 /** The network below the connections. */

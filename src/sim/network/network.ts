@@ -1,5 +1,6 @@
 import type { Random } from '../../runtime/random.js';
 import type { SimulatedProcess } from '../core/process.js';
+import type { Recording } from '../core/recording.js';
 import { traceText, type TraceHash } from '../core/trace.js';
 import type { VirtualTime } from '../core/virtual-time.js';
 import { Connections, type Connection, type DirectedLink } from './connection.js';
@@ -27,6 +28,7 @@ export interface NetworkOptions {
   readonly time: VirtualTime;
   readonly random: Random;
   readonly trace: TraceHash;
+  readonly recording?: Recording | undefined;
   readonly conditions: NetworkConditions;
 }
 
@@ -53,6 +55,10 @@ export class Network {
     this.connections = new Connections(this, options.time);
     this.#activeConditions = [options.conditions];
     this.#conditions = options.conditions;
+  }
+
+  get recording(): Recording | undefined {
+    return this.#options.recording;
   }
 
   get conditions(): NetworkConditions {
@@ -82,8 +88,12 @@ export class Network {
   /** Blocks one direction of a link until the returned function is called. */
   block(from: string, to: string): () => void {
     const name = linkName(from, to);
-    this.#blocks.set(name, (this.#blocks.get(name) ?? 0) + 1);
-    return () => this.#blocks.set(name, (this.#blocks.get(name) ?? 0) - 1);
+    const change = (by: 1 | -1) => {
+      this.#blocks.set(name, (this.#blocks.get(name) ?? 0) + by);
+      this.recording?.add({ kind: 'link', from, to, by });
+    };
+    change(1);
+    return () => change(-1);
   }
 
   isBlocked(from: string, to: string): boolean {
@@ -110,8 +120,9 @@ export class Network {
     const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0);
     const isLost = this.#options.random.between(0, 1) < this.#conditions.lossRate || fault?.isLost === true;
     this.#record(link, isLost ? 'lost' : delayMs.toFixed(3), message);
+    this.recording?.add({ kind: 'sent', id: arrive, link, message });
     if (isLost || target === undefined) this.counts.lost += 1;
-    else this.#carry(link, target, delayMs, arrive, connection);
+    else this.#carry(link, target, delayMs, this.recording?.onArrival(arrive, arrive) ?? arrive, connection);
   }
 
   /** Like `send`, for requests between servers, which may arrive twice. `again` is called for the duplicate. */
@@ -128,7 +139,8 @@ export class Network {
     this.counts.duplicated += 1;
     const delayMs = this.#delayMs() + this.#delayMs();
     this.#record(link, `again ${delayMs.toFixed(3)}`, '');
-    if (target !== undefined) this.#carry(link, target, delayMs, again, connection);
+    if (target !== undefined)
+      this.#carry(link, target, delayMs, this.recording?.onArrival(arrive, again) ?? again, connection);
   }
 
   /**

@@ -137,7 +137,10 @@ class SimulatedStream<Message> {
       return;
     }
     const { network, onSend, loss } = this.#options;
-    if ('message' in frame) onSend?.(from.process.name, frame.message);
+    if ('message' in frame) {
+      onSend?.(from.process.name, frame.message);
+      network.recording?.add({ kind: 'sent', id: frame, link: from.link, message: frame.message });
+    }
     const { lossRate, delayLimitMs } = network.conditions;
     const { delayMs, draw } = network.drawStreamDelivery(
       from.link,
@@ -173,6 +176,7 @@ class SimulatedStream<Message> {
       this.#close(to, frame.ended);
       return;
     }
+    network.recording?.add({ kind: 'arrived', id: frame });
     if (to === this.#far) to.events ??= this.#options.accept(this.#duplex(this.#far, this.#near));
     try {
       to.events?.onMessage(frame.message);

@@ -33,6 +33,12 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   ],
   ['--faults without --seed', ['--faults', '1'], /--faults requires --seed: add --seed SEED/],
   ['--trace without --seed', ['--seeds', '2', '--trace'], /--trace requires --seed: add --seed SEED/],
+  ['--page without --seed', ['--page', 'x.html'], /--page requires --seed/],
+  [
+    'a page in a missing directory',
+    ['--seed', '1', '--page', '/nowhere/x.html'],
+    /--page \S+ cannot be written/,
+  ],
   ['--picture without --seed', ['--picture', 'x.html'], /--picture requires --seed: add --seed SEED/],
   ['--seed with --seeds', ['--seed', '1', '--seeds', '2'], /'--seed <seed>' cannot be used with .*'--seeds/],
   ['--seed with --from', ['--seed', '1', '--from', '2'], /cannot be used with option '--from/],

@@ -1,0 +1,261 @@
+import type { Scene } from '../../diagram/run.js';
+import type {
+  Accept,
+  AcceptReply,
+  Decide,
+  Learn,
+  LearnReply,
+  Prepare,
+  PrepareReply,
+  Vote,
+} from '../../engines/paxos/messages.js';
+import { formatBallot } from '../../replicated-log/ballot.js';
+import type { Slot } from '../../replicated-log/ids.js';
+import { decodeBatch } from '../../replicated-log/wire.js';
+import { sameBytes } from '../../runtime/bytes.js';
+import type { MemberStart } from '../core/recording.js';
+import type { Members } from './members.js';
+import {
+  commandsText,
+  counted,
+  namesOf,
+  only,
+  slotsText,
+  subject,
+  type MessageNote,
+  type Note,
+} from './words.js';
+
+const rules = {
+  prepare:
+    'Phase 1. A replica that wants to fill a slot is a proposer. It first needs promises of a majority for its ballot. Ballot 7.2 is round 7 of replica 2; a higher round wins, then a higher replica.',
+  earlyPrepare:
+    'Phase 1, in advance. This Prepare travels with the Accept of an earlier slot, which saves the next write a round trip. Ballot 7.2 is round 7 of replica 2.',
+  onPrepare:
+    'Every replica is an acceptor. It promises a ballot unless it has promised a higher one in this slot.',
+  promised:
+    'The acceptor now rejects all lower ballots in this slot. The promise is on disk before it counts, so it survives a crash.',
+  promise: 'A promise reports the last vote of the acceptor, because that value may be chosen already.',
+  onPromise: 'The proposer waits for promises of a majority, its own included. It does not need the others.',
+  accept:
+    'Phase 2. A majority has promised. If a promise reports a vote, the proposer must take the value with the highest ballot. Otherwise it is free to propose its own.',
+  adopted:
+    'Phase 2, and the rule that makes Paxos safe. A promise has reported a vote for this value of another replica. It may be chosen already, so the proposer takes it over.',
+  onAccept: 'An acceptor votes for the value unless it has promised a higher ballot meanwhile.',
+  voted:
+    'A vote is on disk before it counts. A value is chosen when a majority has voted for it under one ballot.',
+  chosen:
+    'The slot can never get another value. Every later majority includes one of these voters, whose promise reports the vote. The proposer still has to count the votes.',
+  accepted: 'The proposer counts the votes for its ballot, its own included. With a majority it decides.',
+  reject:
+    'A promise excludes lower ballots. A proposer without a majority waits a random time, and tries a higher round.',
+  decide: 'A decision is final, so it needs no vote. A replica that misses it asks for it later.',
+  learn: 'Slots are applied in order, so a replica fetches the decisions that it has missed.',
+  abstain: 'This answer is neither a promise nor a vote. The proposer needs a majority among the others.',
+};
+
+interface Instance {
+  readonly values: Uint8Array[];
+  /** By ballot. */
+  readonly proposals: Map<string, Uint8Array>;
+  readonly voters: Map<string, readonly MemberStart[]>;
+  readonly proposers: Set<number>;
+  readonly learners: Set<string>;
+  chosen?: string;
+}
+
+/** Describes the messages and votes of one cluster of the engine `paxos`. The values of a slot are named A, B, C. */
+export class PaxosNarrator {
+  static readonly columns = ['Promised', 'Voted', 'Decided'];
+  readonly #instances = new Map<Slot, Instance>();
+
+  constructor(
+    private readonly members: Members,
+    private readonly onScene: (scene: Scene) => void,
+  ) {}
+
+  prepare({ slot, ballot }: Prepare, why = rules.prepare): MessageNote {
+    const content = `it asks for a promise in slot ${slot}`;
+    return {
+      ...about(slot),
+      label: `Prepare ${formatBallot(ballot)}`,
+      content,
+      why,
+      onArrival: rules.onPrepare,
+    };
+  }
+
+  accept({ slot, ballot, value, prepare, chosen = [] }: Accept): MessageNote[] {
+    const { origin, commands } = decodeBatch(value);
+    this.#instance(slot).proposals.set(formatBallot(ballot), value);
+    const isAdopted = origin !== ballot.replica;
+    if (isAdopted) this.onScene({ title: 'A value is taken over', slot });
+    const name = this.#name(slot, value);
+    const proposal = isAdopted
+      ? `takes over value ${name} of ${this.members.nameOf(origin)}`
+      : `proposes value ${name}`;
+    return [
+      ...chosen.map((decision) => ({
+        ...about(decision.slot),
+        label: 'Decide',
+        content: `slot ${decision.slot} has the value of ballot ${formatBallot(decision.ballot)}`,
+        why: rules.decide,
+      })),
+      {
+        ...about(slot),
+        label: `Accept ${formatBallot(ballot)}`,
+        content: `it ${proposal} (${commandsText(commands)}) for slot ${slot}`,
+        why: isAdopted ? rules.adopted : rules.accept,
+        onArrival: rules.onAccept,
+      },
+      ...(prepare === undefined ? [] : [this.prepare(prepare, rules.earlyPrepare)]),
+    ];
+  }
+
+  acceptReply(request: Accept, reply: AcceptReply): MessageNote[] {
+    const early = request.prepare && reply.prepared && this.reply(request.prepare, reply.prepared);
+    return [this.reply(request, reply), ...(early === undefined ? [] : [early])];
+  }
+
+  reply({ slot, ballot }: Prepare, reply: PrepareReply | AcceptReply): MessageNote {
+    const number = formatBallot(ballot);
+    const note = (label: string, content: string, why: string) => ({ ...about(slot), label, content, why });
+    switch (reply.kind) {
+      case 'promise':
+        return {
+          ...note(`Promise ${number}`, this.#lastVote(slot, reply.vote), rules.promise),
+          onArrival: rules.onPromise,
+        };
+      case 'accept-ok':
+        return note(`Accepted ${number}`, `it has voted in slot ${slot}`, rules.accepted);
+      case 'reject':
+        if (this.#instance(slot).proposers.size > 1) this.onScene({ title: 'Proposers compete', slot });
+        return note(
+          `Reject ${number}`,
+          `it has promised ballot ${formatBallot(reply.highestPromised)} in slot ${slot}`,
+          rules.reject,
+        );
+      case 'decided':
+        return note(
+          'Decided',
+          `slot ${slot} already has value ${this.#name(slot, reply.value)}`,
+          rules.decide,
+        );
+      case 'compacted':
+        return note('Compacted', `it has replaced slot ${slot} by a snapshot`, rules.abstain);
+      case 'refused':
+        return note(
+          'Refused',
+          reply.reason === 'no-space' ? 'its disk is full' : `it may not vote in slot ${slot} now`,
+          rules.abstain,
+        );
+    }
+  }
+
+  decide({ slot, value }: Decide): MessageNote {
+    return {
+      ...about(slot),
+      label: 'Decide',
+      content: `slot ${slot} has value ${this.#name(slot, value)}`,
+      why: rules.decide,
+    };
+  }
+
+  learn({ firstSlot, lastSlot }: Learn): MessageNote {
+    const range = [firstSlot, lastSlot] as const;
+    return {
+      topic: 'recovery',
+      label: 'Learn',
+      content: `it asks for ${slotsText(range)}`,
+      why: rules.learn,
+    };
+  }
+
+  learnReply({ decided }: LearnReply): MessageNote {
+    const slots = decided.flatMap(({ slot }) => only(slot));
+    return { topic: 'recovery', slots, label: counted(decided.length, 'decision'), why: rules.learn };
+  }
+
+  promised(host: string, { slot, ballot }: Prepare): Note {
+    const number = formatBallot(ballot);
+    this.#instance(slot).proposers.add(ballot.replica);
+    const text = `${subject(host)} promises ballot ${number} in slot ${slot}.`;
+    return {
+      ...about(slot),
+      mark: 'promise',
+      label: 'promises',
+      text,
+      why: rules.promised,
+      cells: [{ slot, column: 'Promised', text: number }],
+    };
+  }
+
+  voted(host: string, { slot, ballot }: Prepare): Note[] {
+    const [instance, number] = [this.#instance(slot), formatBallot(ballot)];
+    // The value is unknown if the proposer has not reached another replica yet.
+    const value = instance.proposals.get(number);
+    const name = value && this.#name(slot, value);
+    const voters = (instance.voters.get(number) ?? []).concat(this.members.at(host) ?? []);
+    instance.voters.set(number, voters);
+    const vote: Note = {
+      ...about(slot),
+      mark: 'vote',
+      label: 'votes',
+      why: rules.voted,
+      text: `${subject(host)} votes for ${name === undefined ? 'its proposal' : `value ${name}`} under ballot ${number} in slot ${slot}.`,
+      cells: [
+        { slot, column: 'Promised', text: number },
+        { slot, column: 'Voted', text: `${name ?? 'own'} at ${number}` },
+      ],
+    };
+    if (name === undefined || instance.chosen === name || !this.members.areMajority(slot, voters))
+      return [vote];
+    instance.chosen = name;
+    const label = `Value ${name} is chosen`;
+    const hosts = [...new Set(voters.map((voter) => voter.host))].sort();
+    const text = `${label} in slot ${slot}: ${namesOf(hosts)} are a majority of its voters.`;
+    return [vote, { ...about(slot), mark: 'decision', label, text, why: rules.chosen }];
+  }
+
+  learned(host: string, slot: Slot): Note[] {
+    const { learners, chosen = 'yes' } = this.#instance(slot);
+    if (learners.has(host)) return [];
+    learners.add(host);
+    const text = `${subject(host)} stores the decision of slot ${slot}.`;
+    return [
+      {
+        ...about(slot),
+        mark: 'local',
+        label: 'decision',
+        text,
+        why: rules.decide,
+        cells: [{ slot, column: 'Decided', text: chosen }],
+      },
+    ];
+  }
+
+  #lastVote(slot: Slot, vote: Vote | undefined): string {
+    if (vote === undefined) return `it has not voted in slot ${slot}`;
+    return `it has voted for value ${this.#name(slot, vote.value)} under ballot ${formatBallot(vote.ballot)} in slot ${slot}`;
+  }
+
+  #name(slot: Slot, value: Uint8Array): string {
+    const { values } = this.#instance(slot);
+    const known = values.findIndex((other) => sameBytes(other, value));
+    return (10 + (known < 0 ? values.push(value) - 1 : known)).toString(36).toUpperCase();
+  }
+
+  #instance(slot: Slot): Instance {
+    const instance: Instance = this.#instances.get(slot) ?? {
+      values: [],
+      proposals: new Map(),
+      voters: new Map(),
+      proposers: new Set(),
+      learners: new Set(),
+    };
+    this.#instances.set(slot, instance);
+    return instance;
+  }
+}
+
+const about = (slot: Slot) => ({ topic: 'agreement', slots: only(slot) }) as const;
