@@ -10,11 +10,12 @@ import {
   type StatusObject,
 } from '@grpc/grpc-js';
 import type { ConnectionTls } from '../tls/connect.js';
-import { formatAddress, type Address } from './address.js';
+import type { Address } from './address.js';
 import type { Call, OpenDuplex, StreamCall } from './call.js';
 import { CallError, toCallError } from './call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { connectionLimits, CredentialsWithinLimits } from './connect.js';
+import { channelTarget } from './host-resolver.js';
 import { clusterMetadata, fromServiceError, leaderOf, requestIdKey } from './status.js';
 
 /** Largest message that clients and replicas accept. */
@@ -42,7 +43,7 @@ export function openChannel(
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
 ): Client {
-  return new Client(formatAddress(address), new CredentialsWithinLimits(address, tls), {
+  return new Client(channelTarget(address), new CredentialsWithinLimits(address, tls), {
     ...channelOptions,
     interceptors: [...interceptors],
   });

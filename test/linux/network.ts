@@ -63,6 +63,8 @@ export class RoutedHosts {
   }
 
   remove(): void {
+    // The kernel removes the links of a deleted namespace later, when the next test may need the name.
+    ip('link del eth0');
     for (const host of this.hosts) ip(`netns del host${host}`);
     ip('netns del router');
   }

@@ -1,0 +1,44 @@
+import { experimental } from '@grpc/grpc-js';
+import { isIP } from 'node:net';
+import { formatAddress, parseAddress, type Address } from './address.js';
+
+const scheme = 'synod-host';
+
+/**
+ * Passes a host name on to the socket, which looks it up for each connection. The resolver of grpc-js keeps an IP address for at
+ * least 30 seconds, and a connection to an address that drops packets takes minutes to fail. In Kubernetes, each new pod leaves
+ * such an address behind.
+ */
+class HostResolver implements experimental.Resolver {
+  #pending: NodeJS.Immediate | undefined;
+
+  constructor(
+    private readonly target: experimental.GrpcUri,
+    private readonly listener: experimental.ResolverListener,
+  ) {}
+
+  static getDefaultAuthority({ path }: experimental.GrpcUri): string {
+    return path;
+  }
+
+  updateResolution(): void {
+    this.#pending ??= setImmediate(() => {
+      const endpoint = { addresses: [parseAddress(this.target.path)] };
+      this.listener(experimental.statusOrFromValue([endpoint]), {}, null, '');
+    });
+  }
+
+  /** Also called when the channel becomes idle. It then needs the address again. */
+  destroy(): void {
+    clearImmediate(this.#pending);
+    this.#pending = undefined;
+  }
+}
+
+experimental.registerResolver(scheme, HostResolver);
+
+/** The target of a channel to an address. */
+export const channelTarget = (address: Address): string =>
+  address.kind === 'tcp' && isIP(address.host) === 0
+    ? `${scheme}:${formatAddress(address)}`
+    : formatAddress(address);
