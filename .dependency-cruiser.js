@@ -85,6 +85,7 @@ const testPrograms = [
   '\\.test\\.ts$',
   '^bench/[^/]+\\.ts$',
   '^test/interop/node/client\\.js$',
+  '^test/linux/docs/expiring-certificate\\.ts$',
   '^test/(progress-reporter|scenarios/run|compatibility/write-fixtures)\\.ts$',
   '^test/mutants/(run|subject|substitution-hook)\\.ts$',
   '^test/(fuzz/run|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/many-calls|scenarios/durability/(replica-main|slow-sync))\\.ts$',

@@ -8,6 +8,7 @@ INSTALLED := node_modules/.package-lock.json
 SOURCES := $(shell find src gen test bench proto -type f 2>/dev/null)
 BUILT := build/.built
 PAGE := build/src/page/browser
+GRPCURL := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
 
 # Arguments for `make run`, `make mutants` and `make bench`, for instance ARGS='--replicas 5'.
 ARGS ?=
@@ -28,6 +29,7 @@ LONG_TESTS := $(TIMED_TESTS) scenarios/durability/* scenarios/omnipaxos/kv-* sim
   members-* primary-backup-* sim snapshot-restore tls viewd) server/monitoring/tracing
 compiled = $(foreach test,$(1),$(2)'build/test/$(test).test.js')
 MOCHA_PARALLEL = $(BIN)/mocha --parallel --jobs $(TEST_JOBS) --reporter build/test/progress-reporter.js
+MOCHA_ISOLATED = unshare -rmn $(SHELL) -c 'ip link set lo up && exec "$$@"' - $(BIN)/mocha
 
 # `make scenarios`: runs of each suite, one suite (default: all), and runs side by side.
 RUNS ?= 20
@@ -102,8 +104,19 @@ test-all: build ## run all tests in full, and the scenarios of the Paxos labs on
 	$(SCENARIOS) --runs 1 --suite paxos --disk real
 	$(SCENARIOS) --runs 1 --suite kvpaxos --disk real --reads log
 
-test-linux: build ## fill a real disk, start containers and cut networks; needs Linux, unshare and ip
-	unshare -rmn $(SHELL) -c "ip link set lo up && exec $(BIN)/mocha 'build/test/linux/**/*.test.js'"
+# The tests of test-linux have no network, so everything that they install is downloaded first.
+build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt test/interop/node/package-lock.json
+	@mkdir -p $(@D)/package && cp package.json package-lock.json .npmrc $(@D)/package
+	npm ci --silent --omit=dev --ignore-scripts --prefix $(@D)/package --cache $(CURDIR)/$(@D)/npm-cache
+	cp -R test/interop/node $(@D)/ && npm ci --silent --prefix $(@D)/node
+	GOBIN=$(CURDIR)/build/interop go install $(GRPCURL)
+	python3 -m venv $(@D)/venv
+	$(@D)/venv/bin/pip install --quiet --disable-pip-version-check -r test/linux/deploy/requirements.txt
+	@touch $@
+
+test-linux: build build/linux/.downloaded ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/testing.md for what it needs
+	$(MOCHA_ISOLATED) 'build/test/$(or $(TEST),linux/*).test.js'
+	$(if $(TEST),,$(MOCHA_ISOLATED) --parallel --jobs 2 'build/test/linux/*/*.test.js')
 
 test-page: build ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
 	$(BIN)/mocha 'build/test/page/*.test.js'
@@ -117,7 +130,7 @@ interop: build ## call clusters from other languages and by etcdctl, and test th
 	cp -R test/interop/node build/interop/ && npm ci --silent --prefix build/interop/node
 	mvn --quiet --file test/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
 	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/interop/java/src/*.java
-	GOBIN=$(CURDIR)/build/interop go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
+	GOBIN=$(CURDIR)/build/interop go install $(GRPCURL)
 	GOBIN=$(CURDIR)/build/interop go install github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible
 	GOBIN=$(CURDIR)/build/interop/grpc go install google.golang.org/grpc/interop/client@v1.85.0
 	python3 -m venv build/interop/venv

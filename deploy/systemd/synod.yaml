@@ -1,0 +1,14 @@
+# Every flag in `synod serve --help` is a setting. Only the id differs between the machines.
+id: 1
+peers: [1=db1.example.com:7201, 2=db2.example.com:7201, 3=db3.example.com:7201]
+
+listen: 0.0.0.0:7101
+peer-listen: 0.0.0.0:7201
+data-dir: /var/lib/synod/data
+
+tls-cert: /etc/synod/tls/server.crt
+tls-key: /etc/synod/tls/server.key
+tls-ca: /etc/synod/tls/ca.crt
+peer-tls-cert: /etc/synod/tls/peer.crt
+peer-tls-key: /etc/synod/tls/peer.key
+peer-tls-ca: /etc/synod/tls/ca.crt

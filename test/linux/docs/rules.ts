@@ -1,0 +1,102 @@
+import { failures } from './failures.js';
+import type { Rule } from './rule.js';
+
+const ready = /^ready: /m;
+const listening = /^replica \d+ pid /m;
+const all = [1, 2, 3];
+const shortCheck = { replace: { '1m': '2s' }, prints: /^linearizable/m };
+
+/**
+ * Every line of an indented block or a block of `sh`, and every block of `js`, runs as written and must exit with 0. The commands
+ * of a page share one shell, which begins without a cluster. A command that needs more gets a rule here: see `Rule`.
+ */
+export const rules: Readonly<Record<string, readonly Rule[]>> = {
+  'README.md': [
+    { command: /^make run$/, ready },
+    { command: 'kill', section: 'Quick start', replace: { PID: '$(pid_at 7101)' } },
+    { command: './synod get greeting', prints: /^hello$/m, after: 'serving 7101 7102 7103' },
+    { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
+    { command: './synod status', mention: true },
+    { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
+    { command: 'retry.mjs', prints: /stored: one;$/m },
+    { command: 'check --duration', ...shortCheck },
+    { command: 'sim --seeds', before: 'clean_up', replace: { '100': '1' } },
+    { command: "make run ARGS='--engine", ready },
+    { command: 'new Clerk', prints: /^hello, world$/m },
+    { command: 'lock backup', mention: true, replace: { 'make backup': 'echo saved' }, prints: /saved/ },
+    {
+      command: 'watch config/',
+      mention: true,
+      append: `& eventually 'etcdctl --endpoints 127.0.0.1:7101 put config/a b && grep config/a changes'`,
+      replace: { '--prefix': '--prefix > changes' },
+    },
+    { command: './synod shell', mention: true, append: '<<< "get greeting"', prints: /hello/ },
+    { command: 'etcdctl get', prints: /^hello$/m },
+    { command: 'dev --tls', mention: true, before: 'clean_up', ready },
+  ],
+  'docs/checker.md': [{ command: 'check --duration', before: 'dev --replicas 1', ...shortCheck }],
+  'docs/clients.md': [{ command: 'AsyncLocalStorage', notRun: 'make interop runs it' }],
+  'docs/deployment.md': [
+    { command: /^(make package|docker|kubectl)|synod-peers/, notRun: 'test/linux/deploy follows it' },
+    { command: /^(npm install --global|useradd)/, notRun: 'needs a registry, or a second user' },
+    { command: 'certs', before: 'machines' },
+    { command: /^install/, on: all },
+    { command: 'config check', before: 'configure', on: [2] },
+    { command: 'systemctl', on: all, after: 'healthy 1 2 3' },
+  ],
+  'docs/members.md': [
+    {
+      command: 'serve --join',
+      before: 'dev',
+      replace: { ADDRESS: '127.0.0.1:7101', 'HOST:PORT': '127.0.0.1:7104' },
+      ready: listening,
+      after: 'serving 7101 7102 7103 7104',
+    },
+  ],
+  'docs/etcd-api.md': [
+    { command: 'put greeting', before: 'dev --replicas 1' },
+    { command: '--prefix gree', prints: /^hello$/m },
+    {
+      command: '--user shop',
+      before: `hash=$(printf TOKEN | sha256sum | head -c 64)
+        echo '{"users": {"shop": {"roles": ["root"], "tokenHashes": ["'$hash'"]}}, "roles": {}}' > access.json
+        synod serve --id 1 --peers 1=127.0.0.1:2479 --access access.json & serving 2379`,
+    },
+  ],
+  'docs/monitoring.md': [{ command: 'new Clerk', before: 'dev --replicas 1' }],
+  'docs/operations.md': failures,
+  'docs/performance.md': [
+    { command: 'ARGS=--help', prints: /^Usage/m },
+    // Takes up to 35 minutes, so only its parser of flags runs.
+    {
+      command: 'make bench',
+      before: `echo "(await import('./build/bench/options.js')).parseOptions(process.argv.slice(2))" > flags.mjs`,
+      append: '--dry-run | sed s,build/bench/versus-etcd.js,flags.mjs, | grep flags.mjs | sh',
+    },
+    { command: 'start.js', append: '--keys 1000 --rounds 1' },
+    { command: 'apply.js', ready: /\d.*\n/ },
+  ],
+  'docs/security.md': [
+    { command: 'certs tls', before: 'machines', after: 'cp tls/* .' },
+    { command: 'synod serve', on: all, replace: { '--id 1': '--id $MACHINE' }, ready: listening },
+    { command: 'get greeting', before: 'healthy 1', exitCode: 1, after: 'clean_up' },
+    { command: 'make fuzz ENGINE=', append: 'COUNT=50' },
+    { command: 'make fuzz', notRun: 'takes minutes; test/fuzz has a short form' },
+  ],
+  'docs/simulation.md': [
+    { command: 'make sim', append: 'SEEDS=1 JOBS=1 ENGINE=paxos' },
+    { command: 'sim --totals', mention: true },
+  ],
+  'docs/testing.md': [
+    { command: 'TEST=kv/sessions', prints: /[1-9]\d* passing/ },
+    { command: '--grep', prints: /[1-9]\d* passing/ },
+    { command: /^make (test|interop)/, notRun: 'CI consists of these' },
+    { command: /^make (sim|bench)/, notRun: 'runs for simulation.md and performance.md' },
+    { command: /^make (scenarios|mutants$)|scenarios\/paxos/, notRun: 'takes minutes to hours' },
+    { command: 'fuzz.js', replace: { '10000000': '1000' } },
+  ],
+  'examples/README.md': [{ command: '', notRun: 'make interop runs the commands of this page' }],
+};
+
+/** Pages that continue in the shell of another page. */
+export const continuations: Readonly<Record<string, string>> = { 'docs/deployment.md': 'docs/operations.md' };

@@ -1,0 +1,106 @@
+# Prepares the shell that runs the commands of one page, and defines the functions for rules.ts. It has network, mount and process
+# namespaces of its own. Its working directory looks like a built clone, and is inside the writable folder $SANDBOX.
+set -e
+clone=$PWD
+ip link set lo up
+mount --bind "$SANDBOX" "$SANDBOX"
+mkdir -p "$SANDBOX"/{clone/{build,node_modules},etc/{synod,systemd/system},tmp}
+ln -s "$clone"/{Makefile,synod,*.json,.npmrc,.mocharc.json,src,gen,test,bench,proto,deploy,examples} "$SANDBOX/clone"
+ln -s "$clone"/build/{.built,bin,src,gen,test,bench,*.binpb} "$SANDBOX/clone/build"
+ln -s "$clone"/node_modules/{*,.bin,.package-lock.json} "$clone"/build/linux/node/node_modules/etcd3 "$SANDBOX/clone/node_modules"
+for name in alternatives ld.so.cache; do [ ! -e /etc/$name ] || cp -R /etc/$name "$SANDBOX/etc"; done
+# A namespace of an unprivileged user has a single user id.
+echo 'synod:x:0:0::/:/bin/sh' > "$SANDBOX/etc/passwd"
+echo 'hosts: files' > "$SANDBOX/etc/nsswitch.conf"
+echo '127.0.0.1 localhost' > "$SANDBOX/etc/hosts"
+mount --bind "$SANDBOX/etc" /etc
+mount --bind -r "$clone" "$clone"
+mount -o remount,bind,ro /
+cd "$SANDBOX/clone"
+export HOME=$SANDBOX TMPDIR=$SANDBOX/tmp PATH=$clone/build/bin:$clone/build/interop:$PATH
+set +e -o pipefail -a
+
+# Repeats a command until it succeeds, for at most a minute.
+eventually() {
+  local end=$((SECONDS + 60))
+  until eval "$*"; do ((SECONDS < end)) && sleep 0.2 || return; done
+}
+
+# Clusters on loopback
+
+# Waits until the replicas at these ports serve.
+serving() { for port; do eventually "curl -fs 127.0.0.1:$port/health" || return; done; }
+
+# Starts the cluster of `make run`.
+dev() {
+  synod dev "$@" &> dev.log &
+  eventually 'grep -qs ^ready dev.log'
+}
+
+# Prints the id of the process that listens on a port.
+pid_at() { ss -Hlntp "sport = $1" | grep -oP 'pid=\K\d+' | head -1; }
+
+# Ends all other processes of the namespace, and deletes the data of `make run`.
+clean_up() {
+  [ $$ = 1 ] || return
+  kill -9 -1
+  eventually '[ -z "$(ss -Hlnt)" ]' && rm -rf data dev.log
+}
+
+# Clusters on the machines db1.example.com to db3.example.com
+
+# Runs a command on a machine.
+on() { MACHINE=$1 nsenter --net --mount --wd=. --target "$(< "$SANDBOX/machine-$1")" bash -o pipefail -c "${*:2}"; }
+
+# Gives each machine an address, a folder /etc/synod and a small disk.
+machines() {
+  ip link add name switch up type bridge && ip address add 10.0.0.254/24 dev switch || return
+  for n in 1 2 3; do
+    unshare --net --mount sh -c "echo \$\$ > '$SANDBOX/machine-$n' && exec sleep infinity" &
+    echo "10.0.0.$n db$n.example.com" >> /etc/hosts
+    eventually "[ -s '$SANDBOX/machine-$n' ]" &&
+      ip link add name cable$n up master switch type veth peer name eth0 netns $! &&
+      on $n "ip link set lo up && ip link set eth0 up && ip address add 10.0.0.$n/24 dev eth0 &&
+        mount -t tmpfs tmpfs /etc/synod && mount -t tmpfs -o size=256m tmpfs /var/lib && mkdir /var/lib/synod" || return
+  done
+}
+
+# Stands in for systemd: runs the command of the installed unit.
+systemctl() {
+  local pid=$SANDBOX/service-$MACHINE
+  case "$*" in
+    'start synod' | 'enable --now synod')
+      env --chdir /var/lib/synod $(sed -n 's/^ExecStart=//p' /etc/systemd/system/synod.service) &>> "$SANDBOX/journal-$MACHINE" &
+      echo $! > "$pid" ;;
+    'stop synod') kill "$(< "$pid")"; eventually "! [ -e /proc/$(< "$pid")/exe ]" ;;
+    *) return 1 ;;
+  esac
+}
+journalctl() { [ "$*" = '--unit synod' ] && cat "$SANDBOX/journal-$MACHINE"; }
+
+# Requests a path from the replica on a machine.
+request() { curl -fs --http1.1 --max-time 5 --cacert tls/ca.crt --cert tls/client.crt --key tls/client.key "https://db$1.example.com:7101$2"; }
+healthy() { for n; do eventually request $n /health || return; done; }
+
+# Writes the configuration of each machine, with its id.
+configure() { for n in 1 2 3; do on $n "sed 's/^id: 1/id: $n/' deploy/systemd/synod.yaml > /etc/synod/synod.yaml" || return; done; }
+
+lose_disk() { on "$1" 'systemctl stop synod && rm -r /var/lib/synod/*'; }
+
+# Delays each write and sync of a replica by a second, until it stops.
+slow_disk() {
+  local calls=pwrite64,pwritev,fsync,fdatasync
+  strace -f -e trace=$calls -e inject=$calls:delay_exit=1s -p "$(< "$SANDBOX/service-$1")" &> strace.log &
+  eventually grep -qs attached strace.log
+}
+
+# Fills the disk of a machine, and writes until its replica has used up its reserve.
+fill_disk() {
+  on "$1" 'cat /dev/zero > /var/lib/filler'
+  for round in {1..8}; do
+    for n in {1..16}; do printf "put large/$round/$n %0500000d\n"; done | synod shell --timeout 1m || return
+    synod status --wide | grep FULL && return
+  done
+}
+
+set +a
