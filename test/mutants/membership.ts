@@ -67,14 +67,14 @@ export const membershipMutants: readonly Mutant[] = [
     name: 'log-not-filled',
     rule: 'R17: replicas fill the log up to the first slot of the new voters',
     engine: 'omnipaxos',
-    changesMembers: true,
+    scenario: 'power-cut',
     edits: [{ file: 'replica/membership/changes.js', find: 'log.fillThrough(step.through);', replace: '' }],
   },
   {
     name: 'paxos-log-not-filled',
     rule: 'R17: replicas fill the log up to the first slot of the new voters',
     engine: 'paxos',
-    changesMembers: true,
+    scenario: 'power-cut',
     edits: [{ file: 'replica/membership/changes.js', find: 'log.fillThrough(step.through);', replace: ';' }],
   },
   {
