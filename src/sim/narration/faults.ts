@@ -64,8 +64,6 @@ export function faultNote(injected: Fault, host = ''): Note | undefined {
     case 'message-interference': {
       const { isLost, extraDelayMs } = injected.effect;
       const isStream = injected.name.startsWith('exchange');
-      // `Network.drawStreamDelivery` applies only delays, so this fault has no effect.
-      if (isStream && isLost) return undefined;
       const messages = isStream
         ? 'In one direction of each link, every message'
         : `Every ${capitalized(injected.name)} message`;

@@ -150,9 +150,10 @@ export class Network {
   drawStreamDelivery(
     link: DirectedLink,
     message: unknown,
-  ): { readonly delayMs: number; readonly draw: number } {
-    const delayMs = this.#delayMs() + (this.#messageFaults.get(link.name)?.extraDelayMs ?? 0);
-    const delivery = { delayMs, draw: this.#options.random.between(0, 1) };
+  ): { readonly delayMs: number; readonly draw: number; readonly isLost: boolean } {
+    const fault = this.#messageFaults.get(link.name);
+    const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0);
+    const delivery = { delayMs, draw: this.#options.random.between(0, 1), isLost: fault?.isLost === true };
     this.#record(link, `${delivery.delayMs.toFixed(3)} ${delivery.draw.toFixed(3)}`, message);
     return delivery;
   }

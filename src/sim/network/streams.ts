@@ -142,12 +142,12 @@ class SimulatedStream<Message> {
       network.recording?.add({ kind: 'sent', id: frame, link: from.link, message: frame.message });
     }
     const { lossRate, delayLimitMs } = network.conditions;
-    const { delayMs, draw } = network.drawStreamDelivery(
+    const { delayMs, draw, isLost } = network.drawStreamDelivery(
       from.link,
       'message' in frame ? frame.message : 'end',
     );
     if (draw < lossRate * (loss === 'stream' ? 1 : streamBreakShare)) this.#break(delayLimitMs);
-    else if ('message' in frame && draw < lossRate) network.counts.lost += 1;
+    else if ('message' in frame && (isLost || draw < lossRate)) network.counts.lost += 1;
     else this.#carry(from, to, frame, delayMs, connection);
   }
 
