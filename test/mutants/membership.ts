@@ -102,23 +102,24 @@ export const membershipMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'omni-settled-without-evidence',
-    rule: 'R18: the old voters are needed until a majority of the new ones holds all earlier slots on disk',
+    name: 'settled-before-in-force',
+    rule: 'R18: the old voters are needed at least until the new ones decide',
     engine: 'omnipaxos',
     changesMembers: true,
     edits: [
       {
         file: 'replica/membership/changes.js',
-        find: 'return includesMajority(latest, holders)\n',
-        replace: 'return holders.length >= 0\n',
+        find: "{ kind: 'fill', through: latest.firstSlot - 1 }",
+        replace: "{ kind: 'settle-members', epoch: latest.number }",
       },
+      { file: 'replicated-log/membership.js', find: ' || slot < latest.firstSlot', replace: '' },
     ],
   },
   {
     name: 'settled-by-memory',
     rule: 'R18: slots that the new voters hold only in memory release no disk',
     engine: 'paxos',
-    changesMembers: true,
+    scenario: 'power-cut-during-handover',
     edits: [
       {
         file: 'replica/membership/changes.js',
@@ -144,7 +145,7 @@ export const membershipMutants: readonly Mutant[] = [
     name: 'harm-not-checked',
     rule: 'R18: the voters that answer are a majority after a change',
     engine: 'paxos',
-    changesMembers: true,
+    scenario: 'harmful-requests',
     edits: [
       {
         file: 'replica/membership/operations.js',
@@ -157,7 +158,7 @@ export const membershipMutants: readonly Mutant[] = [
     name: 'absent-learner-promoted',
     rule: 'R18: only a learner that has caught up becomes a voter',
     engine: 'paxos',
-    changesMembers: true,
+    scenario: 'harmful-requests',
     edits: [
       { file: 'replica/membership/operations.js', find: 'if (behind.length === 0)', replace: 'if (true)' },
     ],

@@ -17,6 +17,8 @@ export interface Trial {
 
 /** A seed that takes longer is considered hung. */
 const seedLimitMs = 120_000;
+/** Simulations create many errors and short-lived objects. */
+const simulationFlags = ['--stack-trace-limit=4', '--min-semi-space-size=64', '--max-semi-space-size=64'];
 const subject = fileURLToPath(new URL('./subject.js', import.meta.url));
 
 /**
@@ -26,7 +28,7 @@ const subject = fileURLToPath(new URL('./subject.js', import.meta.url));
 export function runTrial(task: Task): Promise<Trial> {
   return new Promise((resolve, reject) => {
     const beganMs = Date.now();
-    const child = fork(subject, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+    const child = fork(subject, { execArgv: simulationFlags, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     let seeds = 0;
     let found: { readonly check: string; readonly message: string } | undefined;
     let unexecuted: readonly string[] = [];

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
@@ -60,11 +62,12 @@ describe('synod dev --in-memory', () => {
     );
   });
 
-  it('exits with code 69 if a port is in use, without affecting the other cluster', async () => {
-    const ports = await freePorts(5);
-    const { dev, replicas } = await devCluster(ports.slice(2));
+  it('exits with code 69 if a port is in use', async () => {
+    const ports = await freePorts(3);
+    const occupant = createServer().listen(ports[2], '127.0.0.1').unref();
+    await once(occupant, 'listening');
     // The first two ports are free, so two replicas start and have to be stopped.
-    const second = new RunningCommand([...devFlags(ports.slice(0, 3)), '--log-level', 'silent']);
+    const second = new RunningCommand([...devFlags(ports), '--log-level', 'silent']);
     const { exit, stdout, stderr } = await second.exited;
     expect(exit).to.equal(69);
     expect(stdout).to.equal('');
@@ -72,6 +75,12 @@ describe('synod dev --in-memory', () => {
       `synod: replica 3 failed to start: cannot listen on 127.0.0.1:${ports[2]}: address already in use; choose other ports with --port`,
     ]);
     expect(stderr.split('\n')).to.have.length(3);
+    occupant.close();
+  });
+
+  it('leaves another cluster on the same ports running', async () => {
+    const { dev, ports, replicas } = await freeDevCluster(1);
+    expect((await new RunningCommand(devFlags(ports)).exited).exit).to.equal(69);
     expect(replicas.every(({ pid }) => isRunning(pid))).to.equal(true);
     dev.kill('SIGTERM');
     expect((await dev.exited).exit).to.equal(0);

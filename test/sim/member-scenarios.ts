@@ -186,10 +186,48 @@ async function snapshotDuringChange(engine: EngineName, seed: number): Promise<v
   await expectService(cluster);
 }
 
+/** A new voter has the end of the epoch only in memory, and loses it. The monitors check that no disk is released then. */
+async function powerCutDuringHandover(engine: EngineName, seed: number): Promise<void> {
+  const cluster = await withLearners(engine, seed);
+  const machine = cluster.machine(4);
+  machine.adjustSyncMs = () => 60_000;
+  const epoch = await change(cluster, 1, [4], [2, 3]);
+  await cluster.pass(5000);
+  cluster.crash(4);
+  machine.adjustSyncMs = (durationMs) => durationMs;
+  const { network } = cluster.simulation;
+  const heals = ['learn', 'pull-snapshot'].map((name) =>
+    network.injectMessageFault(name, { isLost: true, extraDelayMs: 0 }),
+  );
+  cluster.boot(4);
+  await cluster.pass(3000);
+  for (const heal of heals) heal();
+  await settled(cluster, 1, epoch);
+  await expectService(cluster);
+}
+
+/** A voter and a learner are dead, and an operator asks for changes after which one of them would be needed. */
+async function harmfulRequests(engine: EngineName, seed: number): Promise<void> {
+  const cluster = await withLearners(engine, seed);
+  const requests = [
+    { add: [], remove: [replicaId(2)] },
+    { add: [idOn(cluster, 4)], remove: [2, 3].map(replicaId) },
+  ];
+  for (const machine of [3, 4]) cluster.crash(machine);
+  for (const request of requests) {
+    await cluster.pass(2000);
+    await cluster.run(Promise.allSettled([cluster.replica(1).memberOperations.change(request, never)]));
+  }
+  await cluster.pass(3000);
+  await expectService(cluster);
+}
+
 export const memberScenarios = {
   'power-cut': async (engine: EngineName, seed: number) => void (await powerCutAfter(engine, 10 * seed)),
   'reads-at-removed-voters': readsAtRemovedVoters,
   'return-among-strangers': returnAmongStrangers,
   'snapshot-during-change': snapshotDuringChange,
   'empty-directory-among-strangers': emptyDirectoryAmongStrangers,
+  'power-cut-during-handover': powerCutDuringHandover,
+  'harmful-requests': harmfulRequests,
 } as const;

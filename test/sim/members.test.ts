@@ -50,6 +50,11 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
     it('lets no new member vouch for an empty directory', () =>
       memberScenarios['empty-directory-among-strangers'](engine, 1));
 
+    it('releases no disk before the new voters have synced theirs', () =>
+      memberScenarios['power-cut-during-handover'](engine, 1));
+
+    it('is refused if it would cost the majority', () => memberScenarios['harmful-requests'](engine, 1));
+
     it('reaches new voters that missed the end of the epoch', async () => {
       const cluster = await withLearners(engine, 1);
       for (const machine of [4, 5]) cluster.isolate(machine);

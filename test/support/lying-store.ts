@@ -12,7 +12,7 @@ export interface Lie {
     | 'stale-get'
     /** An Append is acknowledged but not executed. */
     | 'dropped-append'
-    /** A Put executes again after 20 ms. */
+    /** A Put executes again after 40 further writes. */
     | 'repeated-put';
   readonly every: number;
 }
@@ -28,13 +28,15 @@ export interface LyingStore {
   close(): Promise<void>;
 }
 
-const repeatedAfterMs = 20;
+/** More than can be in flight, so that the Put has been answered, however slow the machine is. */
+const repeatedAfterWrites = 40;
 
 class Liar {
   lie: Lie | undefined;
   answers = Infinity;
   readonly #store = new Store();
   readonly #previous = new Map<string, string>();
+  readonly #repeats: (WriteOperation | undefined)[] = [];
   #turn = 0;
 
   #lies(kind: Lie['kind']): boolean {
@@ -52,9 +54,9 @@ class Liar {
   write(operation: WriteOperation): Result {
     const { kind, key } = operation;
     if (kind === 'append' && this.#lies('dropped-append')) return { kind };
-    if (kind === 'put' && this.#lies('repeated-put')) {
-      setTimeout(() => this.#store.write(operation), repeatedAfterMs);
-    }
+    this.#repeats.push(kind === 'put' && this.#lies('repeated-put') ? operation : undefined);
+    const repeated = this.#repeats.length > repeatedAfterWrites ? this.#repeats.shift() : undefined;
+    if (repeated !== undefined) this.#store.write(repeated);
     const before = this.get(key);
     if (before.kind === 'get') this.#previous.set(key, before.value);
     return this.#store.write(operation);
