@@ -9,7 +9,6 @@ import type { ReplicaId, Slot } from '../replicated-log/ids.js';
 import { includesMajority, type Membership } from '../replicated-log/membership.js';
 import { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
-import { CallError } from '../rpc/call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
 import { divergedError, recoverReplica } from './directory/recovery.js';
@@ -183,7 +182,7 @@ export class Replica<Opened extends Engine = Engine> {
       ownHello: () => this.#ownHello(),
       recordPeer: async (peer, incarnation) => membershipStore?.recordPeer(peer, incarnation),
       onHello: (peer, hello) => this.#onHello(peer, hello),
-      onOutcome: (peer, outcome) => this.#onHelloOutcome(peer, outcome),
+      onOutcome: (peer, outcome) => this.#admission.onHelloOutcome(peer, outcome, hasJoined(settings)),
     });
   }
 
@@ -389,19 +388,6 @@ export class Replica<Opened extends Engine = Engine> {
     this.#membership.onHello(peer, hello);
     if (hello.lastSlot !== undefined) this.engine.log.catchUpWith(peer, hello.lastSlot);
     this.#snapshots.onHello(peer, hello);
-  }
-
-  #onHelloOutcome(peer: ReplicaId, outcome: Hello | Error): void {
-    if (!(outcome instanceof Error)) this.#admission.onReport(peer, outcome.reportedPeers);
-    else if (outcome instanceof CallError) {
-      if (outcome.reason === 'CHANGED_INCARNATION') this.#admission.onRefused(peer, outcome.message);
-      // A peer may not have applied the registration of a new replica yet.
-      const isForeign = outcome.reason === 'PEER_REFUSED' && !hasJoined(this.#settings);
-      if (isForeign) this.#admission.onForeign(peer, outcome.message);
-      if (outcome.reason === 'WRONG_RECEIVER') this.#admission.onWrongReceiver(peer, outcome.message);
-      if (outcome.reason === 'MEMBER_REMOVED') this.#admission.onRemoved(peer, outcome.message);
-    }
-    this.#admission.onHelloCompleted(peer);
   }
 
   #onMismatch({ kind, slot }: CheckpointMismatch): void {

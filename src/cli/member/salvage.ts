@@ -1,6 +1,6 @@
 import { saveSurvivors, type SavedSurvivors } from '../../server/directory-snapshot.js';
 import type { SalvageReport } from '../../replica/directory/salvage.js';
-import { majorityOf } from '../../replicated-log/ids.js';
+import { majorityOf } from '../../status/quorum.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { progressOf, requireDirectory, requireNewFile } from '../snapshot/commands.js';
 import { interruptedSave, restoreFailure } from '../snapshot/failure.js';

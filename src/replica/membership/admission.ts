@@ -1,8 +1,9 @@
 import { majorityOf, type Incarnation, type ReplicaId } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { VoteGuard } from '../../replicated-log/vote-guard.js';
+import { CallError } from '../../rpc/call-error.js';
 import { StorageDamage } from '../../storage/errors.js';
-import type { ReportedPeer } from './handshake.js';
+import type { Hello, ReportedPeer } from './handshake.js';
 
 /** The peers have recorded another incarnation for this replica's id: its data directory or memory was lost (R11). */
 export class UnknownIncarnation extends Error {
@@ -114,6 +115,19 @@ export class VotingAdmission {
     );
   }
 
+  /** @param hasJoined whether this replica is no founder: a peer may not have applied its registration yet */
+  onHelloOutcome(peer: ReplicaId, outcome: Hello | Error, hasJoined: boolean): void {
+    if (!(outcome instanceof Error)) this.onReport(peer, outcome.reportedPeers);
+    else if (outcome instanceof CallError) {
+      const { reason, message } = outcome;
+      if (reason === 'CHANGED_INCARNATION') this.onRefused(peer, message);
+      if (reason === 'PEER_REFUSED' && !hasJoined) this.onForeign(peer, message);
+      if (reason === 'WRONG_RECEIVER') this.#onWrongReceiver(peer, message);
+      if (reason === 'MEMBER_REMOVED') this.onRemoved(peer, message);
+    }
+    this.onHelloCompleted(peer);
+  }
+
   /** Called when a Hello to a peer has succeeded or failed. */
   onHelloCompleted(peer: ReplicaId): void {
     this.#answered.add(peer);
@@ -131,7 +145,7 @@ export class VotingAdmission {
   }
 
   /** Called when another replica has the address of a peer. Addresses change, so this proves a mistake only at the first start. */
-  onWrongReceiver(peer: ReplicaId, reason: string): void {
+  #onWrongReceiver(peer: ReplicaId, reason: string): void {
     if (!this.#options.isConfirmed && !this.#isAdmitted) this.onForeign(peer, reason);
   }
 

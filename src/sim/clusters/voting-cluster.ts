@@ -11,7 +11,6 @@ import type { LogLimits } from '../../replica/snapshots/compactor.js';
 import { InvariantViolation } from '../../replicated-log/errors.js';
 import { replicaId } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
-import type { LogEvent, Logger } from '../../runtime/logger.js';
 import type { Random } from '../../runtime/random.js';
 import { Machine, type DiskLatency } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
@@ -29,7 +28,7 @@ import { Replacement } from './replacement.js';
 import { isExcused, isFinal } from './server-errors.js';
 import type { OpenTransport, SimulatedReplica } from './simulated-engine.js';
 import { StoreServer } from './store-service.js';
-import { replicaOf, staysDown, type Host, type RunningReplica } from './voting-host.js';
+import { differenceBetween, hostLogger, replicaOf, runningAt, staysDown, type Host } from './voting-host.js';
 import { VotingPeriod } from './voting-period.js';
 
 export interface VotingClusterOptions {
@@ -249,8 +248,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
       to: host.machine.host,
       caller: process,
       callee: () => replicaOf(host)?.process,
-      server: () => this.#runningAt(host).replica,
-      store: () => this.#runningAt(host).store,
+      server: () => runningAt(host).replica,
+      store: () => runningAt(host).store,
     }));
   }
 
@@ -290,21 +289,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const replaced = this.#hosts.find(({ replacement }) => replacement !== undefined);
     if (replaced !== undefined) return `the replica on ${replaced.machine.host} is not replaced yet`;
     if (!this.#period.voters.isSettled) return 'the change of the voters is not settled';
-    const states = machines.map((machine) => {
-      const running = replicaOf(this.#hostOf(machine));
-      if (running === undefined) return `${machine.host} is not up`;
-      const { serving, log, digest, trouble } = running.replica.status();
-      if (!serving) return `${machine.host} is not serving${trouble === '' ? '' : `: ${trouble}`}`;
-      return { host: machine.host, text: `slot ${log.applied ?? 'none'} digest ${digest}` };
-    });
-    const [first] = states;
-    for (const state of states) {
-      if (typeof state === 'string') return state;
-      if (typeof first === 'object' && state.text !== first.text) {
-        return `${first.host} is at ${first.text}, ${state.host} at ${state.text}`;
-      }
-    }
-    return undefined;
+    return differenceBetween(machines.map((machine) => this.#hostOf(machine)));
   }
 
   recordFinalCounters(): void {
@@ -342,6 +327,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const { voters, applyOrder } = this.#period;
     const { recording } = this.#simulation;
     recording?.add({ kind: 'member', host: host.machine.host, id, voters });
+    const retire = () => this.#retire(host.machine, 'it does not take part');
+    const logger = hostLogger(host, this.#simulation, this.#period.engine.monitor, retire);
     const settings: ReplicaSettings = {
       members: this.#members,
       ...(host.joined && { knownMembers: host.joined.cluster.members }),
@@ -367,7 +354,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       electionTimeoutMs,
       clock: process.clock,
       random,
-      logger: recordingLogger(recording, host.machine.host, this.#logger(host)),
+      logger: recordingLogger(recording, host.machine.host, logger),
       onFailure: (error) => this.#onServerStopped(host, process, error),
     };
     return await this.#period.engine.open(settings, this.#transportFrom(host, process));
@@ -439,37 +426,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
       from: machine.host,
       caller,
       calleeAt: (host) => replicaOf(this.#hostNamed(host))?.process,
-      replicaAt: (host) => this.#runningAt(this.#hostNamed(host)).replica,
+      replicaAt: (host) => runningAt(this.#hostNamed(host)).replica,
     });
-  }
-
-  /** The replica that receives a message on this host. */
-  #runningAt(host: Host): RunningReplica {
-    const running = replicaOf(host);
-    if (running === undefined) throw new RangeError(`no replica is running at ${host.machine.host}`);
-    return running;
-  }
-
-  #logger(host: Host): Logger {
-    const { id, machine } = host;
-    const { counters, trace } = this.#simulation;
-    const record = (event: LogEvent) => {
-      if (event === 'snapshot-installed') host.checksUntilStateCheck = 0;
-      if (event === 'replica-suspended') this.#retire(machine, 'it does not take part');
-      counters.add(event);
-      trace.add(`${machine.host} logs ${event}`);
-    };
-    return {
-      debug: (event, _message, details = {}) => {
-        this.#period.engine.monitor.onEvent(id, event, details);
-        if (event === 'leadership' && details['kind'] === 'leading') counters.add('elections');
-        else if (event === 'submitted') counters.add('batches submitted to a leader');
-        else if (event === 'floor-synced') counters.add('log cuts');
-      },
-      info: record,
-      warn: record,
-      error: record,
-    };
   }
 
   #hostOf(machine: Machine): Host {

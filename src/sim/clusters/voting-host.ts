@@ -1,7 +1,10 @@
 import type { JoinedCluster } from '../../replica/membership/operations.js';
 import type { Incarnation, ReplicaId } from '../../replicated-log/ids.js';
+import type { LogEvent, Logger } from '../../runtime/logger.js';
 import type { Machine } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
+import type { Simulation } from '../core/simulation.js';
+import type { VotingMonitor } from '../monitors/monitor.js';
 import type { SimulatedReplica } from './simulated-engine.js';
 import type { StoreServer } from './store-service.js';
 
@@ -34,4 +37,58 @@ export function staysDown({ joined, replacement, machine }: Host): boolean {
   if (isLost && machine.injectedFaults.has('lost-directory'))
     machine.retiredReason ??= 'it has lost its directory';
   return machine.retiredReason !== undefined;
+}
+
+/** Why the replicas on these hosts do not all serve the same state; undefined if they do. */
+export function differenceBetween(hosts: readonly Host[]): string | undefined {
+  const states = hosts.map((host) => {
+    const { machine } = host;
+    const running = replicaOf(host);
+    if (running === undefined) return `${machine.host} is not up`;
+    const { serving, log, digest, trouble } = running.replica.status();
+    if (!serving) return `${machine.host} is not serving${trouble === '' ? '' : `: ${trouble}`}`;
+    return { host: machine.host, text: `slot ${log.applied ?? 'none'} digest ${digest}` };
+  });
+  const [first] = states;
+  for (const state of states) {
+    if (typeof state === 'string') return state;
+    if (typeof first === 'object' && state.text !== first.text) {
+      return `${first.host} is at ${first.text}, ${state.host} at ${state.text}`;
+    }
+  }
+  return undefined;
+}
+
+/** Passes what the replica on a host logs to counters, trace and monitor. */
+export function hostLogger(
+  host: Host,
+  { counters, trace }: Simulation,
+  monitor: VotingMonitor,
+  onSuspended: () => void,
+): Logger {
+  const { id, machine } = host;
+  const record = (event: LogEvent) => {
+    if (event === 'snapshot-installed') host.checksUntilStateCheck = 0;
+    if (event === 'replica-suspended') onSuspended();
+    counters.add(event);
+    trace.add(`${machine.host} logs ${event}`);
+  };
+  return {
+    debug: (event, _message, details = {}) => {
+      monitor.onEvent(id, event, details);
+      if (event === 'leadership' && details['kind'] === 'leading') counters.add('elections');
+      else if (event === 'submitted') counters.add('batches submitted to a leader');
+      else if (event === 'floor-synced') counters.add('log cuts');
+    },
+    info: record,
+    warn: record,
+    error: record,
+  };
+}
+
+/** The replica that receives a message on this host. */
+export function runningAt(host: Host): RunningReplica {
+  const running = replicaOf(host);
+  if (running === undefined) throw new RangeError(`no replica is running at ${host.machine.host}`);
+  return running;
 }
