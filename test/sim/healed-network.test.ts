@@ -34,3 +34,13 @@ for (const engine of ['paxos', 'omnipaxos'] as const) {
     });
   });
 }
+
+describe('a fault that loses all messages of a stream', () => {
+  it('stops omnipaxos until it ends', async () => {
+    const cluster = await SimulatedCluster.start({ engine: 'omnipaxos' });
+    const heal = cluster.simulation.network.injectMessageFault('exchange', { isLost: true, extraDelayMs: 0 });
+    await cluster.until(() => !cluster.cluster.isUp, 5000);
+    heal();
+    await cluster.run(cluster.clerk().put('key', 'value'));
+  });
+});
