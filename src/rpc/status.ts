@@ -155,9 +155,9 @@ export function fromRpcStatus(error: Status): CallError {
 function messageOf({ details }: ServiceError): string {
   const [, reason] =
     /^No connection established\. Last error: (?:\w*Error: )?(.*)\. Resolution note: /s.exec(details) ?? [];
-  // The message of grpc-js for a connection that the server closes before its first frame.
+  // The message of grpc-js for a connection that ends before the first frame of the server.
   if (reason?.startsWith('Failed to connect'))
-    return 'the server closed the new connection; it may require TLS';
+    return 'the server did not answer on the new connection; it may hang, or require TLS';
   return reason ?? details;
 }
 

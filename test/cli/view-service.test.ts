@@ -45,6 +45,12 @@ describe('Commands with --view-service', () => {
   });
   afterEach(() => view.close());
 
+  it('refuse to change members', async () => {
+    const { exitCode, stderr } = await run('member', 'remove', '1');
+    expect(stderr).to.match(/takes servers in and out by itself: start a server with --view-service\n$/);
+    expect(exitCode).to.equal(3);
+  });
+
   it('send requests to the primary', async () => {
     expect(await run('put', 'key', 'one')).to.deep.equal(nothingPrinted);
     expect(await run('append', 'key', ' two')).to.deep.equal(nothingPrinted);

@@ -40,7 +40,7 @@ describe('synod dev --tls', () => {
     const plain = await runCommand(get);
     expect([plain.exit, plain.stderr]).to.deep.equal([
       2,
-      `synod: get timed out after 500ms (${addresses[0]}: the server closed the new connection; it may require TLS)\n`,
+      `synod: get timed out after 500ms (${addresses[0]}: the server did not answer on the new connection; it may hang, or require TLS)\n`,
     ]);
     const unnamed = await runCommand([...get, '--ca', join(data, 'tls/ca.crt')]);
     expect(unnamed.exit).to.equal(2);

@@ -55,6 +55,17 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
 
     it('is refused if it would cost the majority', () => memberScenarios['harmful-requests'](engine, 1));
 
+    it('is refused while another one is under way', async () => {
+      const cluster = await withLearners(engine, 1);
+      const requests = [4, 5].map((machine) =>
+        cluster.replica(1).memberOperations.change({ add: [idOn(cluster, machine)], remove: [] }, never),
+      );
+      const { message } = await rejection(cluster.run(Promise.all(requests)), CallError);
+      expect(message).to.equal(
+        'another change of the members is under way; `synod member list` shows when it has ended',
+      );
+    });
+
     it('reaches new voters that missed the end of the epoch', async () => {
       const cluster = await withLearners(engine, 1);
       for (const machine of [4, 5]) cluster.isolate(machine);
