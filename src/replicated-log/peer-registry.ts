@@ -4,6 +4,7 @@ import { AddressBook, type AddressSource } from './address-book.js';
 import { protocolVersion, type Envelope, type Header } from './header.js';
 import type { Incarnation, ReplicaId, Slot } from './ids.js';
 import { limits } from './limits.js';
+import { isFarAhead, mergeLogPosition, unknownLogPosition, type LogPosition } from './log-position.js';
 import {
   countVoters,
   fixedEpochs,
@@ -60,33 +61,6 @@ interface PeerRecord {
   /** The peer refused the last call that it answered. It does not vote for this replica either. */
   refusesCalls: boolean;
 }
-
-/** The durable log end that a peer has reported: in its latest start, and the highest of all earlier starts (R6). */
-export interface LogPosition {
-  readonly bootCounter: number;
-  readonly durableLsn: number;
-  readonly earlierDurableLsn: number;
-}
-
-export const unknownLogPosition: LogPosition = { bootCounter: 0, durableLsn: 0, earlierDurableLsn: 0 };
-
-/** Merges a reported log end into the known position. Reports may arrive in any order. */
-export function mergeLogPosition(known: LogPosition, bootCounter: number, durableLsn: number): LogPosition {
-  if (bootCounter < known.bootCounter) return known;
-  if (bootCounter === known.bootCounter) {
-    return durableLsn <= known.durableLsn ? known : { ...known, durableLsn };
-  }
-  return {
-    bootCounter,
-    durableLsn,
-    earlierDurableLsn: Math.max(known.durableLsn, known.earlierDurableLsn),
-  };
-}
-
-/** Whether a report exceeds the known position by more than a log grows between two Hellos. */
-const isFarAhead = (known: LogPosition, { bootCounter, durableLsn }: Header): boolean =>
-  durableLsn > Math.max(known.durableLsn, known.earlierDurableLsn) + limits.leadFrames ||
-  bootCounter > known.bootCounter + limits.leadFrames;
 
 /** An answer to a Hello that is not older than this bounds the log positions that later messages may report. */
 const answerValidMs = 10_000;

@@ -61,7 +61,7 @@ export const peerMessageMutants: readonly Mutant[] = [
     hasImpostor: true,
     edits: [
       {
-        file: 'replicated-log/peer-registry.js',
+        file: 'replicated-log/log-position.js',
         find: 'const isFarAhead = (known, { bootCounter, durableLsn }) => ',
         replace: 'const isFarAhead = (known, { bootCounter, durableLsn }) => false && ',
       },

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
-import { devCluster, devFlags, freeDevCluster, isRunning, replicasIn } from './dev-cluster.js';
+import { devFlags, freeDevCluster, isRunning, replicasIn } from './dev-cluster.js';
 
 describe('synod dev --in-memory', () => {
   afterEach(killCommands);

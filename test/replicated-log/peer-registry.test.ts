@@ -3,10 +3,12 @@ import fc from 'fast-check';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import {
   mergeLogPosition,
-  PeerRefusal,
-  PeerRegistry,
   unknownLogPosition,
   type LogPosition,
+} from '../../src/replicated-log/log-position.js';
+import {
+  PeerRefusal,
+  PeerRegistry,
   type RecordedPeers,
   type RefusalCause,
 } from '../../src/replicated-log/peer-registry.js';

@@ -223,7 +223,7 @@ async function harmfulRequests(engine: EngineName, seed: number): Promise<void> 
 }
 
 export const memberScenarios = {
-  'power-cut': async (engine: EngineName, seed: number) => void (await powerCutAfter(engine, 10 * seed)),
+  'power-cut': (engine: EngineName, seed: number) => powerCutAfter(engine, 10 * seed),
   'reads-at-removed-voters': readsAtRemovedVoters,
   'return-among-strangers': returnAmongStrangers,
   'snapshot-during-change': snapshotDuringChange,

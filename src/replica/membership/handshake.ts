@@ -1,7 +1,8 @@
 import { describeSessionParameters, type SessionParameters } from '../../kv/limits.js';
 import type { Envelope } from '../../replicated-log/header.js';
 import type { Incarnation, ReplicaId, Slot } from '../../replicated-log/ids.js';
-import type { LogPosition, Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { LogPosition } from '../../replicated-log/log-position.js';
+import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { Call } from '../../rpc/call.js';
 import { anySignal } from '../../runtime/abort.js';
 import type { Clock } from '../../runtime/clock.js';

@@ -1,12 +1,6 @@
 import { incarnation, replicaId } from '../../replicated-log/ids.js';
-import {
-  mergeLogPosition,
-  unknownLogPosition,
-  type LogPosition,
-  type RecordedPeer,
-  type RecordedPeers,
-  type PeerRegistry,
-} from '../../replicated-log/peer-registry.js';
+import { mergeLogPosition, unknownLogPosition, type LogPosition } from '../../replicated-log/log-position.js';
+import type { RecordedPeer, RecordedPeers, PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { TruncationWatermark } from '../../replicated-log/truncation-watermarks.js';
 import { logRecord, type LogRecord } from '../../storage/wal/record.js';
 

@@ -9,7 +9,7 @@ import {
 } from '../../../src/replica/membership/admission.js';
 import type { ReportedPeer } from '../../../src/replica/membership/handshake.js';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
-import { unknownLogPosition } from '../../../src/replicated-log/peer-registry.js';
+import { unknownLogPosition } from '../../../src/replicated-log/log-position.js';
 import { VoteGuard } from '../../../src/replicated-log/vote-guard.js';
 import { StorageDamage } from '../../../src/storage/errors.js';
 import { turns } from '../../support/fake-clock.js';
