@@ -20,7 +20,7 @@ TEST ?=
 TEST_FILES := $(if $(TEST),'build/test/$(TEST).test.js','build/test/sim/**/*.test.js' \
   'build/test/{scenarios,processes}/**/*.test.js' 'build/test/!(sim|scenarios|processes|linux|interop|page)/**/*.test.js' 'build/test/*.test.js')
 # These hold limits of time, so they run alone.
-TIMED_TESTS := processes/kill-replica processes/kill-leader processes/busy-machine processes/greedy-clients \
+TIMED_TESTS := processes/kill-replica processes/kill-leader processes/busy-machine processes/greedy-clients processes/members-changed \
   $(addprefix scenarios/omnipaxos/,election-timeouts steady)
 # These repeat on real processes and disks what the simulator, the contract suite and faster tests check. Only `make test-all` runs
 # them.

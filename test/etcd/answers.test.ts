@@ -77,7 +77,8 @@ describe('the KV service of etcd answers as specified', () => {
   let calls = 0;
 
   beforeEach(async () => {
-    cluster = await startLocalCluster(3);
+    // All replicas share one event loop, which values of a megabyte block for longer than the default timeout.
+    cluster = await startLocalCluster(3, { electionTimeoutMs: 400 });
     clients = cluster.endpoints.map((endpoint) => new EtcdClient(endpoint));
   });
   afterEach(async () => {

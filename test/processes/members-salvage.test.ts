@@ -19,11 +19,8 @@ for (const engine of ['paxos', 'omnipaxos']) {
         const { members } = await cluster.list();
         return members.filter(({ inContact }) => inContact).length === 1 || undefined;
       });
-      await cluster.refuses(
-        /only 1 of 3 voters is in contact.*`synod member salvage --help`\n$/,
-        'remove',
-        '1',
-      );
+      const refused = await cluster.member('remove', '1', '--timeout', '3s');
+      expect(refused.stderr).to.match(/1 of 3 voters are in contact, .*`synod member salvage --help`\n$/);
 
       const file = `${cluster.dataOf(3)}.synod`;
       const salvage = () => runCommandLine(['member', 'salvage', file, '--data-dir', cluster.dataOf(3)]);

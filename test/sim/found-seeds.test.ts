@@ -12,6 +12,7 @@ const found = [
     924_466_331,
     'a watch stayed at a replica whose peers refuse it: calls between simulated replicas recorded no refusals',
   ],
+  ['paxos', 139, 'a founder took the successors at the addresses of its peers for another cluster'],
   ['omnipaxos', 202, 'a machine started with its old disk while a backup was restored'],
   ['omnipaxos', 259, 'only removed voters had the end of their epoch, and no replica fetched it'],
   ['omnipaxos', 3767, 'a leader announced the slots of an installed snapshot as decided'],

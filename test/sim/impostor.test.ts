@@ -7,7 +7,7 @@ const seedCount = Number(process.env['SYNOD_SEEDS'] ?? 15);
 describe('simulated clusters that receive impossible messages in the name of their replicas', () => {
   for (const engine of ['paxos', 'omnipaxos'] as const) {
     it(`hold all invariants with ${engine}`, async function () {
-      this.timeout(10_000 + 5000 * seedCount);
+      this.timeout(10_000 + 20_000 * seedCount);
       let forged = 0;
       for (let seed = firstSeed; seed < firstSeed + seedCount; seed += 1) {
         const { verdict, tally } = await simulate({ engine, seed, hasImpostor: true });

@@ -66,6 +66,19 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       );
     });
 
+    it('is left to other replicas by one that has missed the end of the last change', async () => {
+      const cluster = await withLearners(engine, 1);
+      const epoch = await change(cluster, 3, [4], [3]);
+      cluster.isolate(3);
+      await settled(cluster, 1, epoch);
+      const deadline = new AbortController();
+      cluster.clock.timer(2000, () => deadline.abort());
+      const request = cluster
+        .replica(3)
+        .memberOperations.change({ add: [], remove: [idOn(cluster, 2)] }, deadline.signal);
+      expect((await rejection(cluster.run(request), CallError)).reason).to.equal('NOT_PROPOSED');
+    });
+
     it('reaches new voters that missed the end of the epoch', async () => {
       const cluster = await withLearners(engine, 1);
       for (const machine of [4, 5]) cluster.isolate(machine);

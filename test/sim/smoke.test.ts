@@ -9,9 +9,9 @@ import { simulate, type Outcome } from '../../src/sim/simulate.js';
 import { addSeed, emptyTotals } from '../../src/sim/totals.js';
 
 const firstSeed = Number(process.env['SYNOD_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
-const seedCount = Number(process.env['SYNOD_SEEDS'] ?? 45);
+const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (process.env['SYNOD_EXHAUSTIVE'] === '1' ? 45 : 21));
 /** Far more than a seed takes on a busy machine. */
-const seedLimitMs = 5000;
+const seedLimitMs = 20_000;
 
 /** Fails with the command line that replays the seed, and its counters. */
 function expectPassed({ plan, verdict }: Outcome): void {

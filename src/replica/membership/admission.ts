@@ -122,7 +122,6 @@ export class VotingAdmission {
       const { reason, message } = outcome;
       if (reason === 'CHANGED_INCARNATION') this.onRefused(peer, message);
       if (reason === 'PEER_REFUSED' && !hasJoined) this.onForeign(peer, message);
-      if (reason === 'WRONG_RECEIVER') this.#onWrongReceiver(peer, message);
       if (reason === 'MEMBER_REMOVED') this.onRemoved(peer, message);
     }
     this.onHelloCompleted(peer);
@@ -142,11 +141,6 @@ export class VotingAdmission {
     const { peers } = this.#options.registry;
     if (this.#removedBy.size >= majorityOf(peers.length) || reports >= removalReports)
       this.#fail(new RemovedFromCluster(reason));
-  }
-
-  /** Called when another replica has the address of a peer. Addresses change, so this proves a mistake only at the first start. */
-  #onWrongReceiver(peer: ReplicaId, reason: string): void {
-    if (!this.#options.isConfirmed && !this.#isAdmitted) this.onForeign(peer, reason);
   }
 
   /** Called when a peer has refused this replica as one of another cluster. */

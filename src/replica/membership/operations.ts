@@ -76,11 +76,13 @@ export const membersRefused = (message: string): CallError =>
 export const membersNotReady = (message: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason: 'MEMBERS_NOT_READY', message });
 
-const noMajority = (active: number, voters: number): CallError =>
-  membersRefused(
-    `only ${active} of ${voters} voters ${active === 1 ? 'is' : 'are'} in contact, and a change needs a majority. If the others are lost ` +
-      'for good, see `synod member salvage --help`',
-  );
+/** Another replica may accept the change: this one can be cut off, or removed. */
+const noMajority = (): CallError =>
+  new CallError({
+    code: 'UNAVAILABLE',
+    reason: 'NOT_PROPOSED',
+    message: 'not executed: this replica has no contact with a majority of the voters',
+  });
 
 const named = (ids: readonly ReplicaId[]): string =>
   `replica${ids.length === 1 ? '' : 's'} ${ids.join(' and ')}`;
@@ -125,7 +127,7 @@ export class MemberOperations {
   async change({ add, remove }: VoterChange, signal: CancelSignal): Promise<Epoch> {
     const { membership, readBarrier } = this.#options;
     // Another replica may have reported the end of the last change already.
-    if (!isSettled(membership())) await readBarrier(signal).catch(() => undefined);
+    if (!isSettled(membership())) await readBarrier(signal).catch(() => Promise.reject(noMajority()));
     const latest = latestEpoch(membership());
     this.#checkHarm(latest, { add, remove });
     const result = await this.#propose({ kind: 'change-members', epoch: latest.number, add, remove }, signal);
@@ -155,8 +157,7 @@ export class MemberOperations {
     if (add.length === 0 && next.length === voters.length) return;
     if (next.length === 0) throw membersRefused(refusalTexts['no-voter']);
     const { registry, silentAfterMs } = this.#options;
-    if (!registry.hasActiveMajority(silentAfterMs))
-      throw noMajority(registry.countActive(silentAfterMs), voters.length);
+    if (!registry.hasActiveMajority(silentAfterMs)) throw noMajority();
     const behind = add.filter((id) => !this.isPromotable(id));
     const silent = voters.filter((id) => !this.isCurrent(id));
     const isHarmless = silent.length === 0 || silent.some((id) => remove.includes(id));

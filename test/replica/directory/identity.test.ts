@@ -12,6 +12,7 @@ import {
 import { defaultSessionParameters } from '../../../src/kv/limits.js';
 import { UnknownIncarnation } from '../../../src/replica/membership/admission.js';
 import type { RefusalCause } from '../../../src/replicated-log/peer-registry.js';
+import { silentLogger, type Logger } from '../../../src/runtime/logger.js';
 import { rejection } from '../../support/rejection.js';
 import { until } from '../../support/until.js';
 
@@ -137,16 +138,20 @@ describe('replicas with different configurations', () => {
     for (const replica of after) expect(replica.status().refusals.size).to.equal(0);
   });
 
-  it('refuse messages for another replica if two addresses are confused', async () => {
+  it('refuse messages for another replica if two addresses are confused, and then find each other', async () => {
     const confused = [members(1)[0]!, { id: 2, address: address(3) }, { id: 3, address: address(2) }];
-    const one = await start(1, { clusterId: 'red', peers: confused });
     const others = [await start(2, { clusterId: 'red' }), await start(3, { clusterId: 'red' })];
+    const warnings: string[] = [];
+    const logger: Logger = { ...silentLogger, warn: (...line) => void warnings.push(JSON.stringify(line)) };
+    // A Hello that timed out would lead to the right address without a refusal.
+    const one = await start(1, { clusterId: 'red', peers: confused, helloIntervalMs: 2000, logger });
     for (const other of others) {
       await eventually(`replica ${other.id} refuses`, () => refusals(other, 'wrong-receiver') > 0);
-      await eventually('replica 1 shows why', () =>
-        refusalOf(one, other.id).includes(`message for replica ${other.id} arrived at`),
+      await eventually('replica 1 logs why', () =>
+        warnings.join().includes(`message for replica ${other.id} arrived at`),
       );
     }
+    await write(one, 20_000);
   });
 
   it('accept each other if only the order of the members differs', async () => {
