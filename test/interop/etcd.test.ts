@@ -121,6 +121,7 @@ describe('clients of etcd', () => {
           cluster.addresses[1]!,
         ]);
         const expected = new RegExp(`PUT\\n${prefix}/w\\n\\d+\\nDELETE\\n${prefix}/w\\n\\n`);
+        const errors = text(watch.stderr);
         let printed = '';
         watch.stdout.on('data', (chunk: Buffer) => {
           printed += chunk.toString();
@@ -135,7 +136,7 @@ describe('clients of etcd', () => {
         } finally {
           watch.kill();
         }
-        expect(printed).to.match(expected);
+        expect(printed, await errors).to.match(expected);
       });
 
       it('inspect the cluster', async () => {
