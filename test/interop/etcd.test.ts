@@ -109,7 +109,13 @@ describe('clients of etcd', () => {
       });
 
       it('check how much memory many keys take', async () => {
-        await prints('check datascale', /PASS: Approximate system memory used : \d/);
+        // A replica of its own: the deletion of all keys can cause an election, which would end the calls of the next test.
+        const { dev, addresses } = await devCluster(await freePorts(1));
+        const { output, exitCode } = await run([program, 'check', 'datascale'], { endpoints: addresses });
+        dev.kill('SIGTERM');
+        // A garbage collection can make the difference negative.
+        expect(output, output.slice(0, 500)).to.match(/PASS: Approximate system memory used : -?\d/);
+        expect(exitCode).to.equal(0);
       });
 
       it('watch keys', async () => {
