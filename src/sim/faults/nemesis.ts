@@ -96,7 +96,7 @@ export class Nemesis {
       healthy.length > Math.floor(cluster.machines.length / 2) + 1 && cluster.operator?.isRestoring !== true;
     const retired = healthy[this.#random.below(healthy.length)];
     if (!hasSpare || retired === undefined || cluster.engine === 'primary-backup') return;
-    if (this.#random.below(4) !== 0) return;
+    if (this.#random.below(2) !== 0) return;
     simulation.counters.add('replicas that stay away');
     // Either dead, or alive but unresponsive.
     if (this.#random.below(2) === 0) retired.endProcess('kill');
