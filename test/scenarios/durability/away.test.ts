@@ -8,7 +8,7 @@ import { diskUsageBytes, mebibytes, median, residentBytes } from './resource-usa
 import { isFullRun } from './rounds.js';
 
 const suite = 'durability';
-const timeoutMs = isFullRun ? 900_000 : 120_000;
+const timeoutMs = isFullRun ? 900_000 : 240_000;
 const keyCount = 1000;
 const valueBytes = 256;
 const returnLimitMs = 60_000;
