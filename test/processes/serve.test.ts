@@ -226,7 +226,7 @@ describe('synod serve', () => {
     const start = (id: string) =>
       new RunningCommand(['serve', '--id', id, '--peers', peers, '--in-memory', '--log-level', 'silent']);
     const lost = start('1');
-    start('2');
+    for (const replica of [lost, start('2')]) await replica.printed('stdout', /\n/);
     expect((await runCommand(['put', 'key', 'value', '--endpoints', clients.join()])).exit).to.equal(0);
     lost.kill('SIGKILL');
     await lost.exited;
