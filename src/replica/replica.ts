@@ -294,6 +294,11 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#voteGuard.canVote && this.#outage() === '';
   }
 
+  /** Digest of the current state, in hexadecimal. */
+  get digest(): string {
+    return Buffer.from(this.#state.digest()).toString('hex');
+  }
+
   status(): ReplicaStatus {
     return replicaStatus({
       registry: this.registry,

@@ -5,9 +5,8 @@ import { Clients } from './clients.js';
 import type { SimulatedCluster } from './clusters/cluster.js';
 import { PrimaryBackupCluster } from './clusters/primary-backup-cluster.js';
 import { VotingCluster } from './clusters/voting-cluster.js';
-import type { Machine } from './core/machine.js';
 import type { Recording } from './core/recording.js';
-import { Simulation, type Violation } from './core/simulation.js';
+import { Simulation, type SimulationSettings, type Violation } from './core/simulation.js';
 import { Impostor } from './faults/impostor.js';
 import { Nemesis } from './faults/nemesis.js';
 import { LockClients } from './lock-clients.js';
@@ -15,20 +14,17 @@ import { repeatedWrite, splitHistory } from './periods.js';
 import { drawPlan, type Plan, type SimulationOptions } from './plan.js';
 import { StoreClients } from './store-clients.js';
 
-export interface RunOptions extends SimulationOptions {
+export interface RunOptions
+  extends SimulationOptions, Pick<SimulationSettings, 'hasTrace' | 'onTraceLine' | 'recordedEvents'> {
   /** Ends the run after this many events and checks the history so far; default unlimited. */
   readonly steps?: number | undefined;
-  /** Called for each line of the trace. */
-  readonly onTraceLine?: ((line: string) => void) | undefined;
-  /** Records up to this many events; default none. */
-  readonly recordedEvents?: number | undefined;
 }
 
 /** Result of one simulated run. */
 export interface Outcome {
   readonly plan: Plan;
   readonly verdict: Verdict;
-  /** Equal for equal options, unless Synod is not deterministic. */
+  /** Equal for equal options, unless Synod is not deterministic. Empty without a trace. */
   readonly traceHash: string;
   readonly steps: number;
   readonly simulatedMs: number;
@@ -72,6 +68,7 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
   const plan = drawPlan(options);
   const simulation = new Simulation({
     ...plan,
+    hasTrace: options.hasTrace,
     onTraceLine: options.onTraceLine,
     recordedEvents: options.recordedEvents,
   });
@@ -152,7 +149,7 @@ class Run {
     return {
       plan: this.#plan,
       verdict,
-      traceHash: trace.digest(),
+      traceHash: trace?.digest() ?? '',
       steps: time.steps,
       simulatedMs: time.nowMs,
       recording: this.#simulation.recording,
@@ -256,9 +253,9 @@ class Run {
     let pending: string | undefined = 'not checked yet';
     while (pending !== undefined) {
       if (time.steps >= this.#steps) throw new RunEnded();
-      const active = await this.#simulation.step();
-      if (active === undefined) throw new PhaseTimeout(`no events are left: ${pending}`);
-      for (const machine of this.#cluster.machines) this.#checkIfRan(machine, active);
+      if (!(await this.#simulation.step())) throw new PhaseTimeout(`no events are left: ${pending}`);
+      for (const machine of this.#cluster.machines)
+        if (this.#simulation.hasRun(machine.process)) this.#cluster.checkInvariants(machine);
       if (this.#simulation.violation !== undefined) throw new RunEnded();
       if (time.nowMs < nextPollMs) continue;
       nextPollMs = time.nowMs + pollIntervalMs;
@@ -303,10 +300,6 @@ class Run {
       'clients receive the reason of a dead end',
       `the reason is "${message}", but a client received: ${reply}`,
     );
-  }
-
-  #checkIfRan(machine: Machine, active: ReadonlySet<unknown>): void {
-    if (machine.process !== undefined && active.has(machine.process)) this.#cluster.checkInvariants(machine);
   }
 }
 

@@ -42,6 +42,7 @@ export class SimulatedCluster {
   constructor({ seed = 1, network, ...options }: SimulatedClusterOptions) {
     this.simulation = new Simulation({
       seed,
+      hasTrace: false,
       clockDrift: 0,
       networkConditions: {
         lossRate: 0,
@@ -176,10 +177,9 @@ export class SimulatedCluster {
   }
 
   async #step(): Promise<void> {
-    const active = await this.simulation.step();
-    if (active === undefined) throw new Error('no event is left');
+    if (!(await this.simulation.step())) throw new Error('no event is left');
     for (const machine of this.checksInvariants ? this.machines : []) {
-      if (machine.process !== undefined && active.has(machine.process)) this.cluster.checkInvariants(machine);
+      if (this.simulation.hasRun(machine.process)) this.cluster.checkInvariants(machine);
     }
     const { violation } = this.simulation;
     if (violation !== undefined) throw new Error(`${violation.check}: ${violation.message}`);

@@ -74,6 +74,7 @@ export async function runSeedRequest(
   const options: RunOptions = {
     ...simulation,
     recordedEvents,
+    hasTrace: isRepeated || isTraced,
     onTraceLine: isTraced ? onTraceLine : undefined,
   };
   const outcome = isRepeated ? await simulateTwice(options, simulate) : await simulate(options);

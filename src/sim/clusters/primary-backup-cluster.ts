@@ -159,7 +159,7 @@ export class PrimaryBackupCluster implements SimulatedCluster, FaultModel {
     const { exceeded } = this.#viewService;
     if (exceeded === undefined) return;
     counters.add('runs outside the fault model');
-    trace.add(`fault model exceeded: ${exceeded}`);
+    trace?.add(`fault model exceeded: ${exceeded}`);
   }
 
   #stateOf(server: ServerAddress | undefined): string {
@@ -214,7 +214,7 @@ export class PrimaryBackupCluster implements SimulatedCluster, FaultModel {
     if (process.state === 'ended') return;
     const { counters, trace } = this.#simulation;
     const problem = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
-    trace.add(`stopped ${process.name} ${problem}`);
+    trace?.add(`stopped ${process.name} ${problem}`);
     counters.add('servers that stopped themselves');
     // The caller is still on the stack, so the process ends in a later event.
     process.after(0, () => {
@@ -227,7 +227,7 @@ export class PrimaryBackupCluster implements SimulatedCluster, FaultModel {
 
   #logger(address: ServerAddress): Logger {
     const { counters, trace } = this.#simulation;
-    const record = (event: LogEvent) => trace.add(`${address} logs ${event}`);
+    const record = (event: LogEvent) => trace?.add(`${address} logs ${event}`);
     return {
       debug: (event) => {
         if (event === 'pulled') counters.add('snapshot-installed');

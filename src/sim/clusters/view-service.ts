@@ -103,7 +103,7 @@ export class SimulatedViewService {
 
   #start(): ViewServer {
     const { counters, trace } = this.#simulation;
-    const record = (event: LogEvent) => trace.add(`${this.host} logs ${event}`);
+    const record = (event: LogEvent) => trace?.add(`${this.host} logs ${event}`);
     const server = new ViewServer({
       incarnation: viewServiceIncarnation(this.#simulation.randomFor(`process ${this.host}`).hex(32)),
       clock: this.#process.clock,

@@ -278,9 +278,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     this.#period.agreement.check(process.name, {
       name: machine.host,
       applied: replica.engine.log.applied,
-      get digest() {
-        return replica.status().digest;
-      },
+      digest: () => replica.digest,
       decidedValue,
     });
   }
@@ -396,7 +394,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     this.#stopping.add(process);
     const { counters, trace } = this.#simulation;
     const problem = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
-    trace.add(`stopped ${process.name} ${problem}`);
+    trace?.add(`stopped ${process.name} ${problem}`);
     counters.add('servers that stopped themselves');
     // The caller is still on the stack, so the process ends in a later event.
     process.after(0, () => {

@@ -71,7 +71,7 @@ export function hostLogger(
     if (event === 'snapshot-installed') host.checksUntilStateCheck = 0;
     if (event === 'replica-suspended') onSuspended();
     counters.add(event);
-    trace.add(`${machine.host} logs ${event}`);
+    trace?.add(`${machine.host} logs ${event}`);
   };
   return {
     debug: (event, _message, details = {}) => {

@@ -82,7 +82,7 @@ export class Machine {
     this.#disk = crashKind === 'power' ? this.#disk.crash('random', losses) : this.#disk.remount();
     counters.add('writes lost', losses.lost);
     counters.add('torn writes', losses.torn);
-    trace.add(`end ${process.name} ${crashKind} lost ${losses.lost} torn ${losses.torn}`);
+    trace?.add(`end ${process.name} ${crashKind} lost ${losses.lost} torn ${losses.torn}`);
     this.#record(crashKind);
     process.end();
   }
@@ -108,11 +108,11 @@ export class Machine {
     const { trace, time } = this.#simulation;
     this.#disk.beforeOperation = ({ kind, file, offset, bytes }) => {
       if (bytes !== undefined) {
-        trace.add(`${time.nowMs.toFixed(3)} ${process.name} writes ${file} ${offset} ${traceText(bytes)}`);
+        trace?.add(`${time.nowMs.toFixed(3)} ${process.name} writes ${file} ${offset} ${traceText(bytes)}`);
         return undefined;
       }
       if (kind !== 'datasync' && kind !== 'sync-directory') return undefined;
-      trace.add(`${time.nowMs.toFixed(3)} ${process.name} ${kind} ${file}`);
+      trace?.add(`${time.nowMs.toFixed(3)} ${process.name} ${kind} ${file}`);
       return process.clock.sleep(this.adjustSyncMs(this.#syncMs()));
     };
   }

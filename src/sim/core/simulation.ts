@@ -18,6 +18,8 @@ export interface SimulationSettings {
   readonly networkConditions: NetworkConditions;
   /** Maximum deviation of process clocks from simulated time; 0.05 is 5 %. */
   readonly clockDrift: number;
+  /** Default true. A run without a trace has the same events, and is faster. */
+  readonly hasTrace?: boolean | undefined;
   /** Called for each line of the trace. */
   readonly onTraceLine?: ((line: string) => void) | undefined;
   /** Records up to this many events; default none. */
@@ -27,18 +29,18 @@ export interface SimulationSettings {
 /** Shared context of one simulated run: time, network, randomness, trace, counters and the first violation. */
 export class Simulation {
   readonly time = new VirtualTime();
-  readonly trace: TraceHash;
+  readonly trace: TraceHash | undefined;
   readonly recording: Recording | undefined;
   readonly network: Network;
   readonly counters = new Counters();
   readonly #options: SimulationSettings;
   #violation: Violation | undefined;
-  /** Processes that ran in the current step. */
-  readonly #active = new Set<SimulatedProcess>();
+  /** The process that ran in the current step. */
+  #active: SimulatedProcess | undefined;
 
   constructor(options: SimulationSettings) {
     this.#options = options;
-    this.trace = new TraceHash(options.onTraceLine);
+    this.trace = options.hasTrace === false ? undefined : new TraceHash(options.onTraceLine);
     const { recordedEvents } = options;
     this.recording = recordedEvents === undefined ? undefined : new Recording(this.time, recordedEvents);
     this.network = new Network({
@@ -67,21 +69,26 @@ export class Simulation {
       time: this.time,
       name,
       clockRate: 1 + this.randomFor(`clock of ${name}`).between(-clockDrift, clockDrift),
-      onTimer: (process, order) => this.trace.add(`${this.time.nowMs.toFixed(3)} timer ${process} ${order}`),
-      onActivity: (process) => this.#active.add(process),
+      onTimer: (process, order) => this.trace?.add(`${this.time.nowMs.toFixed(3)} timer ${process} ${order}`),
+      onActivity: (process) => (this.#active = process),
     });
   }
 
   /** Records a violation. Only the first one is kept. */
   reportViolation(check: string, message: string): void {
-    this.trace.add(`violation ${check}: ${message}`);
+    this.trace?.add(`violation ${check}: ${message}`);
     this.#violation ??= { check, message, atMs: this.time.nowMs };
   }
 
-  /** Runs the next event. Returns the processes that ran, or undefined if no event is left. */
-  async step(): Promise<ReadonlySet<SimulatedProcess> | undefined> {
-    this.#active.clear();
-    return (await this.time.step()) ? this.#active : undefined;
+  /** Runs the next event. Returns false if no event is left. */
+  step(): Promise<boolean> {
+    this.#active = undefined;
+    return this.time.step();
+  }
+
+  /** Whether the last event ran in this process. */
+  hasRun(process: SimulatedProcess | undefined): boolean {
+    return process !== undefined && process === this.#active;
   }
 }
 

@@ -7,6 +7,9 @@ export interface SimulatedEvent {
   isCancelled: boolean;
 }
 
+const isBefore = (one: SimulatedEvent, other: SimulatedEvent): boolean =>
+  one.atMs < other.atMs || (one.atMs === other.atMs && one.order < other.order);
+
 /** Priority queue of events: a binary heap ordered by time, then by `order`. */
 export class EventQueue {
   readonly #heap: SimulatedEvent[] = [];
@@ -16,8 +19,16 @@ export class EventQueue {
   }
 
   add(event: SimulatedEvent): void {
-    this.#heap.push(event);
-    this.#siftUp(this.#heap.length - 1);
+    const heap = this.#heap;
+    let at = heap.length;
+    while (at > 0) {
+      const above = (at - 1) >> 1;
+      const parent = heap[above];
+      if (parent === undefined || isBefore(parent, event)) break;
+      heap[at] = parent;
+      at = above;
+    }
+    heap[at] = event;
   }
 
   /** Returns the next event that is not cancelled, without removing it. */
@@ -32,50 +43,22 @@ export class EventQueue {
   }
 
   #takeFirst(): SimulatedEvent | undefined {
-    const first = this.#heap[0];
-    const last = this.#heap.pop();
-    if (last !== undefined && last !== first) {
-      this.#heap[0] = last;
-      this.#siftDown(0);
+    const heap = this.#heap;
+    const first = heap[0];
+    const last = heap.pop();
+    if (last === undefined || last === first) return first;
+    let at = 0;
+    for (let below = 1; below < heap.length; below = 2 * at + 1) {
+      const left = heap[below];
+      const right = heap[below + 1];
+      if (left !== undefined && right !== undefined && isBefore(right, left)) below += 1;
+      const child = heap[below];
+      if (child === undefined || isBefore(last, child)) break;
+      heap[at] = child;
+      at = below;
     }
+    heap[at] = last;
     return first;
-  }
-
-  #siftUp(index: number): void {
-    let at = index;
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (!this.#isBefore(at, parent)) return;
-      this.#swap(at, parent);
-      at = parent;
-    }
-  }
-
-  #siftDown(index: number): void {
-    let at = index;
-    for (;;) {
-      const left = 2 * at + 1;
-      const right = left + 1;
-      let first = at;
-      if (this.#isBefore(left, first)) first = left;
-      if (this.#isBefore(right, first)) first = right;
-      if (first === at) return;
-      this.#swap(at, first);
-      at = first;
-    }
-  }
-
-  #isBefore(one: number, other: number): boolean {
-    const [left, right] = [this.#heap[one], this.#heap[other]];
-    if (left === undefined || right === undefined) return false;
-    return left.atMs < right.atMs || (left.atMs === right.atMs && left.order < right.order);
-  }
-
-  #swap(one: number, other: number): void {
-    const [left, right] = [this.#heap[one], this.#heap[other]];
-    if (left === undefined || right === undefined) return;
-    this.#heap[one] = right;
-    this.#heap[other] = left;
   }
 }
 
@@ -83,7 +66,7 @@ export class EventQueue {
  * Resolves after all pending promise callbacks have run: Node.js runs ticks queued from a promise callback once the
  * microtask queue is empty. A round of the event loop would cost more than most events.
  */
-const promisesSettled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
+const promisesSettled = (): Promise<true> => new Promise((resolve) => process.nextTick(resolve, true));
 
 /** Simulated clock. Time advances only from one event to the next. */
 export class VirtualTime {
@@ -109,14 +92,13 @@ export class VirtualTime {
   }
 
   /** Runs the next event and all promise callbacks that follow from it. Returns false if there is no event. */
-  async step(): Promise<boolean> {
+  step(): Promise<boolean> {
     const event = this.#queue.take();
-    if (event === undefined) return false;
+    if (event === undefined) return Promise.resolve(false);
     this.#nowMs = event.atMs;
     this.#steps += 1;
     event.run();
-    await promisesSettled();
-    return true;
+    return promisesSettled();
   }
 
   #nextOrder(): number {

@@ -55,7 +55,7 @@ class SectorBytes {
       const index = Math.floor((offset + done) / sectorBytes);
       const from = (offset + done) % sectorBytes;
       const chunk = bytes.subarray(done, done + sectorBytes - from);
-      const sector = this.sector(index).slice();
+      const sector = Buffer.from(this.sector(index));
       sector.set(chunk, from);
       this.put(index, sector);
       changed.push(index);
@@ -72,7 +72,7 @@ class SectorBytes {
     for (const index of [...this.sectors.keys()]) {
       const kept = length - index * sectorBytes;
       if (kept <= 0) this.sectors.delete(index);
-      else if (kept < sectorBytes) this.put(index, this.sector(index).slice().fill(0, kept));
+      else if (kept < sectorBytes) this.put(index, Buffer.from(this.sector(index)).fill(0, kept));
     }
     this.length = length;
   }

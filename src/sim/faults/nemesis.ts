@@ -57,7 +57,7 @@ export class Nemesis {
       return;
     }
     const { trace, counters, recording } = this.#options.simulation;
-    trace.add(`fault ${fault.kind} ${fault.atMs.toFixed(3)} ${fault.durationMs.toFixed(3)}`);
+    trace?.add(`fault ${fault.kind} ${fault.atMs.toFixed(3)} ${fault.durationMs.toFixed(3)}`);
     const host = 'victim' in fault ? this.#victim(fault.victim)?.host : undefined;
     const hasBegun = this.#inject(fault);
     if (!hasBegun) return;

@@ -7,7 +7,7 @@ export interface ReplicaObservation {
   /** Last slot applied; undefined before the first. */
   readonly applied: Slot | undefined;
   /** Digest of the state after `applied`. */
-  readonly digest: string;
+  readonly digest: () => string;
   /** The value decided in a slot; undefined if unknown or compacted. */
   readonly decidedValue: (slot: Slot) => Uint8Array | undefined;
 }
@@ -72,8 +72,8 @@ export class AgreementMonitor {
 
   #compareDigest({ name, digest }: ReplicaObservation, applied: Slot): void {
     const known = this.#digests.get(applied);
-    if (known === undefined) this.#digests.set(applied, digest);
-    else if (known !== digest) {
+    if (known === undefined) this.#digests.set(applied, digest());
+    else if (known !== digest()) {
       this.#options.reportViolation(
         'equal slots have equal states',
         `after slot ${applied} the state of ${name} differs from that of another replica`,

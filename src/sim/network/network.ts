@@ -27,7 +27,7 @@ export interface MessageFault {
 export interface NetworkOptions {
   readonly time: VirtualTime;
   readonly random: Random;
-  readonly trace: TraceHash;
+  readonly trace: TraceHash | undefined;
   readonly recording?: Recording | undefined;
   readonly conditions: NetworkConditions;
 }
@@ -43,8 +43,8 @@ export class Network {
   /** Called for every message sent, lost or not. */
   onSend: (link: DirectedLink, message: unknown) => void = () => undefined;
   readonly #options: NetworkOptions;
-  /** Number of faults that block each link. */
-  readonly #blocks = new Map<string, number>();
+  /** Number of faults that block each link, by sender and receiver. */
+  readonly #blocks = new Map<string, Map<string, number>>();
   /** By message name. */
   readonly #messageFaults = new Map<string, MessageFault>();
   readonly #activeConditions: NetworkConditions[];
@@ -87,9 +87,10 @@ export class Network {
 
   /** Blocks one direction of a link until the returned function is called. */
   block(from: string, to: string): () => void {
-    const name = linkName(from, to);
+    const blocks = this.#blocks.get(from) ?? new Map<string, number>();
+    this.#blocks.set(from, blocks);
     const change = (by: 1 | -1) => {
-      this.#blocks.set(name, (this.#blocks.get(name) ?? 0) + by);
+      blocks.set(to, (blocks.get(to) ?? 0) + by);
       this.recording?.add({ kind: 'link', from, to, by });
     };
     change(1);
@@ -97,7 +98,7 @@ export class Network {
   }
 
   isBlocked(from: string, to: string): boolean {
-    return (this.#blocks.get(linkName(from, to)) ?? 0) > 0;
+    return (this.#blocks.get(from)?.get(to) ?? 0) > 0;
   }
 
   /** Whether messages pass in both directions. */
@@ -119,7 +120,7 @@ export class Network {
     const fault = this.#messageFaults.get(link.name);
     const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0);
     const isLost = this.#options.random.between(0, 1) < this.#conditions.lossRate || fault?.isLost === true;
-    this.#record(link, isLost ? 'lost' : delayMs.toFixed(3), message);
+    this.#record(link, () => (isLost ? 'lost' : delayMs.toFixed(3)), message);
     this.recording?.add({ kind: 'sent', id: arrive, link, message });
     if (isLost || target === undefined) this.counts.lost += 1;
     else this.#carry(link, target, delayMs, this.recording?.onArrival(arrive, arrive) ?? arrive, connection);
@@ -138,7 +139,7 @@ export class Network {
     if (this.#options.random.between(0, 1) >= this.#conditions.duplicationRate) return;
     this.counts.duplicated += 1;
     const delayMs = this.#delayMs() + this.#delayMs();
-    this.#record(link, `again ${delayMs.toFixed(3)}`, '');
+    this.#record(link, () => `again ${delayMs.toFixed(3)}`, '');
     if (target !== undefined)
       this.#carry(link, target, delayMs, this.recording?.onArrival(arrive, again) ?? again, connection);
   }
@@ -154,7 +155,7 @@ export class Network {
     const fault = this.#messageFaults.get(link.name);
     const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0);
     const delivery = { delayMs, draw: this.#options.random.between(0, 1), isLost: fault?.isLost === true };
-    this.#record(link, `${delivery.delayMs.toFixed(3)} ${delivery.draw.toFixed(3)}`, message);
+    this.#record(link, () => `${delivery.delayMs.toFixed(3)} ${delivery.draw.toFixed(3)}`, message);
     return delivery;
   }
 
@@ -196,10 +197,10 @@ export class Network {
     });
   }
 
-  #record(link: DirectedLink, delivery: string, message: unknown): void {
+  #record(link: DirectedLink, delivery: () => string, message: unknown): void {
     const { time, trace } = this.#options;
-    trace.add(
-      `${time.nowMs.toFixed(3)} ${link.from}>${link.to} ${link.name} ${delivery} ${traceText(message)}`,
+    trace?.add(
+      `${time.nowMs.toFixed(3)} ${link.from}>${link.to} ${link.name} ${delivery()} ${traceText(message)}`,
     );
     this.onSend(link, message);
   }
@@ -211,8 +212,6 @@ export class Network {
     return random.between(shortestDelayMs, isStraggler ? stragglerLimitMs : delayLimitMs);
   }
 }
-
-const linkName = (from: string, to: string): string => `${from}>${to}`;
 
 const worstConditions = (all: readonly NetworkConditions[]): NetworkConditions =>
   all.reduce((worst, conditions) => ({

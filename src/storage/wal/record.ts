@@ -55,12 +55,11 @@ const noPayload = new Uint8Array(0);
 /** Creates a record of group 0. Omitted fields are 0 or empty. */
 export const logRecord = (kind: RecordKind, fields: Partial<Omit<LogRecord, 'kind'>>): LogRecord => ({
   kind,
-  group: 0,
-  slot: 0,
-  round: 0,
-  replica: 0,
-  payload: noPayload,
-  ...fields,
+  group: fields.group ?? 0,
+  slot: fields.slot ?? 0,
+  round: fields.round ?? 0,
+  replica: fields.replica ?? 0,
+  payload: fields.payload ?? noPayload,
 });
 
 /** Whether `slot` of such a record counts for the slot range in the frame header. */
