@@ -91,3 +91,10 @@ export function throwIfRefused(result: Result): Result {
   if (result.kind === 'refused') throw refusalError(result.refusal, result.detail);
   return result;
 }
+
+export const leavingCluster = (): CallError =>
+  new CallError({
+    code: 'UNAVAILABLE',
+    reason: 'NOT_PROPOSED',
+    message: 'not executed: this replica is leaving the cluster',
+  });

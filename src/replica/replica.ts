@@ -11,6 +11,7 @@ import { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
+import { leavingCluster } from './call-errors.js';
 import { divergedError, recoverReplica } from './directory/recovery.js';
 import { DivergenceDetector, type CheckpointMismatch } from './divergence.js';
 import type { Engine, EngineName, EngineOptions, RecoveredEngine } from './engine.js';
@@ -216,7 +217,7 @@ export class Replica<Opened extends Engine = Engine> {
    * @throws CallError
    */
   execute(...call: Parameters<ServiceBackend['execute']>): Promise<Result> {
-    return this.#frontend.execute(...call);
+    return this.#membership.isLeaving ? Promise.reject(leavingCluster()) : this.#frontend.execute(...call);
   }
 
   get membersHash(): number {

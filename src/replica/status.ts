@@ -1,6 +1,6 @@
 import type { KeyValueStateMachine } from '../kv/state-machine.js';
 import type { Incarnation, ReplicaId, Slot } from '../replicated-log/ids.js';
-import { isSettled, latestEpoch, neededReplicas, type Membership } from '../replicated-log/membership.js';
+import { isSettled, latestEpoch, leavingReplicas, type Membership } from '../replicated-log/membership.js';
 import type { PeerRegistry, RefusalCause } from '../replicated-log/peer-registry.js';
 import type { LogStatus, ReplicatedLog } from '../replicated-log/replicated-log.js';
 import type { DataDirectory } from './directory/data-directory.js';
@@ -160,7 +160,7 @@ export function replicaStatus(sources: StatusSources): ReplicaStatus {
 
 function votersStatus(membership: Membership): VotersStatus {
   const { number, firstSlot, voters } = latestEpoch(membership);
-  const leaving = neededReplicas(membership).filter((id) => !voters.includes(id));
+  const leaving = leavingReplicas(membership);
   return {
     ...{ epoch: number, firstSlot, ids: voters, leaving },
     isSettled: isSettled(membership),

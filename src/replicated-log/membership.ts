@@ -157,6 +157,10 @@ export const neededReplicas = ({ epochs }: Membership): readonly ReplicaId[] => 
   ...new Set(epochs.flatMap(({ voters }) => voters)),
 ];
 
+/** The former voters, which stop when the change under way is settled. */
+export const leavingReplicas = (membership: Membership): readonly ReplicaId[] =>
+  neededReplicas(membership).filter((id) => !latestEpoch(membership).voters.includes(id));
+
 export const isSettled = ({ epochs }: Pick<Membership, 'epochs'>): boolean => epochs.length === 1;
 
 interface Applied {

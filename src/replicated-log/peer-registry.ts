@@ -5,14 +5,7 @@ import { protocolVersion, type Envelope, type Header } from './header.js';
 import type { Incarnation, ReplicaId, Slot } from './ids.js';
 import { limits } from './limits.js';
 import { isFarAhead, mergeLogPosition, unknownLogPosition, type LogPosition } from './log-position.js';
-import {
-  countVoters,
-  fixedEpochs,
-  includesMajority,
-  neededReplicas,
-  type Epochs,
-  type Membership,
-} from './membership.js';
+import { countVoters, fixedEpochs, includesMajority, type Epochs, type Membership } from './membership.js';
 import { TruncationWatermarks, type TruncationWatermark } from './truncation-watermarks.js';
 
 export interface Member {
@@ -236,8 +229,7 @@ export class PeerRegistry {
       this.#records.delete(id);
       this.clientAddresses.delete(id);
     }
-    // A learner keeps the slots that it has not applied, though the voters do not wait for it.
-    this.watermarks.setMembers(ids, this.#membership ? [...neededReplicas(this.#membership), this.me] : ids);
+    this.watermarks.setMembers(ids);
     this.membersChanged.emit();
   }
 

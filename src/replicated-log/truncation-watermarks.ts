@@ -16,20 +16,15 @@ export class TruncationWatermarks {
   readonly #entries = new Map<ReplicaId, TruncationWatermark>();
   readonly #listeners = new Listeners<[]>();
 
-  /** The members whose disks the log needs. */
-  #needed: readonly ReplicaId[];
   /** Slots below this one may have been dropped, so a member that needs them later fetches a snapshot. */
   #releasedBelow: Slot = 0;
 
-  constructor(private members: readonly ReplicaId[]) {
-    this.#needed = members;
-  }
+  constructor(private members: readonly ReplicaId[]) {}
 
-  /** @param needed those of the members that may still need slots (R18) */
-  setMembers(members: readonly ReplicaId[], needed: readonly ReplicaId[]): void {
+  /** @param members learners included: one that has installed a snapshot needs the slots after it */
+  setMembers(members: readonly ReplicaId[]): void {
     this.#releasedBelow = this.min();
     this.members = members;
-    this.#needed = needed;
     for (const replica of this.#entries.keys()) if (!members.includes(replica)) this.#entries.delete(replica);
     this.#listeners.emit();
   }
@@ -59,7 +54,7 @@ export class TruncationWatermarks {
 
   /** The lowest slot that some member may still need. Never decreases, also if a member joins that is behind the others. */
   min(): Slot {
-    const needed = Math.min(...this.#needed.map((replica) => (this.throughOf(replica) ?? -1) + 1));
+    const needed = Math.min(...this.members.map((replica) => (this.throughOf(replica) ?? -1) + 1));
     return Math.max(this.#releasedBelow, needed);
   }
 }

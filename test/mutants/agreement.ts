@@ -155,8 +155,8 @@ export const agreementMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replicated-log/truncation-watermarks.js',
-        find: 'const needed = Math.min(...this.#needed.map(',
-        replace: 'const needed = Math.max(...this.#needed.map(',
+        find: 'const needed = Math.min(...this.members.map(',
+        replace: 'const needed = Math.max(...this.members.map(',
       },
     ],
   },

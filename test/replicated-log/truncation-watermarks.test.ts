@@ -33,7 +33,7 @@ describe('TruncationWatermarks', () => {
   it('does not need released slots again when a member joins that is behind', () => {
     const map = new TruncationWatermarks(members);
     for (const id of [1, 2, 7]) map.merge(watermarkOf(id, 9));
-    map.setMembers(idsOf(1, 2, 7, 8), idsOf(1, 2, 8));
+    map.setMembers(idsOf(1, 2, 8));
     map.merge(watermarkOf(8, 4));
     expect(map.min()).to.equal(10);
     for (const id of [1, 2, 8]) map.merge(watermarkOf(id, 12));

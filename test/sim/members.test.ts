@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { EngineName } from '../../src/replica/engine.js';
+import { defaultLogLimits } from '../../src/replica/snapshots/compactor.js';
 import { isSettled, latestEpoch } from '../../src/replicated-log/membership.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { rejection } from '../support/rejection.js';
@@ -54,6 +55,16 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       memberScenarios['power-cut-during-handover'](engine, 1));
 
     it('is refused if it would cost the majority', () => memberScenarios['harmful-requests'](engine, 1));
+
+    it('turns clients away from a voter before it stops', async () => {
+      const cluster = await withLearners(engine, 1);
+      await change(cluster, 3, [4], [3]);
+      const openSession = (at: number) =>
+        cluster.run(cluster.replica(at).execute({ kind: 'open-session' }, never));
+      const { code, reason } = await rejection(openSession(3), CallError);
+      expect([code, reason]).to.deep.equal(['UNAVAILABLE', 'NOT_PROPOSED']);
+      for (const machine of [1, 4, 5]) await openSession(machine);
+    });
 
     it('is refused while another one is under way', async () => {
       const cluster = await withLearners(engine, 1);
@@ -139,6 +150,27 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
         await cluster.until(() => cluster.cluster.isUp);
       }
       await settled(cluster, 1, await change(cluster, 1, [], [3]));
+    });
+  });
+
+  describe(`a new learner of ${engine}`, () => {
+    it('follows a busy log after one snapshot', async () => {
+      const cluster = await SimulatedCluster.start({ engine, replicaCount: 4, logLimits: defaultLogLimits });
+      await settled(cluster, 1, await change(cluster, 1, [], [4]));
+      const clerk = cluster.clerk();
+      const write = async () => {
+        for (let count = 0; count < 200; count += 1) await clerk.put('key', `${count}`);
+      };
+      const installed = () => cluster.simulation.counters.toObject()['snapshot-installed'] ?? 0;
+      const before = installed();
+      cluster.cluster.rejoin(cluster.machine(4));
+      cluster.simulation.network.injectMessageFault('pull-snapshot reply', {
+        isLost: false,
+        extraDelayMs: 300,
+      });
+      await cluster.run(write());
+      await cluster.until(() => cluster.isConverged);
+      expect(installed() - before).to.equal(1);
     });
   });
 

@@ -255,6 +255,10 @@ export class OmnipaxosCore {
   installSnapshot(through: Slot): OmnipaxosStep {
     return this.#step((step) => {
       this.#sequencePaxos.installSnapshot(step, through);
+      if (this.phase.kind !== 'recovering' || !this.#options.mayVote()) return;
+      // The snapshot may lead into an epoch whose leader is unknown here. Only a leader answers.
+      for (const peer of this.#connected)
+        step.send(peer, { kind: 'prepare-request', promised: this.log.promised });
     });
   }
 

@@ -39,6 +39,9 @@ const maxOpenSlots = 64;
 /** How long requests wait without a leader, in election timeouts: an election is faster than a client retry. */
 const leaderlessElectionTimeouts = 5;
 
+/** Undecided slots up to which the log is filled at a time. The commands of clients pass between these slices. */
+const maxOpenNoOps = 16;
+
 /** Batches of this replica in flight. */
 const maxInflightBatches = 32;
 /**
@@ -174,7 +177,8 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
 
   fillThrough(through: Slot): void {
     const noOp = () => encodeBatch(this.#batches.create([]));
-    while (this.#peer.acceptedEnd <= through && this.#peer.proposal(noOp()).kind === 'proposed');
+    const end = Math.min(through + 1, this.#peer.decidedEnd + maxOpenNoOps);
+    while (this.#peer.acceptedEnd < end && this.#peer.proposal(noOp()).kind === 'proposed');
   }
 
   status(): LogStatus {

@@ -6,6 +6,7 @@ import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import {
   epochOfSlot,
   latestEpoch,
+  leavingReplicas,
   type Epochs,
   type MemberCommand,
   type Membership,
@@ -57,6 +58,7 @@ export class MembershipManager {
   /** Every reply to a client contains it. */
   #addressesHash = 0;
   #followed: Membership | undefined;
+  #isLeaving = false;
   /** The slot that brought the present membership, or a later one. */
   #changedAt: Slot = -1;
 
@@ -108,6 +110,11 @@ export class MembershipManager {
     return this.#addressesHash;
   }
 
+  /** Whether this replica is about to stop. It refuses new requests, so that its clients move while its last batches are decided. */
+  get isLeaving(): boolean {
+    return this.#isLeaving;
+  }
+
   get lostVoters(): readonly ReplicaId[] {
     return this.#automaticChanges.lostVoters;
   }
@@ -128,6 +135,7 @@ export class MembershipManager {
     if (membership === this.#followed) return;
     this.#followed = membership;
     const { me } = registry;
+    this.#isLeaving = leavingReplicas(membership).includes(me);
     this.#changedAt = state.applied ?? -1;
     if (membership.replicas.some(({ id }) => id === me)) registry.follow(membership);
     else if (me < membership.nextId) {
