@@ -33,6 +33,8 @@ const channelOptions: ChannelOptions = {
   'grpc.initial_reconnect_backoff_ms': 50,
   'grpc.max_reconnect_backoff_ms': 100,
   'grpc.keepalive_time_ms': connectionLimits.pingMs,
+  // With the default of 64 KiB, a follower receives less in a round trip than a busy leader appends.
+  'grpc-node.flow_control_window': 4 * 1024 * 1024,
   'grpc.max_receive_message_length': receiveLimitBytes,
   'grpc.max_send_message_length': receiveLimitBytes,
 };
