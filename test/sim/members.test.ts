@@ -131,6 +131,22 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       await expectService(cluster);
     });
 
+    it('does not stop a proposer whose disk has just become full', async () => {
+      const cluster = await withLearners(engine, 1);
+      const replica = cluster.replica(cluster.proposer);
+      const { disk, injectedFaults } = cluster.machine(cluster.proposer);
+      injectedFaults.add('full');
+      disk.capacityBytes = 0;
+      const clerk = cluster.clerk();
+      const write = async () => {
+        for (let count = 0; count < 30; count += 1) await clerk.put('filler', 'x'.repeat(4000));
+      };
+      const writing = write();
+      await cluster.until(() => replica.status().storage?.hasSpace === false);
+      replica.engine.log.fillThrough(replica.engine.log.lastSlot! + 3);
+      await cluster.run(writing);
+    });
+
     it('replaces a voter whose disk is full', async () => {
       const cluster = await withLearners(engine, 1);
       await fillDisk(cluster, 3);

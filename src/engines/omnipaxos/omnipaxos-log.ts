@@ -176,6 +176,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   }
 
   fillThrough(through: Slot): void {
+    if (!this.#peer.hasSpace) return;
     const noOp = () => encodeBatch(this.#batches.create([]));
     const end = Math.min(through + 1, this.#peer.decidedEnd + maxOpenNoOps);
     while (this.#peer.acceptedEnd < end && this.#peer.proposal(noOp()).kind === 'proposed');
