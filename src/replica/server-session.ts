@@ -49,7 +49,16 @@ export class ServerSession {
   async write(write: SessionlessWrite, signal: CancelSignal): Promise<Result> {
     for (;;) {
       const session = this.#session.opened ?? (await this.#opened(write, signal));
-      const result = await this.#attempt(session, write, signal);
+      const { window } = session;
+      const sequence = window.take() ?? (await this.#nextSequence(session, write, signal));
+      let result: Result;
+      try {
+        result = await this.#log.propose(encodeWriteCommand(write, sessionFor(session, sequence)), signal);
+      } catch (error) {
+        throw write.requestId === undefined ? sessionlessWriteError(error) : error;
+      } finally {
+        window.settle(sequence);
+      }
       const hasSession =
         result.kind !== 'refused' || (result.refusal !== 'expired' && result.refusal !== 'never-issued');
       if (hasSession) return result;
@@ -58,16 +67,8 @@ export class ServerSession {
     }
   }
 
-  async #attempt(session: OpenedSession, write: SessionlessWrite, signal: CancelSignal): Promise<Result> {
-    const { window } = session;
-    const sequence = window.take() ?? (await this.#whileWaiting(write, () => window.wait(signal, cancelled)));
-    try {
-      return await this.#log.propose(encodeWriteCommand(write, sessionFor(session, sequence)), signal);
-    } catch (error) {
-      throw write.requestId === undefined ? sessionlessWriteError(error) : error;
-    } finally {
-      window.settle(sequence);
-    }
+  #nextSequence({ window }: OpenedSession, write: SessionlessWrite, signal: CancelSignal): Promise<number> {
+    return this.#whileWaiting(write, () => window.wait(signal, cancelled));
   }
 
   #opened(write: SessionlessWrite, signal: CancelSignal): Promise<OpenedSession> {

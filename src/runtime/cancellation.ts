@@ -12,7 +12,8 @@ export interface CancelSignal {
  */
 export class Cancellation implements CancelSignal {
   #aborted = false;
-  /** Created with the first listener, because most calls are never cancelled. */
+  /** Most signals never have another listener, and need no set. */
+  #first: (() => void) | undefined;
   #listeners: Set<() => void> | undefined;
 
   get aborted(): boolean {
@@ -20,19 +21,22 @@ export class Cancellation implements CancelSignal {
   }
 
   addEventListener(_type: 'abort', listener: () => void): void {
-    if (this.#aborted) return;
-    this.#listeners ??= new Set();
-    this.#listeners.add(listener);
+    if (this.#aborted || listener === this.#first) return;
+    if (this.#first === undefined && this.#listeners === undefined) this.#first = listener;
+    else (this.#listeners ??= new Set()).add(listener);
   }
 
   removeEventListener(_type: 'abort', listener: () => void): void {
-    this.#listeners?.delete(listener);
+    if (listener === this.#first) this.#first = undefined;
+    else this.#listeners?.delete(listener);
   }
 
   /** Calls the listeners in the order in which they were added. */
   abort(): void {
     if (this.#aborted) return;
     this.#aborted = true;
+    this.#first?.();
+    this.#first = undefined;
     // A listener may remove another one, which is then not called.
     for (const listener of this.#listeners ?? []) listener();
     this.#listeners = undefined;

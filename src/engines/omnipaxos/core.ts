@@ -126,10 +126,12 @@ export class OmnipaxosCore {
 
   /** Whether a majority responded in the last round without having promised a higher ballot. */
   #hasMajority(): boolean {
-    const supporters = [...this.#election.respondingPeers].filter(
-      (peer) => !this.#sequencePaxos.hasPromisedHigher(peer),
-    );
-    return includesMajority(this.#epoch, [this.#options.me, ...supporters]);
+    const { respondingPeers } = this.#election;
+    let supporters = 0;
+    for (const id of this.#epoch.voters)
+      if (id === this.#options.me || (respondingPeers.has(id) && !this.#sequencePaxos.hasPromisedHigher(id)))
+        supporters += 1;
+    return supporters >= majorityOfVoters(this.#epoch);
   }
 
   /** Records that restore promise and accepted ballot; the log keeps the entries from the floor on (R5). */
