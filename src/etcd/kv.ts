@@ -35,8 +35,13 @@ import {
   type EncodedReply,
   type RangeReply,
 } from './range-encoding.js';
-import { checkPut, checkTransaction } from './transaction-check.js';
-import { encodeDeletionReply, encodePutReply, encodeTransactionReply } from './transaction-encoding.js';
+import { checkDuplicates, checkOperations, checkPut } from './transaction-check.js';
+import {
+  encodeDeletionReply,
+  encodePutReply,
+  encodeReplyOfPuts,
+  encodeTransactionReply,
+} from './transaction-encoding.js';
 import {
   isReadOnly,
   isSerializable,
@@ -64,7 +69,10 @@ export async function run(
   reveals: readonly KeyRange[],
   execute: Execute,
 ): Promise<Outcome> {
-  const result = await execute({ kind: 'run', operation, reveals });
+  return outcomeOf(await execute({ kind: 'run', operation, reveals }));
+}
+
+function outcomeOf(result: Result): Outcome {
   if (result.kind !== 'stored') throw new Error(`an operation was answered with ${result.kind}`);
   if (typeof result.outcome === 'string') throw refusalError(result.outcome);
   return result.outcome;
@@ -156,13 +164,23 @@ export class KeyValueApi {
 
   /** Returns an encoded TxnResponse. */
   async txn(request: TxnRequest, execute: Execute): Promise<Uint8Array> {
-    checkTransaction(request);
-    const transaction = transactionOf(request);
-    const outcome = isReadOnly(request)
-      ? await this.#evaluate(transaction, isSerializable(request), execute)
-      : await run({ kind: 'transaction', transaction }, revealedKeys(request), execute);
-    const reply = this.#replyOf(transaction, outcome);
-    return encodeTransactionReply(request, this.#headers.encodedAt(outcome.revision), reply);
+    checkOperations(request);
+    return this.transact(transactionOf(request), execute, request);
+  }
+
+  /**
+   * As `txn`, for operations that are checked.
+   * @param request has the options of the operations. Default: none has any
+   */
+  async transact(transaction: Transaction, execute: Execute, request?: TxnRequest): Promise<Uint8Array> {
+    checkDuplicates(transaction);
+    const reveals = request === undefined ? [] : revealedKeys(request);
+    const outcome = isReadOnly(transaction)
+      ? await this.#evaluate(transaction, request !== undefined && isSerializable(request), execute)
+      : outcomeOf(await execute({ kind: 'run', operation: { kind: 'transaction', transaction }, reveals }));
+    const header = this.#headers.encodedAt(outcome.revision);
+    const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
+    return ofPuts ?? encodeTransactionReply(request, header, this.#replyOf(transaction, outcome));
   }
 
   async compact({ revision }: CompactionRequest, execute: Execute): Promise<CompactionResponse> {

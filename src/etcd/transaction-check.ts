@@ -1,10 +1,10 @@
 import type { PutRequest, RequestOp, TxnRequest } from '../../gen/etcdserverpb/rpc.js';
 import { contains, type KeyRange } from '../mvcc/key-range.js';
-import { toBinaryString } from '../runtime/bytes.js';
+import type { Transaction, TransactionOperation } from '../mvcc/transaction.js';
 import { requestErrors } from './errors.js';
-import { checkRange, rangeOf } from './range.js';
+import { checkRange } from './range.js';
 
-const operationLimit = 128;
+export const operationLimit = 128;
 
 /** @throws CallError */
 export function checkPut({ key, value, lease, ignoreValue, ignoreLease }: PutRequest): void {
@@ -14,17 +14,11 @@ export function checkPut({ key, value, lease, ignoreValue, ignoreLease }: PutReq
 }
 
 /**
- * Checks a transaction and those within it.
+ * Checks each operation of a transaction, and of those within it.
+ * @param limit of the operations in each list. Nested transactions share what is left.
  * @throws CallError
  */
-export function checkTransaction(request: TxnRequest): void {
-  checkOperations(request, operationLimit);
-  checkKeys(request.success);
-  checkKeys(request.failure);
-}
-
-/** @param limit of the operations in each list. Nested transactions share what is left. */
-function checkOperations({ compare, success, failure }: TxnRequest, limit: number): void {
+export function checkOperations({ compare, success, failure }: TxnRequest, limit = operationLimit): void {
   const count = Math.max(compare.length, success.length, failure.length);
   if (count > limit) throw requestErrors.tooManyOperations();
   if (compare.some(({ key }) => key.length === 0)) throw requestErrors.emptyKey();
@@ -50,6 +44,15 @@ function checkOperation({ request }: RequestOp, limit: number): void {
   }
 }
 
+/** @throws CallError if a transaction would change a key twice */
+export function checkDuplicates({ success, failure }: Transaction): void {
+  if (hasSeveralOperations(success)) checkKeys(success);
+  if (hasSeveralOperations(failure)) checkKeys(failure);
+}
+
+const hasSeveralOperations = (branch: readonly TransactionOperation[]): boolean =>
+  branch.length > 1 || branch[0]?.kind === 'transaction';
+
 /** What the operations of a branch change, nested transactions included. */
 interface ChangedKeys {
   readonly puts: Set<string>;
@@ -63,23 +66,24 @@ const isDeleted = (key: string, deletions: readonly KeyRange[]): boolean =>
  * All changes of a transaction have one revision, so a key may be put once, and not be deleted too. Branches that exclude each
  * other may put the same key. Deletions may overlap.
  */
-function checkKeys(operations: readonly RequestOp[]): ChangedKeys {
+function checkKeys(operations: readonly TransactionOperation[]): ChangedKeys {
   const puts = new Set<string>();
   const deletions: KeyRange[] = [];
   const addPut = (key: string, isInOtherBranch = false) => {
     if ((puts.has(key) && !isInOtherBranch) || isDeleted(key, deletions)) throw requestErrors.duplicateKey();
     puts.add(key);
   };
-  for (const { request } of operations)
-    if (request?.$case === 'requestDeleteRange') deletions.push(rangeOf(request.value));
-  for (const { request } of operations) {
-    if (request?.$case !== 'requestTxn') continue;
-    const [success, failure] = [checkKeys(request.value.success), checkKeys(request.value.failure)];
+  for (const operation of operations) if (operation.kind === 'delete') deletions.push(operation.range);
+  for (const operation of operations) {
+    if (operation.kind !== 'transaction') continue;
+    const [success, failure] = [
+      checkKeys(operation.transaction.success),
+      checkKeys(operation.transaction.failure),
+    ];
     for (const key of success.puts) addPut(key);
     for (const key of failure.puts) addPut(key, success.puts.has(key));
     deletions.push(...success.deletions, ...failure.deletions);
   }
-  for (const { request } of operations)
-    if (request?.$case === 'requestPut') addPut(toBinaryString(request.value.key));
+  for (const operation of operations) if (operation.kind === 'put') addPut(operation.key);
   return { puts, deletions };
 }

@@ -1,5 +1,11 @@
-import type { RequestOp, TxnRequest } from '../../gen/etcdserverpb/rpc.js';
-import type { OperationReply, TransactionReply } from '../mvcc/transaction.js';
+import {
+  DeleteRangeRequest,
+  PutRequest,
+  RangeRequest,
+  type RequestOp,
+  type TxnRequest,
+} from '../../gen/etcdserverpb/rpc.js';
+import type { OperationReply, Outcome, Transaction, TransactionReply } from '../mvcc/transaction.js';
 import type { Version } from '../mvcc/version.js';
 import {
   bytesField,
@@ -8,6 +14,13 @@ import {
   numberField,
   type Field,
 } from '../runtime/protobuf-fields.js';
+import {
+  bytesFieldBytes,
+  numberFieldBytes,
+  writeBytesField,
+  writeLength,
+  writeNumberField,
+} from '../runtime/protobuf.js';
 import { select } from './range.js';
 import { keyValueField } from './range-encoding.js';
 
@@ -20,6 +33,14 @@ const tags = {
   range: { kvs: 0x12, more: 0x18, count: 0x20 },
   put: { prevKv: 0x12 },
   deleteRange: { deleted: 0x10, prevKvs: 0x1a },
+} as const;
+
+const noBytes = Buffer.alloc(0);
+const withoutOptions = {
+  read: { $case: 'requestRange', value: RangeRequest.decode(noBytes) },
+  put: { $case: 'requestPut', value: PutRequest.decode(noBytes) },
+  delete: { $case: 'requestDeleteRange', value: DeleteRangeRequest.decode(noBytes) },
+  transaction: undefined,
 } as const;
 
 const encodedHeader = (header: Uint8Array): Field => bytesField(tags.header, header);
@@ -45,22 +66,22 @@ const deletionFields = (header: Field, deleted: number, before: readonly Version
 ];
 
 const transactionFields = (
-  { success, failure }: TxnRequest,
+  request: TxnRequest | undefined,
   header: Field,
   { succeeded, operations }: TransactionReply,
 ): Field[] => {
-  const requests = succeeded ? success : failure;
+  const requests = succeeded ? request?.success : request?.failure;
   return [
     header,
     numberField(tags.transaction.succeeded, Number(succeeded)),
     ...operations.map((reply, index) =>
-      messageField(tags.transaction.responses, [responseField(requests[index], reply)]),
+      messageField(tags.transaction.responses, [responseField(requests?.[index], reply)]),
     ),
   ];
 };
 
 function responseField(operation: RequestOp | undefined, reply: OperationReply): Field {
-  const request = operation?.request;
+  const request = operation?.request ?? withoutOptions[reply.operation.kind];
   const { versions } = reply;
   const header = revisionHeader(reply.revision);
   switch (request?.$case) {
@@ -104,10 +125,38 @@ export const encodeDeletionReply = (
 
 /**
  * Encodes a TxnResponse.
- * @param request the request of the transaction; its operations are those of the reply
+ * @param request has the options of the operations; undefined if none has any
  */
 export const encodeTransactionReply = (
-  request: TxnRequest,
+  request: TxnRequest | undefined,
   header: Uint8Array,
   reply: TransactionReply,
 ): Uint8Array => encodeMessage(transactionFields(request, encodedHeader(header), reply));
+
+/** As `encodeTransactionReply` without options, from the outcome alone. Returns undefined unless the branch taken has only puts. */
+export function encodeReplyOfPuts(
+  { success, failure }: Transaction,
+  header: Uint8Array,
+  outcome: Outcome,
+): Uint8Array | undefined {
+  const succeeded = Number(outcome.succeeded[0]);
+  const branch = succeeded === 1 ? success : failure;
+  if (branch.some(({ kind }) => kind !== 'put')) return undefined;
+  const headerBytes = numberFieldBytes(outcome.revision);
+  const putBytes = bytesFieldBytes(headerBytes);
+  const responseBytes = bytesFieldBytes(putBytes);
+  const reply = Buffer.allocUnsafe(
+    bytesFieldBytes(header.length) +
+      numberFieldBytes(succeeded) +
+      branch.length * bytesFieldBytes(responseBytes),
+  );
+  let end = writeBytesField(reply, tags.header, header, 0);
+  end = writeNumberField(reply, tags.transaction.succeeded, succeeded, end);
+  while (end < reply.length) {
+    end = writeLength(reply, tags.transaction.responses, responseBytes, end);
+    end = writeLength(reply, tags.response.put, putBytes, end);
+    end = writeLength(reply, tags.header, headerBytes, end);
+    end = writeNumberField(reply, tags.revision, outcome.revision, end);
+  }
+  return reply;
+}

@@ -98,16 +98,18 @@ function operationOf({ request }: RequestOp): TransactionOperation {
   }
 }
 
-/** Converts a transaction that `checkTransaction` has accepted. */
+/** Converts a transaction that `checkOperations` has accepted. */
 export const transactionOf = ({ compare, success, failure }: TxnRequest): Transaction => ({
   compares: compare.map(compareOf),
   success: success.map(operationOf),
   failure: failure.map(operationOf),
 });
 
+const isRead = ({ kind }: TransactionOperation): boolean => kind === 'read';
+
 /** Whether every operation of both branches only reads. A nested transaction does not count, as in etcd. */
-export const isReadOnly = ({ success, failure }: TxnRequest): boolean =>
-  [...success, ...failure].every(({ request }) => request?.$case === 'requestRange');
+export const isReadOnly = ({ success, failure }: Transaction): boolean =>
+  success.every(isRead) && failure.every(isRead);
 
 /** Whether the client accepts old versions from every read. */
 export const isSerializable = ({ success, failure }: TxnRequest): boolean =>

@@ -1,10 +1,11 @@
 import { memberCommandProblem } from '../replicated-log/membership-check.js';
 import { FieldReader } from '../runtime/protobuf.js';
-import { decodeCommand, idOffsetLimit } from './command.js';
+import { decodeGenerically, idOffsetLimit } from './command.js';
 import { argumentTags, commandTags, readSession } from './encoded-write.js';
 import { keyLimitBytes, valueLimitBytes } from './limits.js';
 import type { Session, WriteOperation } from './operation.js';
 import { leaseProblem, storeOperationProblem } from './store-validate.js';
+import { decodeTransaction } from './transaction-codec.js';
 import { operationProblem, requestIdProblem, sessionProblem } from './validate.js';
 import { readText } from './wire.js';
 
@@ -36,7 +37,7 @@ export interface CommandLimits {
 export function commandProblem(bytes: Uint8Array, limits: CommandLimits): string | undefined {
   const session = sessionOfWrite(bytes);
   if (session !== undefined) return sessionProblem(session, limits.sequenceWindow);
-  const command = decodeCommand(bytes);
+  const command = decodeTransaction(bytes, true) ?? decodeGenerically(bytes);
   switch (command.kind) {
     case 'get':
       return operationProblem(command);

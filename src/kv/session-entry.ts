@@ -29,7 +29,9 @@ export function resultText(result: WriteResult): string {
     case 'stored': {
       if (typeof result.outcome === 'string') return result.outcome;
       const { revision, changes, succeeded } = result.outcome;
-      return `${revision} ${changes} ${succeeded.map(Number).join('')}`;
+      let text = `${revision} ${changes} `;
+      for (const isSuccess of succeeded) text += isSuccess ? '1' : '0';
+      return text;
     }
     case 'refused':
       return result.detail;

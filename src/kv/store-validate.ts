@@ -31,11 +31,13 @@ function operationProblem(operation: TransactionOperation): string | undefined {
   }
 }
 
-const transactionProblem = ({ compares, success, failure }: Transaction): string | undefined =>
-  [
-    ...compares.map(({ range, operand }) => rangeProblem(range) ?? numberProblem(operand)),
-    ...[...success, ...failure].map(operationProblem),
-  ].find((problem) => problem !== undefined);
+function transactionProblem({ compares, success, failure }: Transaction): string | undefined {
+  let problem: string | undefined;
+  for (const { range, operand } of compares) problem ??= rangeProblem(range) ?? numberProblem(operand);
+  for (const operation of success) problem ??= operationProblem(operation);
+  for (const operation of failure) problem ??= operationProblem(operation);
+  return problem;
+}
 
 /** Describes why the store cannot apply an operation; undefined if it can. */
 export function storeOperationProblem(operation: StoreOperation): string | undefined {

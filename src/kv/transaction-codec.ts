@@ -1,9 +1,8 @@
 import type { KeyRange } from '../mvcc/key-range.js';
 import type { Compare, Relation, Transaction, TransactionOperation } from '../mvcc/transaction.js';
-import { toBinaryString } from '../runtime/bytes.js';
+import { NestedReader } from '../runtime/nested-reader.js';
 import {
   bytesFieldBytes,
-  FieldReader,
   numberFieldBytes,
   textFieldBytes,
   varintBytes,
@@ -121,16 +120,19 @@ function writeOperation(
 
 const isPlainCompare = (compare: Compare): compare is PlainCompare => compare.target !== 'lease';
 
-const sum = <Item>(items: readonly Item[], of: (item: Item) => number): number =>
-  items.reduce((total, item) => total + bytesFieldBytes(of(item)), 0);
-
-const operationBytes = (operation: TransactionOperation): number => bytesFieldBytes(contentBytes(operation));
+function branchBytes(operations: readonly TransactionOperation[]): number {
+  let bytes = 0;
+  for (const operation of operations) bytes += bytesFieldBytes(bytesFieldBytes(contentBytes(operation)));
+  return bytes;
+}
 
 /** Encoded size of a transaction, without its leases. */
-export const transactionBytes = ({ compares, success, failure }: Transaction): number =>
-  sum(compares.filter(isPlainCompare), compareBytes) +
-  sum(success, operationBytes) +
-  sum(failure, operationBytes);
+export function transactionBytes({ compares, success, failure }: Transaction): number {
+  let bytes = branchBytes(success) + branchBytes(failure);
+  for (const compare of compares)
+    if (isPlainCompare(compare)) bytes += bytesFieldBytes(compareBytes(compare));
+  return bytes;
+}
 
 function writeTransaction(target: Buffer, transaction: Transaction, offset: number): number {
   let end = offset;
@@ -148,20 +150,21 @@ const isPlain = ({ compares, success, failure }: Transaction): boolean =>
   compares.every(
     (compare) => compare.target === 'value' || (compare.target !== 'lease' && compare.operand >= 0),
   ) &&
-  [success, failure].every((operations) =>
-    operations.every((operation) => {
-      switch (operation.kind) {
-        case 'put':
-          return operation.lease === undefined && !operation.keepsLease;
-        case 'delete':
-          return true;
-        case 'read':
-          return (operation.revision ?? 0) >= 0;
-        case 'transaction':
-          return isPlain(operation.transaction);
-      }
-    }),
-  );
+  success.every(isPlainOperation) &&
+  failure.every(isPlainOperation);
+
+function isPlainOperation(operation: TransactionOperation): boolean {
+  switch (operation.kind) {
+    case 'put':
+      return operation.lease === undefined && !operation.keepsLease;
+    case 'delete':
+      return true;
+    case 'read':
+      return (operation.revision ?? 0) >= 0;
+    case 'transaction':
+      return isPlain(operation.transaction);
+  }
+}
 
 /** Returns undefined for a transaction that only generated code encodes. */
 export function encodeTransaction(transaction: Transaction): Uint8Array | undefined {
@@ -171,30 +174,13 @@ export function encodeTransaction(transaction: Transaction): Uint8Array | undefi
   return bytes;
 }
 
-function readText(reader: FieldReader, tag: number): string | undefined {
-  const bytes = reader.bytes(tag);
-  return bytes === undefined ? undefined : toBinaryString(bytes);
+function readRange(reader: NestedReader): KeyRange | undefined {
+  const key = reader.binaryString(tags.range.key);
+  return key === undefined ? undefined : { key, end: reader.binaryString(tags.range.end) };
 }
 
-/** Reads a message with `read`. Returns undefined unless it ends where the field ends. */
-function readMessage<Value>(
-  reader: FieldReader,
-  tag: number,
-  read: (reader: FieldReader) => Value | undefined,
-): Value | undefined {
-  const end = reader.enter(tag);
-  if (end === undefined) return undefined;
-  const value = read(reader);
-  return reader.position === end ? value : undefined;
-}
-
-function readRange(reader: FieldReader): KeyRange | undefined {
-  const key = readText(reader, tags.range.key);
-  return key === undefined ? undefined : { key, end: readText(reader, tags.range.end) };
-}
-
-function readCompare(reader: FieldReader): Compare | undefined {
-  const range = readMessage(reader, tags.compare.range, readRange);
+function readCompare(reader: NestedReader): Compare | undefined {
+  const range = reader.message(tags.compare.range, readRange);
   const relation = relations[reader.number(tags.compare.relation) ?? 0];
   if (range === undefined || relation === undefined) return undefined;
   const target = numberTargets.find((candidate) => reader.isNext(numberTags[candidate]));
@@ -202,69 +188,56 @@ function readCompare(reader: FieldReader): Compare | undefined {
     const operand = reader.number(numberTags[target]);
     return operand === undefined ? undefined : { range, relation, target, operand };
   }
-  const operand = readText(reader, tags.compare.value);
+  const operand = reader.binaryString(tags.compare.value);
   return operand === undefined ? undefined : { range, relation, target: 'value', operand };
 }
 
-function readPut(reader: FieldReader): TransactionOperation | undefined {
-  const key = readText(reader, tags.put.key);
-  const value = readText(reader, tags.put.value);
+function readPut(reader: NestedReader): TransactionOperation | undefined {
+  const key = reader.binaryString(tags.put.key);
+  const value = reader.binaryString(tags.put.value);
   if (key === undefined) return undefined;
   return { kind: 'put', key, value, lease: undefined, keepsLease: false };
 }
 
-function readRead(reader: FieldReader): TransactionOperation | undefined {
-  const range = readMessage(reader, tags.read.range, readRange);
+function readRead(reader: NestedReader): TransactionOperation | undefined {
+  const range = reader.message(tags.read.range, readRange);
   if (range === undefined) return undefined;
   if (!reader.isNext(tags.read.revision)) return { kind: 'read', range, revision: undefined };
   const revision = reader.number(tags.read.revision);
   return revision === undefined ? undefined : { kind: 'read', range, revision };
 }
 
-function readOperation(reader: FieldReader): TransactionOperation | undefined {
-  if (reader.isNext(tags.operation.put)) return readMessage(reader, tags.operation.put, readPut);
-  if (reader.isNext(tags.operation.read)) return readMessage(reader, tags.operation.read, readRead);
+function readOperation(reader: NestedReader): TransactionOperation | undefined {
+  if (reader.isNext(tags.operation.put)) return reader.message(tags.operation.put, readPut);
+  if (reader.isNext(tags.operation.read)) return reader.message(tags.operation.read, readRead);
   if (reader.isNext(tags.operation.delete)) {
-    const range = readMessage(reader, tags.operation.delete, readRange);
+    const range = reader.message(tags.operation.delete, readRange);
     return range && { kind: 'delete', range };
   }
-  const transaction = readMessage(reader, tags.operation.transaction, readTransaction);
+  const transaction = reader.message(tags.operation.transaction, readTransaction);
   return transaction && { kind: 'transaction', transaction };
 }
 
-/** Returns undefined if one of the messages cannot be read. */
-function readList<Item>(
-  reader: FieldReader,
-  tag: number,
-  read: (reader: FieldReader) => Item | undefined,
-): readonly Item[] | undefined {
-  const items: Item[] = [];
-  while (reader.isNext(tag)) {
-    const item = readMessage(reader, tag, read);
-    if (item === undefined) return undefined;
-    items.push(item);
-  }
-  return items;
-}
-
-function readTransaction(reader: FieldReader): Transaction | undefined {
-  const compares = readList(reader, tags.transaction.compare, readCompare);
-  const success = compares && readList(reader, tags.transaction.success, readOperation);
-  const failure = success && readList(reader, tags.transaction.failure, readOperation);
+function readTransaction(reader: NestedReader): Transaction | undefined {
+  const compares = reader.list(tags.transaction.compare, readCompare);
+  const success = compares && reader.list(tags.transaction.success, readOperation);
+  const failure = success && reader.list(tags.transaction.failure, readOperation);
   return failure && { compares, success, failure };
 }
 
 /**
  * Decodes a log entry if it is a transaction with the usual fields in order. Returns undefined for any other, also for one with
  * leases, which `decodeCommand` decodes.
+ * @param isAbridged cuts each key and value after its first byte, which is enough to check them
  */
 export function decodeTransaction(
   command: Uint8Array,
+  isAbridged = false,
 ): Extract<StoreCommand, { readonly kind: 'store-write' }> | undefined {
-  const reader = new FieldReader(command);
+  const reader = new NestedReader(command, isAbridged);
   const session = readSession(reader, commandTags.session);
   if (session === undefined) return undefined;
-  const transaction = readMessage(reader, commandTags.transaction, readTransaction);
+  const transaction = reader.message(commandTags.transaction, readTransaction);
   if (transaction === undefined || !reader.isAtEnd) return undefined;
   return { kind: 'store-write', session, operation: { kind: 'transaction', transaction } };
 }

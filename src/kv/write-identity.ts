@@ -61,6 +61,5 @@ function earlierHashOf({ kind, key, value }: BytesWrite): Hash64 {
 export function storeWriteIdentity(command: Uint8Array): WriteIdentity {
   const reader = new FieldReader(command);
   // Copies of a write differ in the acknowledgement.
-  reader.bytes(commandTags.session);
-  return identityOf(new Hasher().bytes(command.subarray(reader.position)).finish());
+  return identityOf(new Hasher().bytes(command, reader.enter(commandTags.session)).finish());
 }

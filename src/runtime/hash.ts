@@ -64,20 +64,23 @@ export class Hasher implements Hash64 {
     return bits < 0x80;
   }
 
-  /** Hashes `bytes` and their length. */
-  bytes(bytes: Uint8Array): this {
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    const wordsEnd = bytes.length - (bytes.length % 4);
+  /** Hashes the bytes from `start` on, and their number. */
+  bytes(bytes: Uint8Array, start = 0): this {
     let { first, second } = this;
-    for (let index = 0; index < wordsEnd; index += 4) {
-      const word = view.getInt32(index);
+    let index = start;
+    for (; index + 4 <= bytes.length; index += 4) {
+      const word =
+        ((bytes[index] ?? 0) << 24) |
+        ((bytes[index + 1] ?? 0) << 16) |
+        ((bytes[index + 2] ?? 0) << 8) |
+        (bytes[index + 3] ?? 0);
       first = (rotateLeft(Math.imul(first ^ word, firstPrime), 13) + firstStep) | 0;
       second = (rotateLeft(Math.imul(second ^ word, secondPrime), 17) + secondStep) | 0;
     }
     this.first = first;
     this.second = second;
-    for (const byte of bytes.subarray(wordsEnd)) this.#word(byte);
-    return this.number(bytes.length);
+    for (; index < bytes.length; index += 1) this.#word(bytes[index] ?? 0);
+    return this.number(bytes.length - start);
   }
 
   /**

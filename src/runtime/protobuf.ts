@@ -67,9 +67,13 @@ export function writeTextField(
 
 /** Reads the fields of a message in the order in which encoders write them. */
 export class FieldReader {
+  /** No field begins here or later. */
+  protected end: number;
   #position = 0;
 
-  constructor(private readonly source: Uint8Array) {}
+  constructor(private readonly source: Uint8Array) {
+    this.end = source.length;
+  }
 
   get isAtEnd(): boolean {
     return this.#position === this.source.length;
@@ -81,7 +85,7 @@ export class FieldReader {
   }
 
   isNext(tag: number): boolean {
-    return this.source[this.#position] === tag;
+    return this.#position < this.end && this.source[this.#position] === tag;
   }
 
   /** Reads a number, which is 0 if another field comes next. Returns undefined if it is cut off or above 2^53 − 1. */
@@ -120,6 +124,11 @@ export class FieldReader {
   }
 
   #varint(): number | undefined {
+    const first = this.source[this.#position];
+    if (first !== undefined && first < 128) {
+      this.#position += 1;
+      return first;
+    }
     let value = 0;
     for (let factor = 1; factor <= 2 ** 49; factor *= 128) {
       const byte = this.source[this.#position];

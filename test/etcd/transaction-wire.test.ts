@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { KVService, TxnRequest, TxnResponse, type ResponseOp } from '../../gen/etcdserverpb/rpc.js';
-import { checkTransaction } from '../../src/etcd/transaction-check.js';
-import { encodeTransactionReply } from '../../src/etcd/transaction-encoding.js';
+import { checkDuplicates, checkOperations } from '../../src/etcd/transaction-check.js';
+import { encodeReplyOfPuts, encodeTransactionReply } from '../../src/etcd/transaction-encoding.js';
 import { readTransactionRequest } from '../../src/etcd/transaction-request.js';
 import { keyValueOf, select } from '../../src/etcd/range.js';
-import { transactionOf } from '../../src/etcd/transaction-wire.js';
+import { isSerializable, revealedKeys, transactionOf } from '../../src/etcd/transaction-wire.js';
 import { emptyStore } from '../../src/mvcc/store.js';
 import { replyOf, transact, type TransactionReply } from '../../src/mvcc/transaction.js';
 import { CallError } from '../../src/rpc/call-error.js';
@@ -13,6 +13,16 @@ import { requestDecoder } from '../../src/rpc/decoding.js';
 import { transactionRequests } from './transaction-requests.js';
 
 const decode = requestDecoder(KVService.txn);
+const encode = (request: TxnRequest) => Buffer.from(TxnRequest.encode(request).finish());
+/** Short requests are more often without options. */
+const requests = fc.oneof(
+  transactionRequests,
+  transactionRequests.map(({ compare, success }) => ({
+    compare: compare.slice(1),
+    success: success.slice(0, 1),
+    failure: success.slice(2),
+  })),
+);
 const header = (revision: number) => ({
   clusterId: 0n,
   memberId: 0n,
@@ -52,8 +62,8 @@ function messageOf(request: TxnRequest, revision: number, reply: TransactionRepl
 /** Whether the service runs the transaction. */
 function isValid(request: TxnRequest): boolean {
   try {
-    checkTransaction(request);
-    transactionOf(request);
+    checkOperations(request);
+    checkDuplicates(transactionOf(request));
     return true;
   } catch (error) {
     if (error instanceof CallError) return false;
@@ -67,17 +77,20 @@ describe('transactions of the etcd API', () => {
     const change = fc.option(fc.record({ at: fc.nat(80), byte: fc.nat(255) }), { nil: undefined });
     const cut = fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.nat(9) });
     fc.assert(
-      fc.property(transactionRequests, change, cut, (request, changed, missing) => {
-        const encoded = Buffer.from(TxnRequest.encode(request).finish());
+      fc.property(requests, change, cut, (request, changed, missing) => {
+        const encoded = encode(request);
         const message = encoded.subarray(0, Math.max(0, encoded.length - missing));
         if (changed !== undefined && message.length > 0) message[changed.at % message.length] = changed.byte;
         const read = readTransactionRequest(message);
         if (read === undefined) return;
         if (changed === undefined) whole += 1;
         else damaged += 1;
-        expect(read).to.deep.equal(decode(message));
+        const decoded = decode(message);
+        checkOperations(decoded);
+        expect(read).to.deep.equal(transactionOf(decoded));
+        expect([revealedKeys(decoded), isSerializable(decoded)]).to.deep.equal([[], false]);
       }),
-      { numRuns: 20_000 },
+      { numRuns: 40_000 },
     );
     expect(whole).to.be.above(500);
     expect(damaged).to.be.above(1000);
@@ -86,10 +99,10 @@ describe('transactions of the etcd API', () => {
   it('are answered with the bytes of the generated encoder', () => {
     const seen = new Set<string>();
     fc.assert(
-      fc.property(fc.array(transactionRequests.filter(isValid), { maxLength: 8 }), (requests) => {
+      fc.property(fc.array(requests.filter(isValid), { maxLength: 8 }), (series) => {
         const store = emptyStore({ historyBytes: 1e9, chunkBytes: 1000 });
         for (const id of ['1', '300']) store.leases.renew(id, 60);
-        for (const request of requests) {
+        for (const request of series) {
           const transaction = transactionOf(request);
           const outcome = transact(store, transaction);
           if (typeof outcome === 'string') continue;
@@ -97,12 +110,23 @@ describe('transactions of the etcd API', () => {
           const message = messageOf(request, outcome.revision, reply);
           for (const { response } of message.responses) seen.add(response!.$case);
           const encodedHeader = TxnResponse.encode({ ...message, succeeded: false, responses: [] }).finish();
-          const bytes = encodeTransactionReply(request, encodedHeader.subarray(2), reply);
+          const hasOptions = readTransactionRequest(encode(request)) === undefined;
+          const bytes = encodeTransactionReply(
+            hasOptions ? request : undefined,
+            encodedHeader.subarray(2),
+            reply,
+          );
           expect(Buffer.from(bytes)).to.deep.equal(Buffer.from(TxnResponse.encode(message).finish()));
+          const ofPuts = hasOptions
+            ? undefined
+            : encodeReplyOfPuts(transaction, encodedHeader.subarray(2), outcome);
+          if (ofPuts === undefined) continue;
+          expect(ofPuts).to.deep.equal(bytes);
+          if (outcome.changes > 0) seen.add('only puts');
         }
       }),
       { numRuns: 1000 },
     );
-    expect(seen).to.have.lengthOf(4);
+    expect(seen).to.have.lengthOf(5);
   });
 });

@@ -97,7 +97,7 @@ function* entryFragments(entries: EntriesView): Generator<Sized<EntryFragment>> 
 }
 
 const versionFragmentOf = (version: Version, value: HashedBytes): VersionFragment => ({
-  key: { ...noBytes, text: version.key },
+  key: { text: version.key, first: noBytes.first, second: noBytes.second },
   value,
   modRevision: version.modRevision,
   index: version.index,

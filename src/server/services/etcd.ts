@@ -155,7 +155,7 @@ function serveKeys({ unary, replyStream }: Methods, backend: ServiceBackend, clo
   );
   unary(
     { ...kvDefinition.txn, responseSerialize: asEncoded },
-    (request, execute) => kv.txn(request, execute),
+    (request, execute) => ('compares' in request ? kv.transact(request, execute) : kv.txn(request, execute)),
     readTransactionRequest,
   );
   unary(kvDefinition.compact, (request, execute) => kv.compact(request, execute));
