@@ -256,8 +256,10 @@ export class OmnipaxosCore {
   /** Continues from a snapshot through `through`. The floor above it is on disk already (R12). */
   installSnapshot(through: Slot): OmnipaxosStep {
     return this.#step((step) => {
+      const before = this.phase;
       this.#sequencePaxos.installSnapshot(step, through);
-      if (this.phase.kind !== 'recovering' || !this.#options.mayVote()) return;
+      if (before.kind === 'leading' && this.phase !== before) this.#election.resign();
+      if (before.kind !== 'recovering' || !this.#options.mayVote()) return;
       // The snapshot may lead into an epoch whose leader is unknown here. Only a leader answers.
       for (const peer of this.#connected)
         step.send(peer, { kind: 'prepare-request', promised: this.log.promised });

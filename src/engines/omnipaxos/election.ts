@@ -63,14 +63,19 @@ export class Election {
   /** Begins without a leader. The replica that is expected to claim first gets one round before the others may claim. */
   enterEpoch(epoch: Epoch): void {
     this.#epoch = epoch;
-    this.#ballot = undefined;
-    this.#claimed = undefined;
-    this.#hasLiveLeader = false;
+    this.resign();
     this.#isInGracePeriod = false;
     this.#awaitsFirstClaim = true;
     this.#refusals.clear();
     this.#prepares.clear();
     this.#leaderMessages.clear();
+  }
+
+  /** Gives up the own ballot, so that the next round finds another leader or a new claim. */
+  resign(): void {
+    this.#ballot = undefined;
+    this.#claimed = undefined;
+    this.#hasLiveLeader = false;
   }
 
   /** The ballot of the current leader; never decreases. */

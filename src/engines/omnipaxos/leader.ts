@@ -144,7 +144,10 @@ function adopt(
   const { log, step, me } = context;
   const { ballot, followers } = phase;
   step.record(...log.replace(ballot, first, values));
-  const decidedEnds = promisedFollowers(phase).map(([, { promise }]) => promise.decidedEnd);
+  // An index at the floor can come from a snapshot, with decisions under a higher ballot than this one (R12).
+  const decidedEnds = promisedFollowers(phase).map(([, { promise }]) =>
+    promise.decidedEnd > promise.floor ? promise.decidedEnd : 0,
+  );
   const decidedEnd = Math.max(log.decidedEnd, ...decidedEnds);
   checkDecided(log.decidedEnd, decidedEnd, log.acceptedEnd);
   step.record(...log.decide(decidedEnd));

@@ -158,11 +158,14 @@ export class SequencePaxos {
   }
 
   installSnapshot(step: StepBuilder, through: Slot): void {
-    const endBefore = this.#log.acceptedEnd;
+    const { acceptedEnd: endBefore, decidedEnd: decidedBefore } = this.#log;
     this.#log.installSnapshot(through);
-    if (isLeader(this.#phase)) {
-      // The requested promises start at the previous end of the log.
-      if (this.#phase.kind === 'preparing') broadcastPrepare(this.#leaderContext(step), this.#phase);
+    if (this.#phase.kind === 'leading') {
+      // A later leader may have decided other values than those that the followers of this one hold (R12).
+      if (through >= decidedBefore) this.#phase = recovering;
+    } else if (this.#phase.kind === 'preparing') {
+      // Earlier promises start at the previous end of the log, and may be older than the decisions in the snapshot.
+      broadcastPrepare(this.#leaderContext(step), this.#phase);
     } else if (this.#phase.kind === 'recovering') {
       this.#phase = recovering;
     } else if (this.#log.acceptedEnd !== endBefore) {
