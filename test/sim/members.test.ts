@@ -114,6 +114,7 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       };
       await cluster.run(save());
       cluster.cluster.restore(backup);
+      expect(cluster.cluster.isRestoring, 'while the old cluster still serves').to.equal(true);
       await cluster.until(() => cluster.cluster.periods.length === 2 && cluster.cluster.isUp);
       const { epochs, nextId } = cluster.replica(1).membership;
       expect([epochs, nextId]).to.deep.equal([[{ number: 0, firstSlot: 0, voters: [1, 2, 3, 4, 5] }], 8]);

@@ -73,7 +73,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
   readonly #members: readonly Member[];
   readonly #periods: VotingPeriod[] = [];
   #period: VotingPeriod;
-  #isRestoring = false;
+  /** The period that a restore ends, until the next cluster serves. */
+  #restoredPeriod: VotingPeriod | undefined;
   /** Machines with earlier software, and the latest state version that it applies. */
   readonly #earlierSoftware: Map<Machine, number>;
   /** Processes that have reported a fatal error. */
@@ -109,8 +110,9 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   get isRestoring(): boolean {
-    if (this.#isRestoring && this.isUp) this.#isRestoring = false;
-    return this.#isRestoring;
+    if ((this.#restoredPeriod ?? this.#period) !== this.#period && this.isUp)
+      this.#restoredPeriod = undefined;
+    return this.#restoredPeriod !== undefined;
   }
 
   boot(machine: Machine): void {
@@ -191,7 +193,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   restore(backup: readonly Uint8Array[]): void {
-    this.#isRestoring = true;
+    this.#restoredPeriod = this.#period;
     this.#earlierSoftware.clear();
     const directories = this.#hosts.map(({ machine }, index) =>
       this.#directoryOptions({ id: replicaId(index + 1), machine, joined: undefined }, this.#nextClusterId),
