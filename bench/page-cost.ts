@@ -15,6 +15,10 @@ const windowSeconds = 5;
 const warmUpRounds = 3;
 const rounds = 20;
 
+// The cluster is in a process group of its own, which Ctrl-C does not reach.
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.once(signal, () => void killCommands().then(() => process.exit(1)));
+
 const { addresses, replicas } = await devCluster(
   await freePorts(3),
   undefined,
@@ -60,6 +64,7 @@ async function measure(tasks: readonly (() => Promise<void>)[]): Promise<number[
 try {
   const costs = replicas.map((): number[] => []);
   for (let round = -warmUpRounds; round < rounds; round += 1) {
+    console.error(round < 0 ? 'warming up' : `round ${round + 1} of ${rounds}`);
     const [closed, open] = [await measure([write]), await measure([write, view])];
     if (round >= 0) costs.forEach((values, index) => values.push((open[index] ?? 0) - (closed[index] ?? 0)));
   }
