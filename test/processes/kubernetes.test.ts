@@ -9,13 +9,14 @@ import { compareNumber, EtcdClient, put, puts, range, reads, removes, txn } from
 import { until } from '../support/until.js';
 import { killCommands, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
+import { isFullRun, roundCount } from '../scenarios/durability/rounds.js';
 import { freePorts } from '../support/free-ports.js';
 
 const resourceCount = 200;
 const objectsPerResource = 50;
 const objectBytes = 4096;
 const writerCount = 32;
-const killCount = 10;
+const killCount = isFullRun ? roundCount : 10;
 const listLimit = 30n;
 /** Watches go on at another replica far sooner. */
 const compactionIntervalMs = 10_000;
