@@ -31,7 +31,14 @@ async function runSeed(mutant: Mutant, seed: number) {
     );
   }
   const { simulate } = await import('../../src/sim/simulate.js');
-  const { verdict } = await simulate({ engine, replicas, seed, hasImpostor, changesMembers });
+  const { verdict } = await simulate({
+    engine,
+    replicas,
+    seed,
+    hasImpostor,
+    changesMembers,
+    hasTrace: false,
+  });
   return verdict.kind === 'failed' ? verdict : undefined;
 }
 
