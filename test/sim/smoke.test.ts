@@ -29,7 +29,7 @@ describe('simulated clusters', () => {
       this.slow(60_000);
       let sums = emptyTotals(engine);
       for (let seed = firstSeed; seed < firstSeed + seedCount; seed += 1) {
-        const outcome = await simulate({ engine, seed });
+        const outcome = await simulate({ engine, seed, hasTrace: false });
         expectPassed(outcome);
         sums = addSeed(sums, seedResultOf(outcome));
       }

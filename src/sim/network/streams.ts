@@ -38,6 +38,8 @@ interface Endpoint<Message> {
   isOpen: boolean;
   /** Arrival time of the last frame sent to this end. Frames arrive in order. */
   lastArrivalMs: number;
+  /** Frames on their way to this end. Each arrival takes the oldest, whichever transmission a cut has delayed. */
+  readonly inFlight: Frame<Message>[];
 }
 
 /** Creates a function that opens streams over the simulated network. */
@@ -78,13 +80,21 @@ class SimulatedStream<Message> {
   constructor(options: RemoteDuplex<Message>, callee: SimulatedProcess, events: DuplexEvents<Message>) {
     const { network, from, to, name, caller } = options;
     this.#options = options;
-    this.#near = { link: { from, to, name }, process: caller, events, isOpen: true, lastArrivalMs: 0 };
+    this.#near = {
+      link: { from, to, name },
+      process: caller,
+      events,
+      isOpen: true,
+      lastArrivalMs: 0,
+      inFlight: [],
+    };
     this.#far = {
       link: { from: to, to: from, name: `${name} back` },
       process: callee,
       events: undefined,
       isOpen: true,
       lastArrivalMs: 0,
+      inFlight: [],
     };
     this.nearEnd = this.#duplex(this.#near, this.#far);
     for (const end of [this.#near, this.#far]) end.process.onEnd(() => this.#break(keepaliveLimitMs));
@@ -148,23 +158,21 @@ class SimulatedStream<Message> {
     );
     if (draw < lossRate * (loss === 'stream' ? 1 : streamBreakShare)) this.#break(delayLimitMs);
     else if ('message' in frame && (isLost || draw < lossRate)) network.counts.lost += 1;
-    else this.#carry(from, to, frame, delayMs, connection);
+    else {
+      to.inFlight.push(frame);
+      this.#carry(from, to, delayMs, connection);
+    }
   }
 
-  #carry(
-    from: Endpoint<Message>,
-    to: Endpoint<Message>,
-    frame: Frame<Message>,
-    delayMs: number,
-    connection: Connection,
-  ): void {
+  #carry(from: Endpoint<Message>, to: Endpoint<Message>, delayMs: number, connection: Connection): void {
     const isStalled = () =>
-      connection.holdIfStalled(from.link, () => this.#carry(from, to, frame, delayMs, connection));
+      connection.holdIfStalled(from.link, () => this.#carry(from, to, delayMs, connection));
     if (isStalled()) return;
     const { network } = this.#options;
     to.lastArrivalMs = Math.max(to.lastArrivalMs, network.nowMs + delayMs);
     to.process.after(to.lastArrivalMs - network.nowMs, () => {
-      if (!isStalled()) this.#arrive(from, to, frame);
+      const frame = isStalled() ? undefined : to.inFlight.shift();
+      if (frame !== undefined) this.#arrive(from, to, frame);
     });
   }
 
