@@ -199,6 +199,8 @@ class ChainReader {
   }
 
   #isSuperseded(file: SegmentFile, segments: readonly ChainSegment[]): boolean {
+    // A recovery can copy a segment whose header is not synced. A power cut then loses the header of the original.
+    if (isUnused(file)) return true;
     const { firstLsn, previousChecksum, predecessor } = headerOf(file);
     return segments.some(
       ({ header }) =>

@@ -48,10 +48,21 @@ const segments: Record<string, () => Promise<void>> = {
     await expectRefusal(used, 3, 'its header is all zero, but what follows is not');
   },
 
-  'an all-zero segment before one in use: refused': async () => {
+  'an all-zero segment that a later one continues: refused': async () => {
     const disk = await threeSegments();
     disk.overwrite(segmentName(2), 0, new Uint8Array(smallSegmentBytes));
     await expectRefusal(disk, 2, 'its header is all zero, but later segments are in use');
+  },
+
+  'an all-zero segment that the later ones skip: it is removed': async () => {
+    const disk = await threeSegments();
+    await recordsOf(disk);
+    expect(await disk.list()).not.to.include(segmentName(3));
+    await createFile(disk, segmentName(3), new Uint8Array(smallSegmentBytes));
+    await expectRecords(disk, all);
+    await recordsOf(disk);
+    expect(await disk.list()).not.to.include(segmentName(3));
+    await expectLasting(disk, all);
   },
 
   'a segment header with one flipped bit: it is corrected': async () => {
