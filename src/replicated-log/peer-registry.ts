@@ -376,9 +376,10 @@ export class PeerRegistry {
   }
 
   recordedPeers(): RecordedPeer[] {
-    return [...this.#records].flatMap(([replica, { isRecorded, incarnation, log }]) =>
-      isRecorded && incarnation !== undefined ? [{ replica, incarnation, log }] : [],
-    );
+    const peers: RecordedPeer[] = [];
+    for (const [replica, { isRecorded, incarnation, log }] of this.#records)
+      if (isRecorded && incarnation !== undefined) peers.push({ replica, incarnation, log });
+    return peers;
   }
 
   /** Counts and reports a refusal. Returns the error to throw. */

@@ -184,9 +184,10 @@ const hash64Length = 8;
 /** Encodes a hash, big-endian. */
 export function hash64Bytes({ first, second }: Hash64): Uint8Array {
   const bytes = new Uint8Array(hash64Length);
-  const view = new DataView(bytes.buffer);
-  view.setInt32(0, first);
-  view.setInt32(4, second);
+  for (let index = 0; index < 4; index += 1) {
+    bytes[index] = first >> (24 - 8 * index);
+    bytes[4 + index] = second >> (24 - 8 * index);
+  }
   return bytes;
 }
 

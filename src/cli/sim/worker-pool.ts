@@ -4,16 +4,8 @@ import { seedReply, type SeedReply, type SeedRequest, type SeedRunner } from './
 
 const workerPath = fileURLToPath(new URL('./worker.js', import.meta.url));
 
-/**
- * Simulations create many errors and short-lived objects. Short stack traces and a large young generation make them cheaper.
- * Each core has a worker, so none is free for threads of the collector.
- */
-const workerFlags = [
-  '--stack-trace-limit=4',
-  '--min-semi-space-size=64',
-  '--max-semi-space-size=64',
-  '--single-threaded-gc',
-];
+/** Simulations create many errors and short-lived objects. Short stack traces and a large young generation make them cheaper. */
+const workerFlags = ['--stack-trace-limit=4', '--min-semi-space-size=64', '--max-semi-space-size=64'];
 /** Far above the duration of any seed. */
 const seedLimitMs = 600_000;
 const stderrLimit = 8192;

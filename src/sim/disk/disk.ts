@@ -205,7 +205,7 @@ export class SimulatedDisk implements Disk {
     return {
       read: (offset, length) => on({ kind: 'read', offset, length }, () => file.read(offset, length)),
       write: (offset, bytes) => {
-        const copy = new Uint8Array(bytes);
+        const copy = Buffer.from(bytes);
         return on({ kind: 'write', offset, length: copy.length, bytes: copy }, () =>
           this.write(file, offset, copy),
         );
@@ -248,6 +248,7 @@ export class SimulatedDisk implements Disk {
   }
 
   private get freeBytes(): number {
+    if (this.capacityBytes === Infinity) return Infinity;
     return Math.max(0, this.capacityBytes - this.usedBytes);
   }
 
