@@ -164,7 +164,8 @@ export class OmnipaxosPeer {
 
   /** Begins the next epoch if the current one is over. To be called when slots have been applied. */
   enterEpoch(): void {
-    this.#run(() => this.#core.enterEpoch());
+    const next = this.registry.epochs.at(this.decidedEnd);
+    if (next?.number !== this.#core.epoch.number) this.#run(() => this.#core.enterEpoch());
   }
 
   /** Asks `peers`, by default all connected ones, whether their promise is still this leader's ballot. */

@@ -60,10 +60,16 @@ function kindToWire(message: Message): WireKind {
       return { $case: 'acceptSync', value: { ...message, ...entriesToWire(message) } };
     case 'page-received':
       return { $case: 'pageReceived', value: { ...message, ballot: ballotToWire(message.ballot) } };
-    case 'accept-decide':
-      return { $case: 'acceptDecide', value: { ...message, ...entriesToWire(message) } };
+    case 'accept-decide': {
+      const { sync, counter, first, decidedEnd } = message;
+      const { ballot, values } = entriesToWire(message);
+      return { $case: 'acceptDecide', value: { ballot, sync, counter, first, values, decidedEnd } };
+    }
     case 'accepted':
-      return { $case: 'accepted', value: { ...message, ballot: ballotToWire(message.ballot) } };
+      return {
+        $case: 'accepted',
+        value: { acceptedEnd: message.acceptedEnd, ballot: ballotToWire(message.ballot) },
+      };
     case 'not-accepted':
       return { $case: 'notAccepted', value: { promised: ballotToWire(message.promised) } };
     case 'prepare-request':

@@ -20,10 +20,8 @@ const lsnRecord = (
 
 const lsnRecords = (peer: RecordedPeer): LogRecord[] => {
   const { bootCounter, durableLsn, earlierDurableLsn } = peer.log;
-  return [
-    ...(earlierDurableLsn === 0 ? [] : [lsnRecord(peer, bootCounter - 1, earlierDurableLsn)]),
-    lsnRecord(peer, bootCounter, durableLsn),
-  ];
+  const latest = lsnRecord(peer, bootCounter, durableLsn);
+  return earlierDurableLsn === 0 ? [latest] : [lsnRecord(peer, bootCounter - 1, earlierDurableLsn), latest];
 };
 
 const watermarkRecord = ({ replica, incarnation, through }: TruncationWatermark): LogRecord =>
@@ -92,15 +90,18 @@ export class PeerRecords {
 
   /** Records for the values that increased since the last call. */
   takeChanges(): LogRecord[] {
-    const watermarks = this.#registry.watermarks
-      .entries()
-      .filter(({ replica, through }) => this.#writtenWatermarks.get(replica) !== through);
-    for (const { replica, through } of watermarks) this.#writtenWatermarks.set(replica, through);
-    const peers = this.#registry
-      .recordedPeers()
-      .filter(({ replica, log }) => this.#writtenLogs.get(replica) !== log);
-    for (const { replica, log } of peers) this.#writtenLogs.set(replica, log);
-    return [...watermarks.map(watermarkRecord), ...peers.flatMap(lsnRecords)];
+    const records: LogRecord[] = [];
+    for (const watermark of this.#registry.watermarks.entries()) {
+      if (this.#writtenWatermarks.get(watermark.replica) === watermark.through) continue;
+      this.#writtenWatermarks.set(watermark.replica, watermark.through);
+      records.push(watermarkRecord(watermark));
+    }
+    for (const peer of this.#registry.recordedPeers()) {
+      if (this.#writtenLogs.get(peer.replica) === peer.log) continue;
+      this.#writtenLogs.set(peer.replica, peer.log);
+      records.push(...lsnRecords(peer));
+    }
+    return records;
   }
 
   /** Records for all values and incarnations, to be appended again before old segments are deleted (R5). */
