@@ -152,6 +152,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#store;
   }
 
+  get historyBytes(): number {
+    return this.#store instanceof VersionedTexts ? this.#store.versions.historyBytes : 0;
+  }
+
   get sessions(): Sessions {
     return this.#sessions;
   }

@@ -46,6 +46,8 @@ export interface SnapshotBuilder {
 
 /** A state machine that writes and reads snapshots. */
 export interface Snapshotable {
+  /** Size of the earlier changes that a snapshot would contain. Default: 0. */
+  readonly historyBytes?: number;
   snapshot(): StateSnapshot;
   builder(): SnapshotBuilder;
 }

@@ -51,8 +51,8 @@ export interface LogCompactorOptions {
 }
 
 /**
- * Bounds the size of the log. Writes a snapshot when the log written since the last one exceeds both the limit and the
- * size of that snapshot, truncates a log that exceeds its limit, and deletes segments that are no longer needed (R5).
+ * Bounds the size of the log. Writes a snapshot when the log written since the last one exceeds the limit, that snapshot
+ * and the history of the state, truncates a log that exceeds its limit, and deletes segments that are no longer needed (R5).
  */
 export class LogCompactor {
   readonly #options: LogCompactorOptions;
@@ -99,14 +99,17 @@ export class LogCompactor {
   }
 
   #snapshotIsDue(): boolean {
-    const { storage, limits, log } = this.#options;
+    const { storage, limits, log, state } = this.#options;
     if (storage === undefined || log.applied === undefined) return false;
     const [newest] = storage.snapshots.list();
     if (newest?.through === log.applied) return false;
     const grownBytes = storage.log.bytesAppended - this.#loggedBytes;
     const grownSlots = log.applied - (newest?.through ?? -1);
+    // While the history holds all changes of the log, a snapshot would only copy them.
+    const isUseful = () =>
+      grownBytes > (state.historyBytes ?? 0) || this.#isOverLimit() || !storage.log.hasSpace;
     return (
-      grownBytes > Math.max(limits.bytes, newest?.bytes ?? 0) ||
+      (grownBytes > Math.max(limits.bytes, newest?.bytes ?? 0) && isUseful()) ||
       (grownSlots > limits.slots && this.#isOverLimit() && grownBytes > (newest?.bytes ?? 0) / 4)
     );
   }

@@ -130,6 +130,23 @@ describe('the log compactor', () => {
       expect(fixture.through, 'and the older one is deleted').to.deep.equal([4]);
     });
 
+    for (const [occasion, cause] of Object.entries<() => unknown>({
+      'the log is larger': () => fixture.apply(1, 2000),
+      'a peer holds back the log': () => (fixture.heldBytes = limits.bytes + 1),
+      'the disk is full': () => (fixture.writeAheadLog.hasSpace = false),
+    })) {
+      it(`of a history that holds all changes only when ${occasion}`, async () => {
+        Object.defineProperty(fixture.state, 'historyBytes', { value: 5000 });
+        await fixture.open();
+        fixture.apply(2, 2000);
+        await fixture.run();
+        expect(fixture.through).to.deep.equal([]);
+        cause();
+        await fixture.run();
+        expect(fixture.through).to.have.length(1);
+      });
+    }
+
     it('and counts the bytes that were in the log at the start', async () => {
       fixture.apply(1);
       await fixture.open({ recoveredBytes: limits.bytes + 1 });
