@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import type { EngineName } from '../../src/replica/engine.js';
 import { defaultLogLimits } from '../../src/replica/snapshots/compactor.js';
+import { replicaId } from '../../src/replicated-log/ids.js';
 import { isSettled, latestEpoch } from '../../src/replicated-log/membership.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { rejection } from '../support/rejection.js';
@@ -64,6 +65,28 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       const { code, reason } = await rejection(openSession(3), CallError);
       expect([code, reason]).to.deep.equal(['UNAVAILABLE', 'NOT_PROPOSED']);
       for (const machine of [1, 4, 5]) await openSession(machine);
+    });
+
+    it('names a founder that was lost before it has registered', async () => {
+      const cluster = new SimulatedCluster({ engine, replicaCount: 5 });
+      cluster.boot(1, 2, 3, 4);
+      await cluster.pass(5000);
+      cluster.crash(3);
+      await cluster.pass(3000);
+      const remove = (...ids: number[]) =>
+        cluster.run(
+          cluster.replica(1).memberOperations.change({ add: [], remove: ids.map(replicaId) }, never),
+        );
+      const { reason, message } = await rejection(remove(3), CallError);
+      expect([reason, message]).to.deep.equal([
+        'MEMBERS_REFUSED',
+        'replica 5 is silent and has never registered its data directory; start, remove or replace replica 5 first',
+      ]);
+      await settled(cluster, 1, await remove(5));
+      expect((await rejection(remove(3), CallError)).reason, 'the others are late, not silent').to.equal(
+        'MEMBERS_NOT_READY',
+      );
+      await settled(cluster, 1, await change(cluster, 1, [], [3]));
     });
 
     it('is refused while another one is under way', async () => {

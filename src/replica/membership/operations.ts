@@ -130,6 +130,7 @@ export class MemberOperations {
     if (!isSettled(membership())) await readBarrier(signal).catch(() => Promise.reject(noMajority()));
     const latest = latestEpoch(membership());
     this.#checkHarm(latest, { add, remove });
+    this.#checkRegistered(latest.voters.filter((id) => !remove.includes(id)));
     const result = await this.#propose({ kind: 'change-members', epoch: latest.number, add, remove }, signal);
     if (result.kind !== 'members-changed') throw new Error(`a change was answered with ${result.kind}`);
     return result.epoch;
@@ -169,13 +170,28 @@ export class MemberOperations {
       );
     }
     // A voter that is in contact needs a moment to apply the registration of a learner.
-    if (registry.countActive(silentAfterMs) === voters.length)
-      throw membersNotReady(`${named(silent)} has not caught up yet; try again in a moment`);
+    const late = registry.activeReplicas(silentAfterMs).filter((id) => silent.includes(id));
+    if (late.length > 0) throw membersNotReady(`${named(late)} has not caught up yet; try again in a moment`);
     const problem = `${named(silent)} is silent, so only ${serving.length} of ${next.length} voters would serve`;
     throw membersRefused(
       add.length > 0
         ? `${problem}; replace ${named(silent)} instead`
         : `${problem}; remove or replace ${named(silent)} first`,
+    );
+  }
+
+  /** @throws CallError if the change would wait for the registration of a silent voter, which may never come (R19) */
+  #checkRegistered(staying: readonly ReplicaId[]): void {
+    const { registry, membership, isAvailable, silentAfterMs } = this.#options;
+    const active = registry.activeReplicas(silentAfterMs);
+    const lost = membership()
+      .replicas.filter(
+        ({ id, directory }) => directory === undefined && staying.includes(id) && !active.includes(id),
+      )
+      .map(({ id }) => id);
+    if (lost.length === 0 || !isAvailable()) return;
+    throw membersRefused(
+      `${named(lost)} is silent and has never registered its data directory; start, remove or replace ${named(lost)} first`,
     );
   }
 

@@ -19,6 +19,7 @@ export interface ReplacementOptions {
   readonly isRemoved: boolean;
   /** A replica that serves; undefined if there is none now. */
   readonly anyReplica: () => Replica | undefined;
+  readonly hosts: readonly Host[];
   /** Starts the new replica. */
   readonly boot: () => void;
   /** Called once, when the new replica has taken the place of the lost one. */
@@ -82,9 +83,17 @@ export class Replacement {
     return true;
   }
 
-  async #ask({ memberOperations }: Replica, signal: CancelSignal): Promise<void> {
-    const { host } = this.#options;
-    if (this.#hasJoined) await memberOperations.change({ add: [host.id], remove: [this.#lost] }, signal);
+  async #ask({ memberOperations, membership }: Replica, signal: CancelSignal): Promise<void> {
+    const { host, hosts } = this.#options;
+    // No change is possible beside a voter that was lost before its registration (R19).
+    const unregistered = membership.replicas
+      .filter(({ directory }) => directory === undefined)
+      .map(({ id }) => id);
+    const blocking = hosts.filter(
+      ({ id, machine }) => machine.retiredReason !== undefined && unregistered.includes(id),
+    );
+    const remove = [this.#lost, ...blocking.map(({ id }) => id)];
+    if (this.#hasJoined) await memberOperations.change({ add: [host.id], remove }, signal);
     else await this.#join(memberOperations, signal);
   }
 

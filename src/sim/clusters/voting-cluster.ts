@@ -177,6 +177,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     host.replacement = new Replacement({
       simulation: this.#simulation,
       host,
+      hosts: this.#hosts,
       isRemoved,
       anyReplica: () => this.#servingBeside(host),
       boot: () => this.boot(host.machine),
