@@ -152,8 +152,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#store;
   }
 
+  /** The short history of a store that only `KVService` uses does not count: it is cheap to copy. */
   get historyBytes(): number {
-    return this.#store instanceof VersionedTexts ? this.#store.versions.historyBytes : 0;
+    if (!(this.#store instanceof VersionedTexts)) return 0;
+    const { limits, historyBytes } = this.#store.versions;
+    return limits.historyBytes < usedHistoryLimitBytes ? 0 : historyBytes;
   }
 
   get sessions(): Sessions {
