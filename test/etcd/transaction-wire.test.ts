@@ -90,7 +90,7 @@ describe('transactions of the etcd API', () => {
         expect(read).to.deep.equal(transactionOf(decoded));
         expect([revealedKeys(decoded), isSerializable(decoded)]).to.deep.equal([[], false]);
       }),
-      { numRuns: 40_000 },
+      { numRuns: 60_000 },
     );
     expect(whole).to.be.above(500);
     expect(damaged).to.be.above(1000);

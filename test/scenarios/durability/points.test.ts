@@ -29,7 +29,7 @@ describe('durability', () => {
             // The short run verifies once, at the end.
             if (isFullRun) await workload.verify();
           } catch (error) {
-            throw new Error(`killed at ${kill.title}`, { cause: error });
+            throw new Error(`killed at ${kill.title}: ${String(error)}`, { cause: error });
           }
         }
         const counts = cluster.pointCounts();
