@@ -327,6 +327,11 @@ export const omnipaxosMutants: readonly Mutant[] = [
         find: 'this.#phase = requestPrepare(step, leader, this.#log);\n        }\n    }\n    #handlePrepare(',
         replace: '}\n    }\n    #handlePrepare(',
       },
+      {
+        file: 'engines/omnipaxos/core.js',
+        find: "step.send(peer, { kind: 'prepare-request', promised: this.log.promised });",
+        replace: ';',
+      },
     ],
   },
 ];
