@@ -122,7 +122,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
         find: 'electionTimeouts = 20',
         replace: 'electionTimeouts = 1000',
       },
-      { file: 'sim/clusters/voting-cluster.js', find: 'historyBytes: 12_000', replace: 'historyBytes: 2000' },
+      { file: 'sim/clusters/voting-cluster.js', find: 'historyBytes: 12_000', replace: 'historyBytes: 3000' },
       { file: 'sim/plan.js', find: 'slots: 12 + random.below(25)', replace: 'slots: 4 + random.below(4)' },
     ],
     edits: [

@@ -13,7 +13,7 @@ export interface VotingMonitor {
 }
 
 export interface MonitorOptions {
-  readonly voters: Pick<Voters, 'decides' | 'decidesUnder'>;
+  readonly voters: Pick<Voters, 'decides' | 'decidesUnder' | 'endOf'>;
   readonly reportViolation: (check: string, message: string) => void;
 }
 

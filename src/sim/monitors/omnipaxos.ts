@@ -55,6 +55,8 @@ export class OmnipaxosMonitor implements VotingMonitor {
   readonly #decidedBefore = new Map<string, Slot>();
   /** End of the snapshots that each replica has installed. */
   readonly #installedEnd = new Map<ReplicaId, Slot>();
+  /** The same for the leader of each ballot, when it first sent entries. */
+  readonly #installedEndByBallot = new Map<string, Slot>();
 
   constructor(options: MonitorOptions) {
     this.#options = options;
@@ -151,6 +153,11 @@ export class OmnipaxosMonitor implements VotingMonitor {
   }
 
   #onLeaderEntries(me: ReplicaId, { ballot, first, values, decidedEnd }: AcceptSync | AcceptDecide): void {
+    const { voters } = this.#options;
+    if (values.length > 0 && first + values.length > voters.endOf(ballot)) {
+      const message = `replica ${me} sent slot ${first + values.length - 1} under ${formatBallot(ballot)}`;
+      this.#options.reportViolation('a ballot ends with its epoch', message);
+    }
     for (const [index, value] of values.entries()) {
       const name = `${formatBallot(ballot)} ${first + index}`;
       const sentBefore = this.#sentValues.get(name);
@@ -161,13 +168,12 @@ export class OmnipaxosMonitor implements VotingMonitor {
         `two values were sent for slot ${first + index} under ${formatBallot(ballot)}`,
       );
     }
-    const checkedEnd = Math.max(this.#initialDecidedEnd(ballot, decidedEnd), this.#installedEnd.get(me) ?? 0);
+    const checkedEnd = Math.max(this.#initialDecidedEnd(ballot, decidedEnd), this.#installedBefore(ballot));
     if (decidedEnd <= checkedEnd) return;
     // The leader's own acceptance is not sent as a message.
     const others = [...this.#acceptedEndsOf(ballot)].flatMap(([id, end]) =>
       id !== me && end >= decidedEnd ? [id] : [],
     );
-    const { voters } = this.#options;
     const isDecided = voters.decidesUnder(ballot, new Set([me, ...others]));
     // Where the decision depends on the leader's own acceptance, this message reveals it.
     if (isDecided && !voters.decidesUnder(ballot, new Set(others)))
@@ -177,6 +183,14 @@ export class OmnipaxosMonitor implements VotingMonitor {
       'a majority decides',
       `replica ${me} announced the slots below ${decidedEnd} as decided under ${formatBallot(ballot)}; ${others.length} others had accepted them`,
     );
+  }
+
+  /** A snapshot that a leader installs later justifies no decision under its ballot (R12). */
+  #installedBefore(ballot: Ballot): Slot {
+    const name = formatBallot(ballot);
+    const end = this.#installedEndByBallot.get(name) ?? this.#installedEnd.get(ballot.replica) ?? 0;
+    this.#installedEndByBallot.set(name, end);
+    return end;
   }
 
   /** Returns the decided end when the ballot began; the first call for a ballot sets it. */

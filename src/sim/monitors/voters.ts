@@ -66,6 +66,11 @@ export class Voters {
     return includesMajority(this.#periods[epochOfBallot(ballot)], replicas);
   }
 
+  /** The first slot that a ballot of `omnipaxos` must not use; Infinity while its epoch is the last one. */
+  endOf(ballot: Ballot): Slot {
+    return this.#periods[epochOfBallot(ballot) + 1]?.firstSlot ?? Infinity;
+  }
+
   #change(
     slot: Slot,
     { add, remove }: { readonly add: readonly ReplicaId[]; readonly remove: readonly ReplicaId[] },
