@@ -22,6 +22,7 @@ import type { ReadTurn } from './read-turn.js';
 import { RequestDecoder, type Route } from './request-decoder.js';
 import { SendQueue, type Backlog } from './send-queue.js';
 import { encodeSettings, readInitialWindow } from './settings.js';
+import { StreamTable } from './stream-table.js';
 import type { Stream, StreamHost } from './stream.js';
 
 export interface ConnectionLimits extends LivenessLimits {
@@ -46,9 +47,6 @@ export interface ConnectionLimits extends LivenessLimits {
  */
 const connectionWindow = 16 * 1024 * 1024;
 const streamWindow = 1024 * 1024;
-
-/** Streams that the server ended first are remembered, because frames that the client sent meanwhile are no errors. */
-const maxAbandonedStreams = 1000;
 
 /** Time for a client to read the last frames, after which the socket is destroyed. */
 const lingerMs = 1000;
@@ -83,8 +81,7 @@ export class Connection implements StreamHost {
   private areSettingsSent = false;
   private areSettingsReceived = false;
   private receiveWindow = connectionWindow;
-  private readonly streams = new Map<number, Stream>();
-  private readonly abandoned = new Set<number>();
+  private readonly streams = new StreamTable();
   private lastStreamId = 0;
   /** The last stream that is served, once the client was informed of it. */
   private lastServedId = maxStreamId;
@@ -235,7 +232,7 @@ export class Connection implements StreamHost {
     if (stream === undefined || stream.isRemoteEnded) {
       this.checkIsOpened(streamId);
       this.overhead.add();
-      if (!this.abandoned.has(streamId)) this.resetStream(streamId, errorCode.streamClosed);
+      if (!this.streams.isAbandoned(streamId)) this.resetStream(streamId, errorCode.streamClosed);
       return;
     }
     const isLast = (flags & frameFlag.endStream) !== 0;
@@ -281,11 +278,11 @@ export class Connection implements StreamHost {
     if (open === undefined || isRefused) {
       this.overhead.add();
       this.resetStream(streamId, open === undefined ? errorCode.protocolError : errorCode.refusedStream);
-      if (!endsStream) this.abandon(streamId);
+      if (!endsStream) this.streams.abandon(streamId);
       return;
     }
     const stream = open(streamId, this);
-    this.streams.set(streamId, stream);
+    this.streams.add(stream);
     stream.isRemoteEnded = endsStream;
     stream.start();
     if (endsStream) endRequest(stream);
@@ -302,7 +299,7 @@ export class Connection implements StreamHost {
     const stream = this.streams.get(streamId);
     if (stream === undefined || stream.isRemoteEnded) {
       this.overhead.add();
-      if (!this.abandoned.has(streamId))
+      if (!this.streams.isAbandoned(streamId))
         throw new ConnectionError(errorCode.streamClosed, 'HEADERS on a closed stream');
     } else if (!endsStream || fields === undefined || !areValidTrailers(fields)) {
       stream.reset(errorCode.protocolError);
@@ -383,16 +380,9 @@ export class Connection implements StreamHost {
     this.streams.delete(stream.id);
     if (!stream.isRemoteEnded) {
       this.writer.resetStream(stream.id, errorCode.noError);
-      this.abandon(stream.id);
+      this.streams.abandon(stream.id);
     }
     if (this.streams.size === 0 && this.lastServedId !== maxStreamId) this.end();
-  }
-
-  private abandon(streamId: number): void {
-    this.abandoned.add(streamId);
-    if (this.abandoned.size <= maxAbandonedStreams) return;
-    const [oldest] = this.abandoned;
-    if (oldest !== undefined) this.abandoned.delete(oldest);
   }
 
   /** Checks what depends on time. Called by the server every `intervalMs`. */

@@ -1,4 +1,5 @@
 import { Hasher, HashSum, type Hash64 } from '../runtime/hash.js';
+import { InFlightMap } from '../runtime/in-flight-map.js';
 import type { HashedText } from './hashed-text.js';
 import type { ClientId, WriteResult } from './operation.js';
 
@@ -55,7 +56,7 @@ export function recordedReply(reply: Omit<RecordedReply, keyof Hash64>): Recorde
 
 /** Replicated state of one session: the client's acknowledgement and the replies that the client may still request. */
 export class SessionEntry {
-  readonly #replies: Map<number, RecordedReply>;
+  readonly #replies = new InFlightMap<number, RecordedReply>();
   readonly #sum = new HashSum();
   #repliesBytes = 0;
 
@@ -68,7 +69,6 @@ export class SessionEntry {
     readonly generation: number,
     replies: Iterable<RecordedReply> = [],
   ) {
-    this.#replies = new Map();
     for (const reply of replies) this.record(reply);
   }
 

@@ -1,4 +1,5 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
+import { InFlightMap } from '../runtime/in-flight-map.js';
 import { LogError, type LogFailure } from './errors.js';
 
 export interface PendingRead {
@@ -10,7 +11,7 @@ export interface PendingRead {
 export class PendingReads {
   #queued = new Set<PendingRead>();
   /** Queued reads and those of all rounds. */
-  readonly #pending = new Set<PendingRead>();
+  readonly #pending = new InFlightMap<PendingRead, true>();
 
   hasQueued(): boolean {
     return this.#queued.size > 0;
@@ -34,7 +35,7 @@ export class PendingReads {
         },
       };
       signal.addEventListener('abort', cancel);
-      this.#pending.add(read);
+      this.#pending.set(read, true);
       this.#queued.add(read);
     });
   }
@@ -53,7 +54,7 @@ export class PendingReads {
 
   /** Queues the reads of all rounds again. */
   requeueAll(): void {
-    this.requeue(this.#pending);
+    this.requeue(this.#pending.keys());
   }
 
   stillPending(reads: Iterable<PendingRead>): PendingRead[] {
@@ -61,6 +62,6 @@ export class PendingReads {
   }
 
   failAll(failure: LogFailure): void {
-    for (const read of [...this.#pending]) read.settle(failure);
+    for (const read of [...this.#pending.keys()]) read.settle(failure);
   }
 }

@@ -1,4 +1,5 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
+import { InFlightMap } from '../runtime/in-flight-map.js';
 import type { Batch } from './batch.js';
 import { LogError, type LogFailure } from './errors.js';
 import type { Slot } from './ids.js';
@@ -14,7 +15,7 @@ export interface Proposal<Result> {
 
 /** Commands that wait for a batch, up to 64 MiB. A refused command was never queued, so it was not executed. */
 export class ProposalQueue<Result> {
-  readonly #queued = new Set<Proposal<Result>>();
+  readonly #queued = new InFlightMap<Proposal<Result>, true>();
   #bytes = 0;
   #hasBatchLeft = false;
 
@@ -46,7 +47,7 @@ export class ProposalQueue<Result> {
       const detail = `${this.#bytes} bytes wait to be proposed; the limit is ${limits.queueBytes}. Retry later`;
       throw new LogError({ kind: 'refused', reason: 'queue-full', detail });
     }
-    this.#queued.add(proposal);
+    this.#queued.set(proposal, true);
     this.#bytes += bytes;
   }
 
@@ -61,7 +62,7 @@ export class ProposalQueue<Result> {
   takeBatch(): Proposal<Result>[] {
     const batch: Proposal<Result>[] = [];
     let bytes = 0;
-    for (const proposal of this.#queued) {
+    for (const proposal of this.#queued.keys()) {
       bytes += proposal.command.length;
       if (batch.length === limits.batchCommands || (batch.length > 0 && bytes > limits.batchBytes)) break;
       batch.push(proposal);
@@ -75,7 +76,7 @@ export class ProposalQueue<Result> {
   }
 
   drain(): Proposal<Result>[] {
-    const all = [...this.#queued];
+    const all = [...this.#queued.keys()];
     for (const proposal of all) this.remove(proposal);
     return all;
   }
@@ -126,7 +127,7 @@ interface InflightBatch<Result> {
 
 /** Batches of this process that left the queue and are not settled, by number. */
 export class InflightBatches<Result> {
-  readonly #batches = new Map<number, InflightBatch<Result>>();
+  readonly #batches = new InFlightMap<number, InflightBatch<Result>>();
 
   add(number: number, proposals: readonly Proposal<Result>[]): void {
     this.#batches.set(number, { proposals, slot: undefined });
