@@ -1,27 +1,18 @@
 import { memberCommandProblem } from '../replicated-log/membership-check.js';
 import { FieldReader } from '../runtime/protobuf.js';
 import { decodeGenerically, idOffsetLimit } from './command.js';
-import { argumentTags, commandTags, readSession } from './encoded-write.js';
-import { keyLimitBytes, valueLimitBytes } from './limits.js';
-import type { Session, WriteOperation } from './operation.js';
+import { commandTags, enterWrite, readSession, skipArguments } from './encoded-write.js';
+import type { Session } from './operation.js';
 import { leaseProblem, storeOperationProblem } from './store-validate.js';
 import { decodeTransaction } from './transaction-codec.js';
 import { operationProblem, requestIdProblem, sessionProblem } from './validate.js';
-import { readText } from './wire.js';
-
-const kinds: readonly WriteOperation['kind'][] = ['put', 'append', 'put-hash'];
 
 /** Returns the session of a valid write in the encoding of `encodeWriteCommand`, without decoding key and value. */
 function sessionOfWrite(command: Uint8Array): Session | undefined {
   const reader = new FieldReader(command);
   const session = readSession(reader, commandTags.session);
-  const kind = kinds.find((candidate) => reader.isNext(commandTags[candidate]));
-  if (session === undefined || kind === undefined || reader.enter(commandTags[kind]) !== command.length)
-    return undefined;
-  if (readText(reader, argumentTags.key, keyLimitBytes) === undefined) return undefined;
-  if (!reader.isAtEnd && readText(reader, argumentTags.value, valueLimitBytes) === undefined)
-    return undefined;
-  return reader.isAtEnd ? session : undefined;
+  const isWrite = enterWrite(reader, command.length) !== undefined;
+  return isWrite && skipArguments(reader) && reader.isAtEnd ? session : undefined;
 }
 
 /** What a command is checked against. */

@@ -9,6 +9,7 @@ import {
   writeNumberField,
   writeTextField,
 } from '../runtime/protobuf.js';
+import { keyLimitBytes, valueLimitBytes } from './limits.js';
 import { clientId, type Session, type WriteOperation } from './operation.js';
 
 /** The arguments of a write, valid and encoded. Requests and log entries have the same bytes for them. */
@@ -69,6 +70,18 @@ export function readSession(reader: FieldReader, tag: number): Session | undefin
     return undefined;
   return reader.position === end ? { clientId: clientId(id), sequence, acknowledgedThrough } : undefined;
 }
+
+/** Continues with the arguments of a write, and returns its kind. Returns undefined unless they end at `end`. */
+export function enterWrite(reader: FieldReader, end: number): WriteOperation['kind'] | undefined {
+  if (reader.isNext(commandTags.put)) return reader.enter(commandTags.put) === end ? 'put' : undefined;
+  const kind = reader.isNext(commandTags.append) ? 'append' : 'put-hash';
+  return reader.enter(commandTags[kind]) === end ? kind : undefined;
+}
+
+/** Skips key and value of a write. Returns whether they are valid. */
+export const skipArguments = (reader: FieldReader): boolean =>
+  reader.skipText(argumentTags.key, keyLimitBytes) !== undefined &&
+  (!reader.isNext(argumentTags.value) || reader.skipText(argumentTags.value, valueLimitBytes) !== undefined);
 
 const sessionBytes = ({ clientId, sequence, acknowledgedThrough }: Session): number =>
   numberFieldBytes(clientId) + numberFieldBytes(sequence) + numberFieldBytes(acknowledgedThrough);

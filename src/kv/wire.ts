@@ -1,10 +1,10 @@
-import { isUtf8 } from 'node:buffer';
 import type {
   GetResponse,
   Operation as OperationMessage,
   OperationResult,
   Session as SessionMessage,
 } from '../../gen/synod/kv/v1/kv.js';
+import { bufferOf } from '../runtime/bytes.js';
 import {
   FieldReader,
   numberFieldBytes,
@@ -12,8 +12,8 @@ import {
   writeNumberField,
   writeTextField,
 } from '../runtime/protobuf.js';
-import { argumentTags, readSession, type EncodedWrite } from './encoded-write.js';
-import { keyLimitBytes, valueLimitBytes } from './limits.js';
+import { argumentTags, readSession, skipArguments, type EncodedWrite } from './encoded-write.js';
+import { keyLimitBytes } from './limits.js';
 import {
   clientId,
   type GetOperation,
@@ -59,17 +59,6 @@ export type KeyValueRequest = Request | WriteRequest;
 /** A request as a replica receives it. */
 export type ReceivedRequest = KeyValueRequest | StoreRequest;
 
-/** Reads a text of 1 to `limitBytes` bytes. Returns undefined unless there is a valid one. */
-export function readText(reader: FieldReader, tag: number, limitBytes: number): Uint8Array | undefined {
-  const text = reader.bytes(tag);
-  return text !== undefined && text.length > 0 && text.length <= limitBytes && isUtf8(text)
-    ? text
-    : undefined;
-}
-
-const textOf = ({ buffer, byteOffset, length }: Uint8Array): string =>
-  Buffer.from(buffer, byteOffset, length).toString();
-
 /** Tag of PutRequest, AppendRequest and PutHashRequest, after the arguments. */
 const sessionTag = 0x1a;
 
@@ -82,9 +71,7 @@ export function readWriteRequest(
   message: Uint8Array,
 ): WriteRequest | undefined {
   const reader = new FieldReader(message);
-  if (readText(reader, argumentTags.key, keyLimitBytes) === undefined) return undefined;
-  const hasValue = reader.isNext(argumentTags.value);
-  if (hasValue && readText(reader, argumentTags.value, valueLimitBytes) === undefined) return undefined;
+  if (!skipArguments(reader)) return undefined;
   const write = { kind, fields: message.subarray(0, reader.position) };
   if (reader.isAtEnd) return { kind: 'write', write, session: undefined };
   const session = readSession(reader, sessionTag);
@@ -95,8 +82,9 @@ export function readWriteRequest(
 /** Reads a GetRequest. Returns undefined unless the key is valid and the only field. */
 export function readGetRequest(message: Uint8Array): GetOperation | undefined {
   const reader = new FieldReader(message);
-  const key = readText(reader, argumentTags.key, keyLimitBytes);
-  return key === undefined || !reader.isAtEnd ? undefined : { kind: 'get', key: textOf(key) };
+  const start = reader.skipText(argumentTags.key, keyLimitBytes);
+  if (start === undefined || !reader.isAtEnd) return undefined;
+  return { kind: 'get', key: bufferOf(message).toString('utf8', start) };
 }
 
 /** Tags of GetResponse. */
@@ -117,7 +105,7 @@ export function readGetResponse(message: Uint8Array): Result | undefined {
   const value = reader.isNext(getTags.value) ? reader.bytes(getTags.value) : noBytes;
   const found = reader.number(getTags.found);
   if (value === undefined || found === undefined || !reader.isAtEnd) return undefined;
-  return { kind: 'get', value: textOf(value), found: found !== 0 };
+  return { kind: 'get', value: bufferOf(value).toString(), found: found !== 0 };
 }
 
 const noBytes = new Uint8Array();

@@ -2,7 +2,7 @@ import { bufferOf } from '../runtime/bytes.js';
 import { Hasher } from '../runtime/hash.js';
 import { FieldReader } from '../runtime/protobuf.js';
 import { hashBytes, noBytes, type HashedBytes } from '../mvcc/version.js';
-import { argumentTags, commandTags, readSession } from './encoded-write.js';
+import { argumentTags, commandTags, enterWrite, readSession } from './encoded-write.js';
 import { emptyText, type HashedText } from './hashed-text.js';
 import type { Session, WriteOperation } from './operation.js';
 import { TextReader } from './text-reader.js';
@@ -13,8 +13,6 @@ export interface HashedWrite {
   readonly operation: WriteOperation;
   readonly value: HashedText;
 }
-
-const kinds = ['put', 'append', 'put-hash'] as const;
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 /** Replaces invalid bytes, like generated code. */
@@ -27,9 +25,8 @@ const decodeLeniently = (bytes: Uint8Array): string => decoder.decode(bytes);
 export function decodeWrite(command: Uint8Array): HashedWrite | undefined {
   const reader = new TextReader(command, decodeLeniently);
   const session = readSession(reader, commandTags.session);
-  const kind = kinds.find((candidate) => reader.isNext(commandTags[candidate]));
-  if (session === undefined || kind === undefined || reader.enter(commandTags[kind]) !== command.length)
-    return undefined;
+  const kind = enterWrite(reader, command.length);
+  if (session === undefined || kind === undefined) return undefined;
   const key = reader.text(argumentTags.key);
   const value = reader.isAtEnd ? emptyText : reader.text(argumentTags.value);
   if (key === undefined || value === undefined || !reader.isAtEnd) return undefined;
@@ -62,9 +59,8 @@ export const utf8Of = (text: string): HashedBytes =>
 export function decodeBytesWrite(command: Uint8Array): SessionWrite | undefined {
   const reader = new FieldReader(command);
   const session = readSession(reader, commandTags.session);
-  const kind = kinds.find((candidate) => reader.isNext(commandTags[candidate]));
-  if (session === undefined || kind === undefined || reader.enter(commandTags[kind]) !== command.length)
-    return undefined;
+  const kind = enterWrite(reader, command.length);
+  if (session === undefined || kind === undefined) return undefined;
   const source = bufferOf(command);
   const key = readBytes(reader, argumentTags.key, source);
   const value = reader.isAtEnd ? noBytes : readBytes(reader, argumentTags.value, source);

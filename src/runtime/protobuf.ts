@@ -1,3 +1,5 @@
+import { isUtf8 } from 'node:buffer';
+
 /**
  * Protocol Buffers by hand, for the few messages that every request contains. Generated code handles all others.
  */
@@ -65,6 +67,16 @@ export function writeTextField(
   return start + target.write(text, start, length === text.length ? 'latin1' : 'utf8');
 }
 
+/** Up to this length, a loop takes less time than a call of native code. */
+const shortTextBytes = 64;
+
+function isShortAscii(source: Uint8Array, start: number, end: number): boolean {
+  if (end - start > shortTextBytes) return false;
+  let bits = 0;
+  for (let index = start; index < end; index += 1) bits |= source[index] ?? 0;
+  return bits < 0x80;
+}
+
 /** Reads the fields of a message in the order in which encoders write them. */
 export class FieldReader {
   /** No field begins here or later. */
@@ -121,6 +133,17 @@ export class FieldReader {
     const start = this.#position;
     this.#position = end;
     return this.source.subarray(start, end);
+  }
+
+  /** Skips a text of 1 to `limitBytes` bytes, and returns its start. Returns undefined unless there is a valid one. */
+  skipText(tag: number, limitBytes: number): number | undefined {
+    const end = this.enter(tag);
+    const start = this.#position;
+    if (end === undefined || end === start || end - start > limitBytes) return undefined;
+    this.#position = end;
+    return isShortAscii(this.source, start, end) || isUtf8(this.source.subarray(start, end))
+      ? start
+      : undefined;
   }
 
   #varint(): number | undefined {
