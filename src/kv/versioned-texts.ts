@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { unlimited } from '../mvcc/key-range.js';
 import type { VersionedStore } from '../mvcc/store.js';
-import { appendBytes, hashBytes, valueOf, type HashedBytes } from '../mvcc/version.js';
+import { appendBytes, hashBytes, valueOf, type HashedBytes, type Version } from '../mvcc/version.js';
 import { chainHash } from './fnv.js';
 import { valueLimitBytes } from './limits.js';
 import type { GetOperation, Result, WriteResult } from './operation.js';
@@ -17,11 +17,25 @@ export function textOf(bytes: string): string | undefined {
 const notText = (key: string) =>
   ({ kind: 'refused', refusal: 'not-text', detail: `the value of "${key}" is not valid UTF-8` }) as const;
 
+function readText(key: string, version: Version): Result {
+  const value = textOf(version.value);
+  return value === undefined ? notText(key) : { kind: 'get', value, found: true };
+}
+
+/** Shorter values are decoded for each get. */
+const longValueBytes = 4096;
+
 const put: WriteResult = { kind: 'put' };
 const appended: WriteResult = { kind: 'append' };
 
 /** The operations of KVService on the versioned store, which holds keys and values as bytes. */
 export class VersionedTexts {
+  /**
+   * Results of gets of long values, while a reply holds them. One read barrier can release thousands of gets at once, and a text
+   * for each would block the event loop and fill the memory.
+   */
+  readonly #longResults = new WeakMap<Version, WeakRef<Result>>();
+
   constructor(readonly versions: VersionedStore) {}
 
   get size(): number {
@@ -31,8 +45,10 @@ export class VersionedTexts {
   get({ key }: GetOperation): Result {
     const version = this.versions.get(utf8Of(key).text);
     if (version === undefined) return { kind: 'get', value: '', found: false };
-    const value = textOf(version.value);
-    return value === undefined ? notText(key) : { kind: 'get', value, found: true };
+    if (version.value.length < longValueBytes) return readText(key, version);
+    const result = this.#longResults.get(version)?.deref() ?? readText(key, version);
+    this.#longResults.set(version, new WeakRef(result));
+    return result;
   }
 
   /** All keys with their values, unless one of them is not text. */

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { setImmediate } from 'node:timers/promises';
 import { encodeCommand } from '../../src/kv/command.js';
 import { defaultSessionParameters } from '../../src/kv/limits.js';
 import { KeyValueStateMachine } from '../../src/kv/state-machine.js';
@@ -20,11 +21,14 @@ class Writer {
 
   put(count: number, keyOf: (index: number) => string): void {
     for (let index = 0; index < count; index += 1) {
-      this.#sequence += 1;
-      const value = String(Math.random()).padStart(100, 'v');
-      const write = writeCommand(session(1, this.#sequence, this.#sequence - 1), 'put', keyOf(index), value);
-      this.state.apply(this.#sequence, [encodeCommand(write)]);
+      this.write('put', keyOf(index), String(Math.random()).padStart(100, 'v'));
     }
+  }
+
+  write(kind: 'put' | 'append', key: string, value: string): void {
+    this.#sequence += 1;
+    const write = writeCommand(session(1, this.#sequence, this.#sequence - 1), kind, key, value);
+    this.state.apply(this.#sequence, [encodeCommand(write)]);
   }
 }
 
@@ -44,5 +48,34 @@ describe('the memory of the store', () => {
     const before = heapBytes();
     overwrite();
     expect(heapBytes() / before).to.be.below(1.05);
+  });
+
+  it('holds one text for all gets of a long value, and only while their results are held', async () => {
+    const writer = new Writer();
+    const value = '€'.repeat(250_000);
+    const textBytes = 2 * value.length;
+    const keys = Array.from({ length: 20 }, (_, index) => `key ${index}`);
+    const get = (key: string) => writer.state.store.get({ kind: 'get', key });
+    for (const key of keys) writer.write('put', key, value);
+    const before = heapBytes();
+    const results = Array.from({ length: 10 }, () => keys.map(get));
+    expect(heapBytes() - before).to.be.below(1.5 * keys.length * textBytes);
+    expect(results[9]![0]).to.deep.equal({ kind: 'get', value, found: true });
+    results.length = 0;
+    await setImmediate();
+    expect(heapBytes() - before).to.be.below(0.25 * keys.length * textBytes);
+  });
+
+  it('shares no result between two versions of a long value', () => {
+    const writer = new Writer();
+    const value = 'é'.repeat(100_000);
+    const get = () => writer.state.store.get({ kind: 'get', key: 'long' });
+    writer.write('put', 'long', value);
+    const first = get();
+    writer.write('append', 'long', '!');
+    expect([first, get()].map((result) => 'value' in result && result.value.at(-1))).to.deep.equal([
+      'é',
+      '!',
+    ]);
   });
 });
