@@ -104,6 +104,27 @@ function* versionsIn(
   }
 }
 
+const isKept = (version: Version, historyRevision: number): boolean =>
+  !isTombstone(version) || version.modRevision >= historyRevision;
+
+function* newestIn(tree: Tree, historyRevision: number): Generator<Version> {
+  for (const version of tree.values()) if (isKept(version, historyRevision)) yield version;
+}
+
+function* supersededIn(
+  chunks: readonly Chunk[],
+  historyRevision: number,
+  revision: number,
+): Generator<Version> {
+  for (const { changes, superseded } of chunks) {
+    for (let position = 0; position < superseded.length; position += 1) {
+      if ((changes[position]?.modRevision ?? Infinity) > revision) return;
+      const version = superseded[position];
+      if (version !== undefined && isKept(version, historyRevision)) yield version;
+    }
+  }
+}
+
 /**
  * Keys with all of their versions since the last compaction. Changes belong to the next revision, which `commit` completes.
  * Deterministic: the same calls produce the same revisions, compactions and sums.
@@ -270,21 +291,11 @@ export class VersionedStore implements StoreCounters {
     const { first, second } = this.#sum;
     const newest = this.#newest.clone();
     const chunks = this.#history.chunks();
-    const isKept = (version: Version) => !isTombstone(version) || version.modRevision >= historyRevision;
     return {
       ...{ revision, compactRevision, historyRevision, limits, versionCount, sum: { first, second } },
       leases: this.leases.view(),
-      *newest() {
-        for (const version of newest.values()) if (isKept(version)) yield version;
-      },
-      *superseded() {
-        for (const { changes, superseded } of chunks) {
-          for (const [position, version] of superseded.entries()) {
-            if ((changes[position]?.modRevision ?? Infinity) > revision) return;
-            if (version !== undefined && isKept(version)) yield version;
-          }
-        }
-      },
+      newest: () => newestIn(newest, historyRevision),
+      superseded: () => supersededIn(chunks, historyRevision, revision),
     };
   }
 

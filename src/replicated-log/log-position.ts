@@ -14,7 +14,8 @@ export const unknownLogPosition: LogPosition = { bootCounter: 0, durableLsn: 0, 
 export function mergeLogPosition(known: LogPosition, bootCounter: number, durableLsn: number): LogPosition {
   if (bootCounter < known.bootCounter) return known;
   if (bootCounter === known.bootCounter) {
-    return durableLsn <= known.durableLsn ? known : { ...known, durableLsn };
+    const { earlierDurableLsn } = known;
+    return durableLsn <= known.durableLsn ? known : { bootCounter, durableLsn, earlierDurableLsn };
   }
   return {
     bootCounter,

@@ -11,7 +11,12 @@ export function omnipaxosRecordToLog(record: OmnipaxosRecord): LogRecord {
     case 'truncate':
       return logRecord('truncate', { slot: record.from, ...record.ballot });
     case 'entry':
-      return logRecord('vote', { slot: record.slot, ...record.ballot, payload: record.value });
+      return logRecord('vote', {
+        slot: record.slot,
+        round: record.ballot.round,
+        replica: record.ballot.replica,
+        payload: record.value,
+      });
     case 'decided':
       return logRecord('decided-through', { slot: record.decidedEnd - 1 });
     case 'accepted-ballot':

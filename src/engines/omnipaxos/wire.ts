@@ -77,9 +77,9 @@ function kindToWire(message: Message): WireKind {
     case 'compacted':
       return { $case: 'behind', value: { ...message, ballot: ballotToWire(message.ballot) } };
     case 'confirm':
-      return { $case: 'confirm', value: { ...message, ballot: ballotToWire(message.ballot) } };
+      return { $case: 'confirm', value: { number: message.number, ballot: ballotToWire(message.ballot) } };
     case 'confirmed':
-      return { $case: 'confirmed', value: { ...message, ballot: ballotToWire(message.ballot) } };
+      return { $case: 'confirmed', value: { number: message.number, ballot: ballotToWire(message.ballot) } };
     case 'submit':
       return { $case: 'submit', value: { batch: bytesToWire(message.value) } };
     case 'submitted':
@@ -162,7 +162,8 @@ function kindFromWire({ $case, value }: WireKind, header: Header): Message {
     }
     case 'acceptDecide': {
       const counter = plausible('counter', value.counter);
-      return { kind: 'accept-decide', ...entriesFromWire(value), counter };
+      const { ballot, sync, first, values, decidedEnd } = entriesFromWire(value);
+      return { kind: 'accept-decide', ballot, sync, counter, first, values, decidedEnd };
     }
     case 'accepted': {
       const acceptedEnd = plausible('accepted end', value.acceptedEnd);

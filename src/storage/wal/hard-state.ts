@@ -29,8 +29,10 @@ export function foldHardState(state: HardState, record: LogRecord): HardState {
   switch (record.kind) {
     case 'floor':
       return { ...folded, floor: Math.max(state.floor, record.slot) };
-    case 'decided-through':
-      return { ...folded, decidedThrough: highest(state.decidedThrough, record.slot) };
+    case 'decided-through': {
+      const { floor, decidedThrough, rangePromise } = state;
+      return { highestRound, floor, decidedThrough: highest(decidedThrough, record.slot), rangePromise };
+    }
     case 'range-promise':
       return { ...folded, rangePromise: { from: record.slot, round: record.round, replica: record.replica } };
     default:

@@ -137,7 +137,10 @@ export class SegmentWriter {
     this.#lastChecksum = checksum;
     this.#hardState = hardState;
     this.#firstSegment = firstSegment;
-    this.#active = { ...this.#active, highestSlot: highestSlotIn(records, this.#active.highestSlot) };
+    this.#active = {
+      number: this.#active.number,
+      highestSlot: highestSlotIn(records, this.#active.highestSlot),
+    };
     this.#count(records);
     trace('frame-synced');
   }
