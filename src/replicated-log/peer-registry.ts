@@ -285,7 +285,7 @@ export class PeerRegistry {
     return member.address;
   }
 
-  envelope<Body>(to: ReplicaId, body: Body): Envelope<Body> {
+  envelope<Body>(to: ReplicaId, body: Body, done = this.watermarks.entries()): Envelope<Body> {
     return {
       header: {
         protocolVersion,
@@ -296,7 +296,7 @@ export class PeerRegistry {
         to,
         incarnation: this.incarnation,
         bootCounter: this.bootCounter,
-        done: this.watermarks.entries(),
+        done,
         decidedThrough: this.decidedThrough,
         durableLsn: this.#durableLsn(),
       },

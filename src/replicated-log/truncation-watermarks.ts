@@ -14,6 +14,7 @@ export interface TruncationWatermark {
  */
 export class TruncationWatermarks {
   readonly #entries = new Map<ReplicaId, TruncationWatermark>();
+  #list: readonly TruncationWatermark[] = [];
   readonly #listeners = new Listeners<[]>();
 
   /** Slots below this one may have been dropped, so a member that needs them later fetches a snapshot. */
@@ -26,7 +27,7 @@ export class TruncationWatermarks {
     this.#releasedBelow = this.min();
     this.members = members;
     for (const replica of this.#entries.keys()) if (!members.includes(replica)) this.#entries.delete(replica);
-    this.#listeners.emit();
+    this.#onChange();
   }
 
   /** Stores a watermark if it is higher than the known one. Returns whether it was stored. */
@@ -35,8 +36,13 @@ export class TruncationWatermarks {
     const known = this.#entries.get(entry.replica);
     if (known !== undefined && (known.through ?? -1) >= (entry.through ?? -1)) return false;
     this.#entries.set(entry.replica, entry);
-    this.#listeners.emit();
+    this.#onChange();
     return true;
+  }
+
+  #onChange(): void {
+    this.#list = [...this.#entries.values()];
+    this.#listeners.emit();
   }
 
   /** Calls `listener` after each stored watermark. */
@@ -48,8 +54,9 @@ export class TruncationWatermarks {
     return this.#entries.get(replica)?.through;
   }
 
+  /** Returns the same array until a watermark changes. */
   entries(): readonly TruncationWatermark[] {
-    return [...this.#entries.values()];
+    return this.#list;
   }
 
   /** The lowest slot that some member may still need. Never decreases, also if a member joins that is behind the others. */

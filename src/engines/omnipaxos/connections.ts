@@ -2,6 +2,7 @@ import { compareBallots } from '../../replicated-log/ballot.js';
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import { limits } from '../../replicated-log/limits.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { TruncationWatermark } from '../../replicated-log/truncation-watermarks.js';
 import type { Duplex, DuplexEvents } from '../../rpc/call.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
@@ -12,6 +13,8 @@ const bytesOf = (message: Message): number => {
   if (message.kind === 'submit') return message.value.length;
   return 'values' in message ? message.values.reduce((sum, value) => sum + value.length, 0) : 0;
 };
+
+const isHeartbeat = ({ kind }: Message): boolean => kind === 'heartbeat' || kind === 'heartbeat-request';
 
 /** An Accepted carries nothing that a later one under the same ballot does not. */
 const isSuperseded = (message: Message, next: Message | undefined): boolean =>
@@ -58,6 +61,8 @@ interface Session {
   readonly stream: Duplex<Exchange>;
   /** Messages of the current turn, sent at its end. */
   outbox: Message[];
+  /** Most of the bytes of a header, so only heartbeats repeat them. */
+  sentWatermarks: readonly TruncationWatermark[];
 }
 
 /**
@@ -220,7 +225,7 @@ export class PeerConnections {
       before.stream.end();
       this.#endSession(peer, before.stream);
     }
-    this.#sessions.set(peer, { stream, outbox: [] });
+    this.#sessions.set(peer, { stream, outbox: [], sentWatermarks: [] });
     trace('session-begun', { peer });
     onConnected(peer);
   }
@@ -251,6 +256,9 @@ export class PeerConnections {
       this.disconnect(peer);
       return;
     }
-    for (const frame of packFrames(messages)) session.stream.send(registry.envelope(peer, frame));
+    const watermarks = registry.watermarks.entries();
+    const done = watermarks !== session.sentWatermarks || messages.some(isHeartbeat) ? watermarks : [];
+    session.sentWatermarks = watermarks;
+    for (const frame of packFrames(messages)) session.stream.send(registry.envelope(peer, frame, done));
   }
 }

@@ -274,6 +274,22 @@ describe('PeerConnections', () => {
     expect(clock.waiting).to.equal(0);
   });
 
+  it('sends the watermarks after a change, and with heartbeats', async () => {
+    open(3);
+    const { stream } = incoming(1);
+    const sentWith = async (message: Message) => {
+      sessions.send(one, message);
+      await turns();
+      return stream.sent.at(-1)!.header.done.map(({ through }) => through);
+    };
+    for (const through of [4, 5]) {
+      registry.watermarks.merge({ replica: three, incarnation: registry.incarnation, through });
+      expect(await sentWith(numbered(1))).to.deep.equal([through]);
+      expect(await sentWith(numbered(2))).to.deep.equal([]);
+    }
+    expect(await sentWith({ kind: 'heartbeat-request', round: 1, sent: undefined })).to.deep.equal([5]);
+  });
+
   it('refuses incoming streams after close', () => {
     open(3);
     sessions.close();
