@@ -91,7 +91,9 @@ export function onAcceptSync(
   const values = pages.flatMap((each) => each.values);
   step.record(...log.replace(ballot, pages[0]?.first ?? message.first, values));
   step.record(...log.decide(message.decidedEnd));
-  step.sendAfterSync(from, { kind: 'accepted', ballot, acceptedEnd: log.acceptedEnd });
+  // A snapshot with the decisions of a later leader can reach beyond the log of this leader (R12).
+  const acceptedEnd = log.entries.size > 0 ? log.acceptedEnd : message.first + message.values.length;
+  step.sendAfterSync(from, { kind: 'accepted', ballot, acceptedEnd });
   step.emit({ kind: 'synchronized' });
   return { kind: 'following', ballot, sync, counter: 0, acceptsSubmissions };
 }
@@ -111,7 +113,13 @@ export function onAcceptDecide(
     step.sendAfterSync(from, { kind: 'accepted', ballot, acceptedEnd: log.acceptedEnd });
   }
   for (const record of log.decide(decidedEnd)) step.recordLazily(record);
-  return { ...phase, counter };
+  return {
+    kind: 'following',
+    ballot: phase.ballot,
+    sync,
+    counter,
+    acceptsSubmissions: phase.acceptsSubmissions,
+  };
 }
 
 /** Requests a new Prepare after a message of the leader was lost. */

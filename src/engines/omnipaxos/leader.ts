@@ -101,6 +101,9 @@ const promisedFollowers = (phase: Preparing): [ReplicaId, PromisedFollower][] =>
     follower.kind === 'promised' ? [[peer, follower]] : [],
   );
 
+/** A decided index at the floor can come from a snapshot, with decisions under a higher ballot than the promised one (R12). */
+const mayComeFromSnapshot = ({ decidedEnd, floor }: Promised): boolean => decidedEnd <= floor;
+
 /** Starts to lead if a majority has promised and the most recent log among them is available. */
 export function tryLead(context: LeaderContext, phase: Preparing): LeaderPhase {
   const { me, epoch, log, step, hasSpace } = context;
@@ -121,12 +124,12 @@ export function tryLead(context: LeaderContext, phase: Preparing): LeaderPhase {
     return phase;
   }
   // The most recent log among those of a majority has every decided entry.
-  const liar = promises.find(([, { promise }]) => promise.decidedEnd > adopted.end);
-  if (liar !== undefined) {
-    const [peer, { promise }] = liar;
+  const ahead = promises.find(([, { promise }]) => promise.decidedEnd > adopted.end);
+  if (ahead !== undefined) {
+    const [peer, { promise }] = ahead;
     phase.followers.set(peer, { kind: 'idle' });
     const problem = `it reports slots below ${promise.decidedEnd} as decided, and no majority has them`;
-    step.emit({ kind: 'contradiction', peer, problem });
+    if (!mayComeFromSnapshot(promise)) step.emit({ kind: 'contradiction', peer, problem });
     return phase;
   }
   const { first, values } = best?.[1] ?? { first: log.acceptedEnd, values: [] };
@@ -144,9 +147,8 @@ function adopt(
   const { log, step, me } = context;
   const { ballot, followers } = phase;
   step.record(...log.replace(ballot, first, values));
-  // An index at the floor can come from a snapshot, with decisions under a higher ballot than this one (R12).
   const decidedEnds = promisedFollowers(phase).map(([, { promise }]) =>
-    promise.decidedEnd > promise.floor ? promise.decidedEnd : 0,
+    mayComeFromSnapshot(promise) ? 0 : promise.decidedEnd,
   );
   const decidedEnd = Math.max(log.decidedEnd, ...decidedEnds);
   checkDecided(log.decidedEnd, decidedEnd, log.acceptedEnd);
@@ -174,7 +176,8 @@ function syncFollower(
   promise: Promised,
   before: AckTimeout,
 ): void {
-  const next = syncPoint(phase, promise);
+  // A follower may hold more than its leader, after installing a snapshot with decisions of a later leader.
+  const next = Math.min(syncPoint(phase, promise), context.log.acceptedEnd);
   if (next < context.log.floor) {
     phase.followers.set(peer, { kind: 'needs-snapshot' });
     context.step.send(peer, { kind: 'compacted', ballot: phase.ballot, floor: context.log.floor });
@@ -207,7 +210,6 @@ function sendPage(context: LeaderContext, phase: Leading, peer: ReplicaId, follo
   const timeout = restarted(follower.timeout);
   const values = log.entries.page(next, limits.decidedPageBytes);
   const end = next + values.length;
-  // A follower may hold more than its leader, after installing a snapshot with decisions of a later leader.
   const last = end >= log.acceptedEnd;
   const { decidedEnd } = log;
   step.send(peer, {
