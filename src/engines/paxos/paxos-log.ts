@@ -9,7 +9,7 @@ import type { LogStatus, ReplicatedLog } from '../../replicated-log/replicated-l
 import type { StateMachine } from '../../replicated-log/state-machine.js';
 import { decodeBatch, encodeBatch } from '../../replicated-log/wire.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
-import type { Clock } from '../../runtime/clock.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
 import type { Random } from '../../runtime/random.js';
 import { GapFiller } from './gap-filler.js';
@@ -77,6 +77,9 @@ export interface PaxosLogOptions<Result> {
 /** A write within this time after the previous one suggests that another one follows. */
 const steadyGapMs = 50;
 
+/** Time without empty batches after a proposal of another replica. */
+const fillPauseMs = 200;
+
 /** Limit of open instances in the status. */
 const maxOpenInstances = 64;
 
@@ -100,6 +103,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
   #isProposing = false;
   /** Up to this slot, batches follow each other even without commands. */
   #filledThrough: Slot = -1;
+  #fillPause: Timer | undefined;
   #lastBatchEndMs = -Infinity;
 
   constructor(options: PaxosLogOptions<Result>) {
@@ -133,6 +137,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     peer.onDurablyDecided(() => this.#reportDone());
     peer.onDecisionMissed((slot) => this.#gapFiller.fetchNow(slot));
     peer.onOvertaken(() => this.#fillOvertaken());
+    peer.onPeerProposal(() => this.#pauseFilling());
     this.#waiters = new DecisionWaiters(peer, clock);
     this.#barrier = new ReadBarrier({
       peer,
@@ -238,6 +243,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
 
   #end(): void {
     this.#closing.abort();
+    this.#fillPause?.cancel();
     this.#gapFiller.close();
     this.#waiters.close();
     this.#loop.close();
@@ -264,7 +270,23 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
 
   get #hasBatch(): boolean {
     if (this.#queue.commands > 0) return true;
-    return this.#loop.nextSlot <= this.#filledThrough && this.#peer.hasSpace;
+    return this.#isFilling && this.#peer.hasSpace;
+  }
+
+  get #isFilling(): boolean {
+    return this.#loop.nextSlot <= this.#filledThrough && this.#fillPause === undefined;
+  }
+
+  /**
+   * Leaves the next slots to another replica, whose commands would otherwise lose one slot after the other to empty batches. The
+   * pause is never extended, because the proposals of that replica may all fail.
+   */
+  #pauseFilling(): void {
+    if (!this.#isFilling) return;
+    this.#fillPause = this.#clock.timer(fillPauseMs, () => {
+      this.#fillPause = undefined;
+      this.fillThrough(this.#filledThrough);
+    });
   }
 
   /** Uses the prepared slot without waiting for a command if other replicas already continue above it. */

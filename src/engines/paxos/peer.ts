@@ -1,4 +1,3 @@
-import { compareBallots, type Ballot } from '../../replicated-log/ballot.js';
 import type { CheckValue } from '../../replicated-log/batch-check.js';
 import type { Envelope, Header } from '../../replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
@@ -10,13 +9,13 @@ import { crashProcess } from '../../runtime/errors.js';
 import { Listeners, type Trace } from '../../runtime/events.js';
 import type { Random } from '../../runtime/random.js';
 import type { Journal } from '../../storage/journal.js';
+import { Decisions } from './decisions.js';
 import { decidedPage, Instances, type Instance } from './instances.js';
 import { LocalAcceptor } from './local-acceptor.js';
 import { MessageChecks, type Claims } from './message-checks.js';
 import type {
   Accept,
   AcceptReply,
-  Chosen,
   Decide,
   DecideReply,
   Learn,
@@ -88,6 +87,7 @@ export class PaxosPeer {
   readonly #voteGuard: VoteGuard;
   readonly #client: PeerClient;
   readonly #checks: MessageChecks;
+  readonly #decisions: Decisions;
   readonly #believesDecisions: boolean;
   readonly #proposerContext: ProposerContext;
   readonly #onDecided = new Listeners<Parameters<DecisionListener>>();
@@ -95,8 +95,8 @@ export class PaxosPeer {
   readonly #onDurablyDecided = new Listeners<[]>();
   readonly #onPeerCompacted = new Listeners<Parameters<PeerCompactedListener>>();
   readonly #onOvertaken = new Listeners<[]>();
+  readonly #onPeerProposal = new Listeners<[]>();
   readonly #onDecisionMissed = new Listeners<[slot: Slot]>();
-  readonly #peerFloors = new Map<ReplicaId, Slot>();
   readonly #nextSlot: NextSlot;
   /** Recovered values below the floor that the state machine has not applied yet. */
   readonly #unapplied: Map<Slot, Uint8Array>;
@@ -162,6 +162,7 @@ export class PaxosPeer {
       clock: options.clock,
       trace,
     });
+    this.#decisions = this.#newDecisions();
     this.#proposerContext = this.#newProposerContext(options, roundTimeoutMs);
   }
 
@@ -298,6 +299,11 @@ export class PaxosPeer {
     this.#onOvertaken.add(listener);
   }
 
+  /** Calls `listener` for each Prepare and Accept of another replica. */
+  onPeerProposal(listener: () => void): void {
+    this.#onPeerProposal.add(listener);
+  }
+
   /** Calls `listener` when a slot is decided whose value this peer does not have. */
   onDecisionMissed(listener: (slot: Slot) => void): void {
     this.#onDecisionMissed.add(listener);
@@ -305,7 +311,7 @@ export class PaxosPeer {
 
   /** The floor that a peer has reported last; 0 if none. */
   floorOf(peer: ReplicaId): Slot {
-    return this.#peerFloors.get(peer) ?? 0;
+    return this.#decisions.floorOf(peer);
   }
 
   /**
@@ -343,14 +349,8 @@ export class PaxosPeer {
   }
 
   /** Fetches decisions from one peer and stores them. Resolves with the last slot received; undefined if none. */
-  async learnFrom(peer: ReplicaId, firstSlot: Slot, lastSlot: Slot): Promise<Slot | undefined> {
-    if (this.#closed) return undefined;
-    const reply = await this.#client.learn(peer, { firstSlot, lastSlot });
-    if (reply === undefined || !this.#agreesWith(peer, reply.decided)) return undefined;
-    if (reply.compacted !== undefined) this.#handlePeerCompacted(peer, firstSlot, reply.compacted.floor);
-    else this.#peerFloors.set(peer, Math.min(this.floorOf(peer), firstSlot));
-    for (const { slot, value } of reply.decided) this.#storeDecision(slot, value);
-    return reply.decided.at(-1)?.slot;
+  learnFrom(peer: ReplicaId, firstSlot: Slot, lastSlot: Slot): Promise<Slot | undefined> {
+    return this.#decisions.fetch(peer, firstSlot, lastSlot);
   }
 
   /** Fetches the highest accepted slot of one peer (R7); undefined if the call fails. */
@@ -384,7 +384,7 @@ export class PaxosPeer {
     const { prepare, chosen = [] } = body;
     const proposals = [body, ...(prepare === undefined ? [] : [prepare]), ...chosen];
     this.#accept(header, { proposals, values: [body.value] });
-    for (const decision of chosen) this.#learnChosen(decision);
+    for (const decision of chosen) this.#decisions.storeChosen(decision);
     const reply = this.#acceptor.acceptAndPrepare(body);
     this.#reportOvertaken();
     return this.registry.envelope(header.from, await reply);
@@ -394,10 +394,10 @@ export class PaxosPeer {
   async handleDecide({ header, body }: Envelope<Decide>): Promise<Envelope<DecideReply>> {
     this.#accept(header, { slots: [body.slot], values: [body.value] });
     const { slot } = body;
-    if (!this.#agreesWith(header.from, [body]))
+    if (!this.#decisions.agreeWith(header.from, [body]))
       throw new PeerRefusal('garbled', `slot ${slot} is decided with another value`);
     if (this.#believesDecisions || this.#instances.hasVotedFor(body))
-      return this.registry.envelope(header.from, await this.#decide(body));
+      return this.registry.envelope(header.from, await this.#decisions.store(body));
     void this.learnFrom(header.from, slot, slot);
     return this.registry.envelope(header.from, { kind: 'decide-ok' });
   }
@@ -421,6 +421,25 @@ export class PaxosPeer {
     return Promise.resolve(this.registry.envelope(header.from, reply));
   }
 
+  #newDecisions(): Decisions {
+    return new Decisions({
+      registry: this.registry,
+      instances: this.#instances,
+      acceptor: this.#acceptor,
+      truncation: this.#truncation,
+      nextSlot: this.#nextSlot,
+      client: this.#client,
+      trace: this.#trace,
+      isClosed: () => this.#closed,
+      onDecided: (slot, value) => {
+        this.#onDecided.emit(slot, value);
+        this.#reportOvertaken();
+      },
+      onMissed: (slot) => this.#onDecisionMissed.emit(slot),
+      onPeerCompacted: (peer, slot, floor) => this.#onPeerCompacted.emit(peer, slot, floor),
+    });
+  }
+
   #newProposerContext(options: PaxosPeerOptions, roundTimeoutMs: number): ProposerContext {
     return {
       registry: this.registry,
@@ -435,46 +454,10 @@ export class PaxosPeer {
       localAccept: (request) => this.#acceptor.acceptAndPrepare(request),
       prepareNext: (acceptors) => this.#nextSlot.prepare(acceptors),
       takeChosen: () => this.#client.takeDelayedDecisions().map(({ slot, ballot }) => ({ slot, ballot })),
-      onDecided: (slot, value, ballot) => this.#broadcastDecision(slot, value, ballot),
-      onPeerCompacted: (peer, slot, floor) => this.#handlePeerCompacted(peer, slot, floor),
+      onDecided: (slot, value, ballot) => this.#decisions.broadcast(slot, value, ballot),
+      onPeerCompacted: (peer, slot, floor) => this.#decisions.handlePeerCompacted(peer, slot, floor),
       trace: this.#trace,
     };
-  }
-
-  /** Whether no decision of a peer differs from one that is known here. Counts a difference as a refusal. */
-  #agreesWith(peer: ReplicaId, decisions: readonly Decide[]): boolean {
-    const different = decisions.find((decision) => this.#instances.isDecidedOtherwise(decision));
-    if (different === undefined) return true;
-    const problem = `replica ${peer} has another decision for slot ${different.slot}`;
-    this.registry.refuse('garbled', problem, peer);
-    return false;
-  }
-
-  #decide(decision: Decide): Promise<DecideReply> {
-    const { slot, value } = decision;
-    const instance = this.#instances.find(slot);
-    const before = instance?.acceptor;
-    const reply = this.#acceptor.decide(decision);
-    const isNew = slot >= this.#instances.floor && before?.phase !== 'decided';
-    if (isNew && !this.#closed) {
-      this.#trace('learned', { slot });
-      this.registry.decidedThrough = this.#instances.decidedThrough;
-      instance?.proposing?.abort();
-      this.#onDecided.emit(slot, value);
-      this.#reportOvertaken();
-    }
-    return reply;
-  }
-
-  /** A ballot has one value, so the own vote under it holds the decided one. */
-  #learnChosen({ slot, ballot }: Chosen): void {
-    if (this.#truncation.isTruncated(slot)) return;
-    const acceptor = this.#instances.find(slot)?.acceptor;
-    if (acceptor?.phase === 'decided') return;
-    const vote = acceptor?.vote;
-    if (vote !== undefined && compareBallots(vote.ballot, ballot) === 0)
-      this.#storeDecision(slot, vote.value);
-    else this.#onDecisionMissed.emit(slot);
   }
 
   #reportOvertaken(): void {
@@ -492,40 +475,16 @@ export class PaxosPeer {
     return this.#rounds.persist(round);
   }
 
-  #handlePeerCompacted(peer: ReplicaId, slot: Slot, floor: Slot): void {
-    this.#trace('peer-compacted', { peer, slot, floor });
-    this.#peerFloors.set(peer, floor);
-    this.#onPeerCompacted.emit(peer, slot, floor);
-  }
-
   #handleTruncated(floor: Slot): void {
     this.#acceptor.updateAbstention();
     this.#onTruncated.emit(floor);
     this.#onDurablyDecided.emit();
   }
 
-  #storeDecision(slot: Slot, value: Uint8Array): void {
-    // `#decide` has already reported the failure.
-    this.#decide({ slot, value }).catch(() => undefined);
-  }
-
-  /**
-   * Broadcasts also a decision that was learned from a reply: the other peers may have no proposer for the instance.
-   * While this peer expects a value for the next instance, the decision can travel with its Accept.
-   */
-  #broadcastDecision(slot: Slot, value: Uint8Array, ballot: Ballot | undefined): void {
-    // A value that was learned from a reply may be wrong. A chosen one is checked as an invariant.
-    if (ballot === undefined && !this.#agreesWith(this.registry.me, [{ slot, value }])) return;
-    this.#trace('decided', { slot });
-    this.#storeDecision(slot, value);
-    if (ballot !== undefined && this.#nextSlot.isPrepared)
-      this.#client.sendDecisionSoon({ slot, ballot, value });
-    else this.#client.broadcastDecision(slot, value);
-  }
-
   #accept(header: Header, claims?: Claims): void {
     if (this.#closed) throw new PeerRefusal('closed', `replica ${this.registry.me} is closed`);
     this.#checks.accept(header, claims);
+    if (claims?.proposals !== undefined) this.#onPeerProposal.emit();
   }
 
   #checkSlot(slot: Slot): void {

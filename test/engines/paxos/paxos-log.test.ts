@@ -5,7 +5,7 @@ import { limits } from '../../../src/replicated-log/limits.js';
 import { decodeBatch } from '../../../src/replicated-log/wire.js';
 import { turns } from '../../support/fake-clock.js';
 import { batchOf, decisionOf, decisions, logOnPeer, type LogOnPeer } from '../../support/log-on-peer.js';
-import { valueOf } from '../../support/paxos-values.js';
+import { ballotOf, valueOf } from '../../support/paxos-values.js';
 import { agreeToAll, fromTwo } from '../../support/peer-world.js';
 
 const two = replicaId(2);
@@ -108,5 +108,44 @@ describe('PaxosLog', () => {
       .to.include(0)
       .and.include(last + 1);
     expect(applied.at(-1)).to.equal(`${last + 1} waits`);
+  });
+
+  describe('while it fills the slots before new voters', () => {
+    const ballot = ballotOf(1, 2);
+    const decided = decisionOf(0, batchOf(2, 1));
+    // The other replica is late: its slot is decided already.
+    const prepare = () => world.peer.handlePrepare(fromTwo({ slot: 0, ballot }));
+    const accept = () => world.peer.handleAccept(fromTwo({ ...decided, ballot }));
+
+    beforeEach(() => {
+      agreeToAll(world);
+      return world.peer.handleDecide(fromTwo(decided));
+    });
+
+    for (const [message, propose] of Object.entries({ Prepare: prepare, Accept: accept })) {
+      it(`leaves the log for 200 ms to a replica that sends ${message}`, async () => {
+        log.fillThrough(20);
+        await propose();
+        await afterMs(190);
+        expect(log.applied).to.equal(1);
+        await afterMs(20);
+        expect(log.applied).to.equal(20);
+      });
+    }
+
+    it('proposes its own commands without a pause', async () => {
+      log.fillThrough(20);
+      await prepare();
+      expect(await log.propose(valueOf('own'), never())).to.equal('own at 2');
+    });
+
+    it('ends the pause although the other replica continues', async () => {
+      log.fillThrough(20);
+      for (let sent = 0; sent < 5; sent += 1) {
+        await prepare();
+        await afterMs(45);
+      }
+      expect(log.applied).to.equal(20);
+    });
   });
 });
