@@ -118,23 +118,25 @@ export class RequestQueue {
 
   /** Follows the rate slowly, because requests often end many at a time. */
   #adjustLimit(): void {
-    const endedInTime = (this.#ended * runningTimeMs) / checkIntervalMs;
+    // The checks of a busy process are late.
+    const elapsedMs = Math.max(checkIntervalMs, this.#clock.now() - this.#nowMs);
+    const endedInTime = (this.#ended * runningTimeMs) / elapsedMs;
     this.#runningLimit = Math.max(minimumRunning, 0.8 * this.#runningLimit + 0.2 * endedInTime);
   }
 
   #checkLater(): void {
     this.#isCheckDue = true;
     this.#nowMs = this.#clock.now();
+    this.#ended = 0;
     this.#clock.timer(checkIntervalMs, () => {
-      this.#nowMs = this.#clock.now();
       this.#adjustLimit();
+      this.#nowMs = this.#clock.now();
       let refusals = Math.max(refusalsPerAnswer * this.#ended, refusedPart * this.#waitingCount);
-      this.#ended = 0;
       for (const [client, requests] of this.#waiting) {
         for (; refusals > 0 && this.#isLate(requests[0]); refusals -= 1)
           this.#removed(client, requests, requests.shift())?.refuse(tooBusy);
       }
-      this.#isCheckDue = this.#waiting.size > 0;
+      this.#isCheckDue = this.#waiting.size > 0 || this.#runningLimit > minimumRunning;
       if (this.#isCheckDue) this.#checkLater();
     });
   }

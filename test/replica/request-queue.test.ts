@@ -7,9 +7,15 @@ import { rejection } from '../support/rejection.js';
 
 const runningLimit = 1024;
 
+/** The clock of a busy process, whose timers take four times as long. */
+class LateClock extends FakeClock {
+  override timer(ms: number, callback: () => void) {
+    return super.timer(4 * ms, callback);
+  }
+}
+
 describe('the queue of requests', () => {
-  const start = () => {
-    const clock = new FakeClock();
+  const start = (clock = new FakeClock()) => {
     const queue = new RequestQueue(clock);
     for (let running = 0; running < runningLimit; running += 1) expect(queue.tryStart()).to.equal(true);
     expect(queue.tryStart()).to.equal(false);
@@ -103,6 +109,46 @@ describe('the queue of requests', () => {
     for (let index = 0; index < 1000; index += 1) queue.end();
     await turns();
     expect(running, 'none starts before the others have ended').to.be.within(3000, 5000);
+  });
+
+  /** Ends requests, and starts as many new ones. */
+  const serve = (queue: RequestQueue, count: number) => {
+    for (let index = 0; index < count; index += 1) {
+      queue.end();
+      queue.tryStart();
+    }
+  };
+  /** Lets one request wait, which starts the checks of the rate. */
+  const delayOne = (queue: RequestQueue) => {
+    void queue.wait({}, 10, signal);
+    queue.end();
+  };
+
+  it('takes no requests for the rate that ended before one had to wait', () => {
+    const { clock, queue } = start();
+    serve(queue, 100_000);
+    delayOne(queue);
+    clock.advance(50);
+    expect(queue.tryStart()).to.equal(false);
+  });
+
+  it('measures the rate by the time that has passed, if a check is late', () => {
+    const { clock, queue } = start(new LateClock());
+    delayOne(queue);
+    serve(queue, 2000);
+    clock.advance(200);
+    expect(queue.tryStart(), '1,000 have ended in 100 ms').to.equal(false);
+  });
+
+  it('lowers the limit after a burst, although no request waits', () => {
+    const { clock, queue } = start();
+    delayOne(queue);
+    serve(queue, 10_000);
+    clock.advance(50);
+    expect(queue.tryStart()).to.equal(true);
+    clock.advance(1000);
+    expect(queue.tryStart()).to.equal(false);
+    expect(clock.waiting).to.equal(0);
   });
 
   it('refuses at once what would need too much memory', async () => {
