@@ -314,14 +314,14 @@ function addMembers(program: Command, terminal: Terminal, setExitCode: SetExitCo
       setExitCode(await (await commands.member()).replaceCommand(id, flags, terminal));
     });
   addCommand(member, 'remove', {
-    description: 'remove a voter or a learner from the cluster',
+    description: 'remove voters or learners from the cluster, in one step',
     options: changeOptions(),
     notes: changeNotes,
     example: 'synod member remove 4',
   })
-    .argument('<id>', '', parseMember)
-    .action(async (id: number, flags: ChangeFlags) => {
-      setExitCode(await (await commands.member()).removeCommand(id, flags, terminal));
+    .argument('<id...>', '', (text, ids: number[] | undefined) => [...(ids ?? []), parseMember(text)])
+    .action(async (ids: number[], flags: ChangeFlags) => {
+      setExitCode(await (await commands.member()).removeCommand(ids, flags, terminal));
     });
   addRecovery(member, terminal, setExitCode);
 }

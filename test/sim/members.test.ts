@@ -89,6 +89,15 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       await settled(cluster, 1, await change(cluster, 1, [], [3]));
     });
 
+    it('names all founders that have never started, which must leave together', async () => {
+      const cluster = new SimulatedCluster({ engine, replicaCount: 7 });
+      cluster.boot(1, 2, 3, 4, 5);
+      await cluster.pass(5000);
+      const request = cluster.replica(1).memberOperations.change({ add: [], remove: [replicaId(6)] }, never);
+      const { message } = await rejection(cluster.run(request), CallError);
+      expect(message).to.match(/^replicas 6 and 7 are silent .* remove them together$/);
+    });
+
     it('is refused while another one is under way', async () => {
       const cluster = await withLearners(engine, 1);
       const requests = [4, 5].map((machine) =>

@@ -23,11 +23,15 @@ export async function addCommand(id: number, flags: ChangeFlags, terminal: Termi
   return await follow({ add: [id], remove: [] }, members, flags, terminal);
 }
 
-/** @throws CommandFailure */
-export async function removeCommand(id: number, flags: ChangeFlags, terminal: Terminal): Promise<ExitCode> {
+/** Removes replicas in one step. @throws CommandFailure */
+export async function removeCommand(
+  ids: readonly number[],
+  flags: ChangeFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
   const members = await fetchMembers(flags, terminal);
-  memberOf(members, id);
-  return await follow({ add: [], remove: [id] }, members, flags, terminal);
+  for (const id of ids) memberOf(members, id);
+  return await follow({ add: [], remove: [...new Set(ids)] }, members, flags, terminal);
 }
 
 /** Lets a learner take the place of a voter, in one step. @throws CommandFailure */

@@ -130,7 +130,7 @@ export class MemberOperations {
     if (!isSettled(membership())) await readBarrier(signal).catch(() => Promise.reject(noMajority()));
     const latest = latestEpoch(membership());
     this.#checkHarm(latest, { add, remove });
-    this.#checkRegistered(latest.voters.filter((id) => !remove.includes(id)));
+    this.#checkRegistered(latest, remove);
     const result = await this.#propose({ kind: 'change-members', epoch: latest.number, add, remove }, signal);
     if (result.kind !== 'members-changed') throw new Error(`a change was answered with ${result.kind}`);
     return result.epoch;
@@ -181,17 +181,19 @@ export class MemberOperations {
   }
 
   /** @throws CallError if the change would wait for the registration of a silent voter, which may never come (R19) */
-  #checkRegistered(staying: readonly ReplicaId[]): void {
+  #checkRegistered({ voters }: Epoch, remove: readonly ReplicaId[]): void {
     const { registry, membership, isAvailable, silentAfterMs } = this.#options;
     const active = registry.activeReplicas(silentAfterMs);
     const lost = membership()
       .replicas.filter(
-        ({ id, directory }) => directory === undefined && staying.includes(id) && !active.includes(id),
+        ({ id, directory }) => directory === undefined && voters.includes(id) && !active.includes(id),
       )
       .map(({ id }) => id);
-    if (lost.length === 0 || !isAvailable()) return;
+    if (lost.every((id) => remove.includes(id)) || !isAvailable()) return;
     throw membersRefused(
-      `${named(lost)} is silent and has never registered its data directory; start, remove or replace ${named(lost)} first`,
+      lost.length > 1
+        ? `${named(lost)} are silent and have never registered their data directories; start them, or remove them together`
+        : `${named(lost)} is silent and has never registered its data directory; start, remove or replace ${named(lost)} first`,
     );
   }
 
