@@ -68,7 +68,10 @@ export async function acquireLock(
         const put = { put: key, value, leaseId: lease.id };
         const { revision } = await store.transact({ then: [put] });
         const isFirst = await untilFirst(store, name, revision, waiting.signal);
-        return isFirst ? new Lock(store, lease, { key, revision }) : undefined;
+        // After an outage, the key can outlast a lease that this client no longer renews.
+        if (isFirst && !lease.ended.aborted) return new Lock(store, lease, { key, revision });
+        await lease.end().catch(() => undefined);
+        return undefined;
       };
       const lock = await withDeadline(turn(), limits, notAcquired);
       if (lock !== undefined) return lock;

@@ -88,6 +88,11 @@ export class LockClient {
     const calledAt = simulation.time.nowMs;
     const options = { ttlSeconds: this.#ttlSeconds(), timeoutMs: lockTimeoutMs };
     const lock = await acquireLock(store, process.clock, `${leasedPrefix}lock`, options);
+    if (lock.lost.aborted)
+      simulation.reportViolation(
+        'a lock is not lost when it is received',
+        `${this.name}, lock ${lock.fence}`,
+      );
     recorder.acquired({ client: this.name, calledAt, fence: lock.fence });
     simulation.counters.add('locks received');
     await this.#hold(() => lock.release(), closing, lock.lost);
