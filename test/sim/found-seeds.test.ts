@@ -13,6 +13,8 @@ const found = [
     'a watch stayed at a replica whose peers refuse it: calls between simulated replicas recorded no refusals',
   ],
   ['paxos', 139, 'a founder took the successors at the addresses of its peers for another cluster'],
+  ['paxos', 15_083, 'a lock was received without renewals; no monitor followed the learner that freed it'],
+  ['omnipaxos', 5873, 'a follower acknowledged the slots of a snapshot to a deposed leader'],
   ['omnipaxos', 202, 'a machine started with its old disk while a backup was restored'],
   ['omnipaxos', 259, 'only removed voters had the end of their epoch, and no replica fetched it'],
   ['omnipaxos', 3767, 'a leader announced the slots of an installed snapshot as decided'],
@@ -25,7 +27,7 @@ const found = [
 describe('seeds that failed once', () => {
   for (const [engine, seed, what] of found) {
     it(`pass: ${engine} ${seed}, ${what}`, async () => {
-      const { verdict } = await simulate({ engine, seed });
+      const { verdict } = await simulate({ engine, seed, hasTrace: false });
       expect(verdict).to.deep.equal({ kind: 'passed' });
     });
   }

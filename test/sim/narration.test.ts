@@ -1,7 +1,11 @@
 import { expect } from 'chai';
 import type { RunDiagram } from '../../src/diagram/run.js';
+import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
+import { encodeBatch } from '../../src/replicated-log/wire.js';
 import { Cuts } from '../../src/sim/narration/faults.js';
+import { Members } from '../../src/sim/narration/members.js';
 import { narrate } from '../../src/sim/narration/narrate.js';
+import { PaxosNarrator } from '../../src/sim/narration/paxos.js';
 import { simulatedEngines } from '../../src/sim/seed-result.js';
 import { simulate, type Outcome } from '../../src/sim/simulate.js';
 
@@ -91,6 +95,26 @@ describe('the narration', () => {
     expect(outcome.recording!.events).to.have.length(20);
     expect(summary).to.match(/^There are two\..* The diagram ends after/);
     expect(scenes[0]).to.deep.equal({ title: 'The failure', step: steps.length - 1 });
+  });
+
+  it('shows a vote that was written but not synced before a crash, and counts it once', () => {
+    const members = new Members();
+    const voters = { decides: (_slot: number, replicas: ReadonlySet<number>) => replicas.size >= 2 };
+    for (const id of [1, 2])
+      members.add({ kind: 'member', host: `replica-${id}`, id: replicaId(id), voters });
+    const narrator = new PaxosNarrator(members, () => undefined);
+    const vote = { slot: 5, ballot: { round: 1, replica: replicaId(1) } };
+    const batch = { origin: replicaId(1), incarnation: incarnation('a'), number: 1, commands: [] };
+    narrator.accept({ ...vote, value: encodeBatch(batch) });
+    narrator.voted('replica-1', vote);
+    const afterRestart = (host: string) => narrator.recovered(host, vote).map(({ text }) => text);
+
+    expect(afterRestart('replica-1')).to.deep.equal([]);
+    expect(afterRestart('replica-2')).to.deep.equal([
+      'Replica 2 recovers its vote for value A under ballot 1.1 in slot 5.',
+      'Value A is chosen in slot 5: replicas 1 and 2 are a majority of its voters.',
+    ]);
+    expect(afterRestart('replica-2')).to.deep.equal([]);
   });
 
   it('names the direction of a cut', () => {

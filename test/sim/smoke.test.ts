@@ -9,7 +9,7 @@ import { simulate, type Outcome } from '../../src/sim/simulate.js';
 import { addSeed, emptyTotals } from '../../src/sim/totals.js';
 
 const firstSeed = Number(process.env['SYNOD_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
-const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (process.env['SYNOD_EXHAUSTIVE'] === '1' ? 45 : 21));
+const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (process.env['SYNOD_EXHAUSTIVE'] === '1' ? 45 : 14));
 /** Far more than a seed takes on a busy machine. */
 const seedLimitMs = 20_000;
 

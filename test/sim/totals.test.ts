@@ -100,9 +100,10 @@ describe('minimum coverage', () => {
 
   for (const engine of simulatedEngines) {
     it(`names each ${engine} counter that occurs in less than a tenth of the seeds`, () => {
+      const sums = many(400, () => ({ engine }));
       for (const kind of requiredCounters(engine)) {
-        const rare = many(400, (seed) => ({ engine, tally: { [kind]: seed < 38 ? 5 : 0 } }));
-        const enough = many(400, (seed) => ({ engine, tally: { [kind]: seed < 40 ? 1 : 0 } }));
+        const rare = { ...sums, happened: { ...sums.happened, [kind]: { count: 190, seeds: 38 } } };
+        const enough = { ...sums, happened: { ...sums.happened, [kind]: { count: 40, seeds: 40 } } };
         expect(missedCoverage(rare), kind).to.deep.equal([`${kind}: in 9.5 % of the seeds; at least 10 %`]);
         expect(missedCoverage(enough), kind).to.deep.equal([]);
       }

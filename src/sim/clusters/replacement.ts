@@ -22,8 +22,6 @@ export interface ReplacementOptions {
   readonly hosts: readonly Host[];
   /** Starts the new replica. */
   readonly boot: () => void;
-  /** Called once, when the new replica has taken the place of the lost one. */
-  readonly onReplaced: () => void;
 }
 
 /** An operator who replaces a replica that has lost its directory by a new member on the same machine. */
@@ -71,7 +69,7 @@ export class Replacement {
   }
 
   #isOver(): boolean {
-    const { simulation, host, anyReplica, onReplaced } = this.#options;
+    const { simulation, host, anyReplica } = this.#options;
     const membership = anyReplica()?.membership;
     if (!this.#hasJoined || membership === undefined || !isSettled(membership)) return false;
     const { voters } = latestEpoch(membership);
@@ -79,7 +77,6 @@ export class Replacement {
     simulation.counters.add('replicas replaced');
     host.replacement = undefined;
     host.machine.injectedFaults.delete('lost-directory');
-    onReplaced();
     return true;
   }
 

@@ -1,7 +1,7 @@
 import type { Message as OmnipaxosMessage } from '../../engines/omnipaxos/messages.js';
 import type { RecoveredOmnipaxos } from '../../engines/omnipaxos/recovery.js';
 import type { OmnipaxosLink } from '../../engines/omnipaxos/service.js';
-import type { PaxosLink } from '../../engines/paxos/messages.js';
+import type { PaxosLink, Prepare } from '../../engines/paxos/messages.js';
 import type { RecoveredPaxos } from '../../engines/paxos/recovery.js';
 import type { Engine, EngineFactory, EngineName, RecoveredEngine } from '../../replica/engine.js';
 import { omnipaxosEngine, type OmnipaxosEngine } from '../../replica/omnipaxos-engine.js';
@@ -54,6 +54,8 @@ interface EngineAdapter<
   readonly decidedValue: (engine: Opened, slot: Slot) => Uint8Array | undefined;
   /** Last slot through which the state can be rebuilt from disk; undefined if there is none. */
   readonly durableThrough: (engine: Opened) => Slot | undefined;
+  /** The votes in undecided slots, if the engine votes on single slots. */
+  readonly openVotes?: (engine: Opened) => readonly Prepare[];
 }
 
 /** A replica of a simulated cluster, independent of the engine. */
@@ -62,6 +64,7 @@ export interface SimulatedReplica {
   readonly decidedValue: (slot: Slot) => Uint8Array | undefined;
   /** Last slot through which the state can be rebuilt from disk; undefined if there is none. */
   readonly durableThrough: () => Slot | undefined;
+  readonly openVotes: () => readonly Prepare[];
   /** Checks the persisted state against the messages the replica has sent. */
   readonly checkPersistedState: () => void;
 }
@@ -90,7 +93,7 @@ function simulatedEngine<
   options: MonitorOptions,
   impostor: Impostor | undefined,
 ): SimulatedEngine {
-  const { kind, link, newMonitor, checkPersistedState, decidedValue, durableThrough } = engine;
+  const { kind, link, newMonitor, checkPersistedState, decidedValue, durableThrough, openVotes } = engine;
   const monitor = newMonitor(options);
   // Recovers the concrete engine type of a replica.
   const engines = new WeakMap<Replica, Opened>();
@@ -117,6 +120,7 @@ function simulatedEngine<
         replica,
         decidedValue: (slot) => decidedValue(replica.engine, slot),
         durableThrough: () => durableThrough(replica.engine),
+        openVotes: () => openVotes?.(replica.engine) ?? [],
         checkPersistedState: () => checkPersistedState(settings.me, replica.engine, monitor),
       };
     },
@@ -172,6 +176,12 @@ const paxos: EngineAdapter<PaxosLink, RecoveredPaxos, PaxosEngine, PaxosMonitor>
     return status.kind === 'decided' ? status.value : undefined;
   },
   durableThrough: ({ peer }) => peer.durablyDecidedThrough,
+  openVotes: ({ peer }) =>
+    peer
+      .liveRecords()
+      .flatMap((record) =>
+        record.kind === 'vote' ? [{ slot: record.slot, ballot: record.vote.ballot }] : [],
+      ),
 };
 
 const omnipaxos: EngineAdapter<OmnipaxosLink, RecoveredOmnipaxos, OmnipaxosEngine, OmnipaxosMonitor> = {

@@ -128,7 +128,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
           const store = new StoreServer(running.replica, process.clock, random);
           host.running = { ...running, process, store };
           // Without its directory, a replica begins with a state that the cluster never had.
-          if (!machine.injectedFaults.has('lost-directory'))
+          // The learner in its place can be the first to apply a change.
+          if (!machine.injectedFaults.has('lost-directory') || host.joined !== undefined)
             this.#period.storeChanges.follow(running.replica);
           host.checksUntilStateCheck = 0;
           running.replica.registry.clientAddresses.set(host.id, machine.host);
@@ -181,9 +182,6 @@ export class VotingCluster implements SimulatedCluster, Operator {
       isRemoved,
       anyReplica: () => this.#servingBeside(host),
       boot: () => this.boot(host.machine),
-      onReplaced: () => {
-        if (host.running !== undefined) this.#period.storeChanges.follow(host.running.replica);
-      },
     });
     host.replacement.begin();
   }
@@ -358,7 +356,10 @@ export class VotingCluster implements SimulatedCluster, Operator {
       logger: recordingLogger(recording, host.machine.host, logger),
       onFailure: (error) => this.#onServerStopped(host, process, error),
     };
-    return await this.#period.engine.open(settings, this.#transportFrom(host, process));
+    const opened = await this.#period.engine.open(settings, this.#transportFrom(host, process));
+    for (const vote of opened.openVotes())
+      recording?.add({ kind: 'recovered-vote', host: host.machine.host, ...vote });
+    return opened;
   }
 
   #directory(host: Host, process: SimulatedProcess, random: Random): Promise<DataDirectory> {

@@ -1,3 +1,4 @@
+import type { Ballot } from '../../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { LogFields, Logger } from '../../runtime/logger.js';
 
@@ -36,6 +37,7 @@ export type RunEvent =
       readonly slot: Slot;
       readonly commands: readonly Uint8Array[];
     }
+  | { readonly kind: 'recovered-vote'; readonly host: string; readonly slot: Slot; readonly ballot: Ballot }
   | { readonly kind: 'process'; readonly host: string; readonly change: ProcessChange }
   /** `by` is 1 when a fault blocks the link, and -1 when that fault ends. */
   | { readonly kind: 'link'; readonly from: string; readonly to: string; readonly by: 1 | -1 }

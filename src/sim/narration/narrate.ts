@@ -127,6 +127,9 @@ class Narration {
           cells: cleared(tables[this.plan.engine].columns),
         });
         break;
+      case 'recovered-vote':
+        for (const note of this.#narrators.paxos.recovered(event.host, event)) board.add(event.host, note);
+        break;
       case 'link':
         this.#cuts.change(event.from, event.to, event.by);
         if (next?.kind !== 'link' || next.atMs !== event.atMs) this.#describeCuts();

@@ -44,6 +44,8 @@ const rules = {
   onAccept: 'An acceptor votes for the value unless it has promised a higher ballot meanwhile.',
   voted:
     'A vote is on disk before it counts. A value is chosen when a majority has voted for it under one ballot.',
+  recovered:
+    'The replica wrote this vote, and crashed before the sync had returned. The record has survived, so the vote counts from now on.',
   chosen:
     'The slot can never get another value. Every later majority includes one of these voters, whose promise reports the vote. The proposer still has to count the votes.',
   accepted: 'The proposer counts the votes for its ballot, its own included. With a majority it decides.',
@@ -190,31 +192,15 @@ export class PaxosNarrator {
     };
   }
 
-  voted(host: string, { slot, ballot }: Prepare): Note[] {
-    const [instance, number] = [this.#instance(slot), formatBallot(ballot)];
-    // The value is unknown if the proposer has not reached another replica yet.
-    const value = instance.proposals.get(number);
-    const name = value && this.#name(slot, value);
-    const voters = (instance.voters.get(number) ?? []).concat(this.members.at(host) ?? []);
-    instance.voters.set(number, voters);
-    const vote: Note = {
-      ...about(slot),
-      mark: 'vote',
-      label: 'votes',
-      why: rules.voted,
-      text: `${subject(host)} votes for ${name === undefined ? 'its proposal' : `value ${name}`} under ballot ${number} in slot ${slot}.`,
-      cells: [
-        { slot, column: 'Promised', text: number },
-        { slot, column: 'Voted', text: `${name ?? 'own'} at ${number}` },
-      ],
-    };
-    if (name === undefined || instance.chosen === name || !this.members.areMajority(slot, voters))
-      return [vote];
-    instance.chosen = name;
-    const label = `Value ${name} is chosen`;
-    const hosts = [...new Set(voters.map((voter) => voter.host))].sort();
-    const text = `${label} in slot ${slot}: ${namesOf(hosts)} are a majority of its voters.`;
-    return [vote, { ...about(slot), mark: 'decision', label, text, why: rules.chosen }];
+  voted(host: string, vote: Prepare): Note[] {
+    return this.#vote(host, vote, 'votes', rules.voted);
+  }
+
+  /** Describes a vote in the log of a restarted replica, unless an earlier step has shown it. */
+  recovered(host: string, vote: Prepare): Note[] {
+    const voters = this.#instance(vote.slot).voters.get(formatBallot(vote.ballot)) ?? [];
+    const isShown = voters.some(({ id }) => id === this.members.at(host)?.id);
+    return isShown ? [] : this.#vote(host, vote, 'recovers its vote', rules.recovered);
   }
 
   learned(host: string, slot: Slot): Note[] {
@@ -232,6 +218,33 @@ export class PaxosNarrator {
         cells: [{ slot, column: 'Decided', text: chosen }],
       },
     ];
+  }
+
+  #vote(host: string, { slot, ballot }: Prepare, action: string, why: string): Note[] {
+    const [instance, number] = [this.#instance(slot), formatBallot(ballot)];
+    // The value is unknown if the proposer has not reached another replica yet.
+    const value = instance.proposals.get(number);
+    const name = value && this.#name(slot, value);
+    const voters = (instance.voters.get(number) ?? []).concat(this.members.at(host) ?? []);
+    instance.voters.set(number, voters);
+    const vote: Note = {
+      ...about(slot),
+      mark: 'vote',
+      label: 'votes',
+      why,
+      text: `${subject(host)} ${action} for ${name === undefined ? 'its proposal' : `value ${name}`} under ballot ${number} in slot ${slot}.`,
+      cells: [
+        { slot, column: 'Promised', text: number },
+        { slot, column: 'Voted', text: `${name ?? 'own'} at ${number}` },
+      ],
+    };
+    if (name === undefined || instance.chosen === name || !this.members.areMajority(slot, voters))
+      return [vote];
+    instance.chosen = name;
+    const label = `Value ${name} is chosen`;
+    const hosts = [...new Set(voters.map((voter) => voter.host))].sort();
+    const text = `${label} in slot ${slot}: ${namesOf(hosts)} are a majority of its voters.`;
+    return [vote, { ...about(slot), mark: 'decision', label, text, why: rules.chosen }];
   }
 
   #lastVote(slot: Slot, vote: Vote | undefined): string {

@@ -16,8 +16,7 @@ async function* outcomesOf(faultPolicy: FaultPolicy): AsyncGenerator<Outcome> {
 }
 
 describe('simulated clusters of primary-backup', () => {
-  it('outside the fault model either pass or end in a reported dead end', async function () {
-    this.timeout(60_000);
+  it('outside the fault model either pass or end in a reported dead end', async () => {
     for await (const { verdict, tally, plan } of outcomesOf('unrestricted')) {
       expect(verdict.kind, `seed ${plan.seed}`).not.to.equal('failed');
       if (verdict.kind !== 'dead-end') continue;
@@ -28,8 +27,7 @@ describe('simulated clusters of primary-backup', () => {
     expect.fail(`no dead end in ${seedLimit} seeds`);
   });
 
-  it('within the fault model finish every call, across view changes and state transfers', async function () {
-    this.timeout(60_000);
+  it('within the fault model finish every call, across view changes and state transfers', async () => {
     let views = 0;
     for await (const { verdict, tally, plan } of outcomesOf('within-fault-model')) {
       if (tally[outsideFaultModel] !== undefined) continue;
