@@ -19,12 +19,7 @@ const rounds = 20;
 for (const signal of ['SIGINT', 'SIGTERM'])
   process.once(signal, () => void killCommands().then(() => process.exit(1)));
 
-const { addresses, replicas } = await devCluster(
-  await freePorts(3),
-  undefined,
-  ['--election-timeout', '1s'],
-  60_000,
-);
+const { addresses, replicas } = await devCluster(await freePorts(3), undefined, ['--election-timeout', '1s']);
 const clerk = new Clerk({ endpoints: addresses });
 const pageUrl = `http://${addresses[0] ?? ''}/page`;
 const headers = { 'synod-page': '1' };

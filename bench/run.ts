@@ -7,13 +7,14 @@ import { defaultValueBytes, type Load } from './plan.js';
 import type { Sample } from './results.js';
 import { countSegments } from './systems/segments.js';
 import type { Cluster, System } from './systems/system.js';
-import { cpuSecondsOf, peakBytesOf } from './systems/usage.js';
+import { cpuSecondsOf, peakBytesOf, untilIdle } from './systems/usage.js';
 import { stop, type Workspace } from './systems/workspace.js';
 
-const warmUp = {
-  load: { kind: 'unary', inFlight: 64, valueBytes: defaultValueBytes, target: 'leader' },
-  seconds: 2,
-} as const;
+/** Code that runs once for each batch is optimized only after thousands of batches, which lone calls make the fastest. */
+const warmUps = [
+  { inFlight: 64, seconds: 2 },
+  { inFlight: 1, seconds: 4 },
+];
 
 type Context = Omit<LoadContext, 'begin'>;
 
@@ -51,10 +52,12 @@ async function measure(context: Context, load: Load, checkout: string | null): P
 async function warm(context: Context, loads: readonly Load[]): Promise<void> {
   for (const operation of new Set(loads.map((load) => load.operation))) {
     if (context.cluster.paths[operation] === undefined) continue;
-    await loadUnary(
-      { ...context, seconds: warmUp.seconds, begin: () => Promise.resolve() },
-      { ...warmUp.load, operation },
-    );
+    for (const { inFlight, seconds } of warmUps) {
+      await loadUnary(
+        { ...context, seconds, begin: () => Promise.resolve() },
+        { kind: 'unary', operation, inFlight, valueBytes: defaultValueBytes, target: 'leader' },
+      );
+    }
   }
 }
 
@@ -86,6 +89,8 @@ export async function runRound(workspace: Workspace, system: System, plan: Round
   // In reverse: the first loads, with few calls in flight, are the most sensitive to code that is not compiled yet.
   for (const load of plan.loads.toReversed()) {
     if (!isPossible(load, system, cluster)) continue;
+    // A lone call must not pay for a snapshot that the heavier loads have started.
+    if (load.kind === 'unary' && load.inFlight === 1) await untilIdle(() => cpuSecondsOf(cluster.processes));
     // Elections are possible under load.
     const leader = await cluster.leader();
     const sample = await measure({ ...context, leader }, load, system.checkout);

@@ -69,6 +69,9 @@ export class RawClient {
   }
 }
 
+/** After an overload on a slow machine, etcd 3.4 can take more than 30 s to work off its queue. */
+const answerLimitMs = 300_000;
+
 /** Sends a request again and again until it is answered, as while a server starts or works off a queue. */
 export async function untilAnswered(
   { ca }: Pick<Cluster, 'ca'>,
@@ -77,7 +80,7 @@ export async function untilAnswered(
   request: Buffer,
 ): Promise<Buffer> {
   const client = new RawClient(port, ca);
-  const endMs = Date.now() + 30_000;
+  const endMs = Date.now() + answerLimitMs;
   try {
     for (;;) {
       try {

@@ -1,5 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Linux counts processor time in this unit, on all common machines. */
 const ticksPerSecond = 100;
@@ -20,3 +21,19 @@ const sumOf = (processes: readonly ChildProcess[], file: string, read: (text: st
 
 export const cpuSecondsOf = (processes: readonly ChildProcess[]) => sumOf(processes, 'stat', cpuSeconds);
 export const peakBytesOf = (processes: readonly ChildProcess[]) => sumOf(processes, 'status', peakBytes);
+
+/** Three idle replicas take less of a processor, and one that writes a snapshot takes more. */
+const idleShare = 0.35;
+const idleWindowMs = 500;
+const idleLimitWindows = 120;
+
+/** Waits until servers have ended their work in the background, for at most a minute. */
+export async function untilIdle(readCpuSeconds: () => number): Promise<void> {
+  let before = readCpuSeconds();
+  for (let window = 0; window < idleLimitWindows; window += 1) {
+    await sleep(idleWindowMs);
+    const after = readCpuSeconds();
+    if ((after - before) * 1000 < idleShare * idleWindowMs) return;
+    before = after;
+  }
+}

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { segmentsBetween } from '../../bench/systems/segments.js';
-import { cpuSeconds, peakBytes } from '../../bench/systems/usage.js';
+import { cpuSeconds, peakBytes, untilIdle } from '../../bench/systems/usage.js';
 
 describe('process accounting', () => {
   it('reads processor time behind a program name with spaces and brackets', () => {
@@ -25,5 +25,11 @@ describe('process accounting', () => {
       socket(40_001, 7101, 99, 1000),
     ].join('\n');
     expect(segmentsBetween(output, new Set([11, 12, 13]))).to.equal(8);
+  });
+
+  it('waits until the processor time of servers has almost stopped growing', async () => {
+    const readings = [10, 10.5, 10.75, 10.8, 11.8];
+    await untilIdle(() => readings.shift()!);
+    expect(readings).to.deep.equal([11.8]);
   });
 });
