@@ -17,18 +17,22 @@ ARGS ?=
 TEST_JOBS ?= 4
 TEST ?=
 # Slow files come first, so that the fast ones fill the end of the run.
-TEST_FILES := $(if $(TEST),'build/test/$(TEST).test.js','build/test/sim/**/*.test.js' \
-  'build/test/{scenarios,processes}/**/*.test.js' 'build/test/!(sim|scenarios|processes|linux|interop|page)/**/*.test.js' 'build/test/*.test.js')
+TEST_FILES := $(if $(TEST),'build/test/$(TEST).test.js','build/test/{engines,sim}/**/*.test.js' \
+  'build/test/{scenarios,processes}/**/*.test.js' 'build/test/!(engines|sim|scenarios|processes|linux|interop|page)/**/*.test.js' \
+  'build/test/*.test.js')
 # These hold limits of time, so they run alone.
-TIMED_TESTS := processes/kill-replica processes/kill-leader processes/busy-machine processes/greedy-clients processes/members-changed \
+TIMED_TESTS := $(addprefix processes/,kill-replica kill-leader busy-machine greedy-clients members-changed kubernetes) \
   $(addprefix scenarios/omnipaxos/,election-timeouts steady)
-# These repeat on real processes and disks what the simulator, the contract suite and faster tests check. Only `make test-all` runs
-# them.
-LONG_TESTS := $(TIMED_TESTS) scenarios/durability/* scenarios/omnipaxos/kv-* sim/impostor sim/members fuzz/fuzzer \
-  check/linearizable/large-histories $(addprefix processes/,any-replica catch-up dev-data dev-data-loss kubernetes log-truncation \
-  members-* primary-backup-* sim snapshot-restore tls viewd) server/monitoring/tracing
+# These start several busy processes each, so only two of them run side by side in `make test-all`.
+CLUSTER_TESTS := processes/* scenarios/durability/*
+# These repeat or enumerate what the simulator, the contract suite and faster tests check. Only `make test-all` runs them.
+LONG_TESTS := $(TIMED_TESTS) scenarios/durability/* scenarios/omnipaxos/kv-* $(addprefix sim/,found-seeds impostor members) \
+  $(addprefix processes/,any-replica catch-up check dev-data dev-data-loss log-truncation members* primary-backup-* sim \
+  snapshot-restore tls viewd) $(addprefix storage/wal/,log-damage write-ahead-log-crashes) fuzz/fuzzer \
+  $(addprefix replica/,directory/data-directory-crashes impossible-messages) \
+  $(addprefix check/linearizable/,against-reference large-histories) server/monitoring/tracing
 compiled = $(foreach test,$(1),$(2)'build/test/$(test).test.js')
-MOCHA_PARALLEL = $(BIN)/mocha --parallel --jobs $(TEST_JOBS) --reporter build/test/progress-reporter.js
+MOCHA_PARALLEL = $(BIN)/mocha --parallel --reporter build/test/progress-reporter.js
 MOCHA_ISOLATED = unshare -rmn $(SHELL) -c 'ip link set lo up && exec "$$@"' - $(BIN)/mocha
 
 # `make scenarios`: runs of each suite, one suite (default: all), and runs side by side.
@@ -94,13 +98,15 @@ run: build ## run a cluster of three replicas on this machine
 	@if [ -t 0 ]; then set -m; node build/src/cli/main.js dev $(ARGS); exit $$?; fi; \
 	  exec node build/src/cli/main.js dev $(ARGS)
 
+# Inlining by V8 costs short tests more processor time than it saves.
 test: build ## run the tests, long scenarios in a short form
-	$(MOCHA_PARALLEL) $(TEST_FILES) $(if $(TEST),,$(call compiled,$(LONG_TESTS),--ignore ))
+	$(MOCHA_PARALLEL) --jobs $(TEST_JOBS) --node-option no-turbo-inlining $(TEST_FILES) $(if $(TEST),,$(call compiled,$(LONG_TESTS),--ignore ))
 
 test-all: build ## run all tests in full, and the scenarios of the Paxos labs on disks
-	SYNOD_EXHAUSTIVE=1 $(MOCHA_PARALLEL) $(TEST_FILES) $(call compiled,$(TIMED_TESTS),--ignore )
+	SYNOD_EXHAUSTIVE=1 $(MOCHA_PARALLEL) --jobs $(TEST_JOBS) $(TEST_FILES) $(call compiled,$(TIMED_TESTS) $(CLUSTER_TESTS),--ignore )
+	SYNOD_EXHAUSTIVE=1 $(MOCHA_PARALLEL) --jobs 2 $(call compiled,$(CLUSTER_TESTS)) $(call compiled,$(TIMED_TESTS),--ignore )
 	$(BIN)/mocha $(call compiled,$(TIMED_TESTS))
-	SYNOD_ENGINE=omnipaxos $(MOCHA_PARALLEL) build/test/scenarios/durability/{away,kill,power,restart}.test.js
+	SYNOD_ENGINE=omnipaxos $(MOCHA_PARALLEL) --jobs 2 build/test/scenarios/durability/{away,kill,power,restart}.test.js
 	$(SCENARIOS) --runs 1 --suite paxos --disk real
 	$(SCENARIOS) --runs 1 --suite kvpaxos --disk real --reads log
 
@@ -154,7 +160,7 @@ mutants: build ## break one rule after the other, and check that the simulator n
 fuzz: build ## send random messages to all services of a cluster; SEED=, COUNT=, ENGINE= or ARGS=--help
 	node build/test/fuzz/run.js $(FUZZ_FLAGS) $(ARGS)
 
-bench: build ## compare the speed of Synod and etcd; ARGS=--quick for a few minutes, ARGS=--help for the parts
+bench: build ## compare the speed of Synod and etcd; ARGS=--quick for a short run, ARGS=--help for the parts
 	node build/bench/versus-etcd.js $(ARGS)
 
 lint: $(INSTALLED) ## check types, style, layers and the compatibility of proto/

@@ -74,8 +74,7 @@ describe('the package', () => {
   let folder: string;
   let manifest: Manifest;
 
-  before(async function () {
-    this.timeout(60_000);
+  before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'synod-package-'));
     manifest = JSON.parse(await readFile('package.json', 'utf8')) as Manifest;
     await execute('npm', ['pack', '--ignore-scripts', '--pack-destination', folder]);
@@ -102,8 +101,7 @@ describe('the package', () => {
     expect(version).to.equal(manifest.version);
   });
 
-  it('runs with its types as ESM and CommonJS, and its examples compile', async function () {
-    this.timeout(180_000);
+  it('runs with its types as ESM and CommonJS, and its examples compile', async () => {
     const flags = [
       '--module',
       'nodenext',

@@ -24,7 +24,6 @@ export interface Target {
 }
 
 /** Long enough for a busy machine. A replica that takes longer hangs. */
-const startLimitMs = 60_000;
 const sameStateLimitMs = 30_000;
 const callLimits = { timeoutMs: 30_000 };
 
@@ -59,7 +58,7 @@ export class FuzzedCluster {
     // The view service uses the port below the first replica.
     const [, ...ports] = await freePorts(4);
     const data = engine === 'primary-backup' ? undefined : `${directory.path}/data`;
-    const dev = await devCluster(ports, data, ['--engine', engine], startLimitMs);
+    const dev = await devCluster(ports, data, ['--engine', engine]);
     return new FuzzedCluster(engine, dev, directory);
   }
 

@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { KVServiceService as service } from '../../gen/synod/kv/v1/kv.js';
 import { version } from '../../src/server/defaults.js';
+import { linesIn } from '../linux/docs/pages.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
@@ -74,6 +75,14 @@ describe('the instructions for a first client', function () {
     await writeFile(join(folder, 'hello.mjs'), await codeBlock('README.md', 'Clients', cluster.endpoints));
     expect(await shell('node hello.mjs', folder)).to.equal('hello, world\n');
     expect(await shell('node_modules/.bin/synod --version', folder)).to.equal(`${version}\n`);
+  });
+
+  it('install the command for a whole machine, as in docs/deployment.md', async () => {
+    const prefix = join(directory.path, 'global');
+    const [pack] = linesIn('docs/deployment.md', 'Deployment');
+    const install = linesIn('docs/deployment.md', 'systemd').find((line) => line.startsWith('npm '));
+    await shell(`${pack} && ${install} --prefix ${prefix}`, '.');
+    expect(await shell('bin/synod --version', prefix)).to.equal(`${version}\n`);
   });
 
   for (const language of ['Go', 'Python', 'Java']) {

@@ -15,6 +15,8 @@ import { RoutedHosts } from './network.js';
 const outageMs = 45_000;
 const serviceLimitMs = 1000;
 const lastReplicaLimitMs = 2000;
+/** Keeps the missed writes few: the limits are for the new connections, and catching up depends on the processor. */
+const writeIntervalMs = 50;
 const ports: Readonly<Record<EngineName, number>> = { paxos: 7101, omnipaxos: 7102 };
 
 /** Three replicas of one engine, one on each host, and a clerk that writes all the time. */
@@ -97,7 +99,7 @@ class Cluster {
     while (!this.#isOver) {
       await this.#clerk.put('key', String(this.#answers));
       this.#answers += 1;
-      await sleep(5);
+      await sleep(writeIntervalMs);
     }
   }
 }

@@ -130,7 +130,7 @@ export const agreementMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'engines/paxos/peer.js',
+        file: 'engines/paxos/decisions.js',
         find: 'if (vote !== undefined && compareBallots(vote.ballot, ballot) === 0)',
         replace: 'if (vote !== undefined)',
       },

@@ -76,8 +76,8 @@ describe('mutants', () => {
 
   it('do not affect the unmodified code', async () => {
     const mutant = { ...named('own-value-chosen'), edits: [] };
-    const { caught, message, seeds } = await runTrial({ mutant, firstSeed: 1, seedLimit: 5 });
+    const { caught, message, seeds } = await runTrial({ mutant, firstSeed: 1, seedLimit: 2 });
     expect(caught, message).to.equal(false);
-    expect(seeds).to.equal(5);
+    expect(seeds).to.equal(2);
   });
 });

@@ -2,6 +2,18 @@ import type { Mutant } from './mutant.js';
 
 const engine = 'omnipaxos';
 
+/** Leases often end while clients wait for a lock. */
+const shortLeases = {
+  file: 'sim/lock-client.js',
+  find: 'ttlSeconds = [1, 2, 4]',
+  replace: 'ttlSeconds = [1]',
+};
+const leaseOfLockNotChecked = {
+  file: 'client/lock.js',
+  find: 'isFirst && !lease.ended.aborted',
+  replace: 'isFirst',
+};
+
 /** Mutants of transactions, reads and watches of the versioned store. */
 export const versionedStoreMutants: readonly Mutant[] = [
   {
@@ -175,8 +187,21 @@ export const versionedStoreMutants: readonly Mutant[] = [
     name: 'lock-of-an-ended-lease',
     rule: 'client: a lock is received only with a key that still exists',
     engine,
-    // Leases often end while clients wait.
-    setting: [{ file: 'sim/lock-client.js', find: 'ttlSeconds = [1, 2, 4]', replace: 'ttlSeconds = [1]' }],
-    edits: [{ file: 'client/lock.js', find: 'return false;', replace: 'return own === undefined;' }],
+    // The check of the client is off, so that the history must show the violation.
+    setting: [
+      shortLeases,
+      { file: 'sim/lock-client.js', find: 'if (lock.lost.aborted)', replace: 'if (false)' },
+    ],
+    edits: [
+      { file: 'client/lock.js', find: 'return false;', replace: 'return own === undefined;' },
+      leaseOfLockNotChecked,
+    ],
+  },
+  {
+    name: 'lock-without-renewals',
+    rule: 'client: a lock is received only with a lease that is still renewed',
+    engine,
+    setting: [shortLeases],
+    edits: [leaseOfLockNotChecked],
   },
 ];

@@ -20,7 +20,7 @@ describe('the page of synod dev', function () {
 
   before(async () => {
     directory = await temporaryDirectory();
-    cluster = await devCluster(await freePorts(3), directory.path, ['--election-timeout', '400ms'], 60_000);
+    cluster = await devCluster(await freePorts(3), directory.path, ['--election-timeout', '400ms']);
     clerk = new Clerk({ endpoints: cluster.addresses });
   });
   after(async () => {

@@ -76,6 +76,6 @@ describe('A gRPC client without retries at a single replica', () => {
       } finally {
         for (const client of clients) client.close();
       }
-    }).timeout(60_000);
+    });
   }
 });

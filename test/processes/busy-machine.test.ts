@@ -45,5 +45,5 @@ describe('A cluster of omnipaxos on a busy machine', () => {
     await clerk.close();
     await killCommands();
     await directory.remove();
-  }).timeout(120_000);
+  });
 });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Clerk, startReplica, type RunningReplica } from '../../src/index.js';
 import { LinkFaults } from '../scenarios/link-faults.js';
-import { untilAllServe } from '../support/all-serve.js';
+import { untilAllServe, untilLogsAreIdle } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
 
@@ -24,12 +24,14 @@ describe('A replica after a network partition', () => {
     );
     try {
       await untilAllServe(replicas);
+      await untilLogsAreIdle(replicas);
+      const before = applied(replicas[2]!);
       faults.partition([[1, 2], [3]]);
       await putAll(replicas.slice(0, 2).map(({ address }) => address));
       const [one, two, three] = replicas.map(applied);
       expect(one).to.be.at.least(putCount - 1);
       expect(two).to.be.at.least(putCount - 1);
-      expect(three).to.equal(undefined);
+      expect(three).to.equal(before);
 
       faults.heal();
       const healedAtMs = performance.now();

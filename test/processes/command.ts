@@ -12,6 +12,9 @@ export interface ExitedCommand {
   readonly stderr: string;
 }
 
+/** Ends the wait for a command that hangs. A busy machine can delay the start of a cluster by many seconds. */
+const outputLimitMs = 60_000;
+
 const started = new Set<RunningCommand>();
 
 /** Runs `synod` in a child process, and records its output. */
@@ -79,11 +82,11 @@ export class RunningCommand {
   }
 
   /** Resolves once the output matches `pattern`. */
-  async printed(stream: 'stdout' | 'stderr', pattern: RegExp, limitMs = 15_000): Promise<RegExpExecArray> {
-    return until(`${stream} has ${pattern}`, limitMs, () => {
+  async printed(stream: 'stdout' | 'stderr', pattern: RegExp): Promise<RegExpExecArray> {
+    return until(`${stream} has ${pattern}`, outputLimitMs, () => {
       const match = pattern.exec(this[stream]);
-      if (match === null && this.#child.exitCode !== null)
-        throw new Error(`the command exited: ${this.stderr}`);
+      // Output can arrive after the exit; it is complete once the pipes are closed.
+      if (match === null && !started.has(this)) throw new Error(`the command exited: ${this.stderr}`);
       return match ?? undefined;
     });
   }

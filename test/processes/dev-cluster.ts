@@ -39,10 +39,9 @@ export async function devCluster(
   ports: readonly number[],
   dataDirectory?: string,
   flags: readonly string[] = [],
-  limitMs?: number,
 ): Promise<DevCluster> {
   const dev = new RunningCommand([...devFlags(ports, dataDirectory), ...flags]);
-  await dev.printed('stdout', /^ready: .*\n/m, limitMs);
+  await dev.printed('stdout', /^ready: .*\n/m);
   const addresses = ports.map((port) => `127.0.0.1:${port}`);
   return { dev, ports, addresses, replicas: replicasIn(dev.stdout) };
 }

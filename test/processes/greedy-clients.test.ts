@@ -19,6 +19,8 @@ const descriptorLimit = 600;
 const idleConnections = 2000;
 const callsUnderWay = 10_000;
 const attackMs = 10_000;
+/** The 99th percentile of 100 calls would be the longest one. */
+const minimumCalls = 400;
 const mebibyte = 1024 * 1024;
 const maxWindow = 2 ** 31 - 1;
 
@@ -60,7 +62,7 @@ function askWithoutReading(port: number): Socket {
 async function wellBehaved(clerk: Clerk, durationMs: number): Promise<number[]> {
   const times: number[] = [];
   const endMs = performance.now() + durationMs;
-  for (let index = 0; performance.now() < endMs; index += 1) {
+  for (let index = 0; index < minimumCalls || performance.now() < endMs; index += 1) {
     const startMs = performance.now();
     if (index % 2 === 0) await clerk.put('mine', String(index), { timeoutMs: 5000 });
     else expect(await clerk.get('mine', { timeoutMs: 5000 })).to.equal(String(index - 1));
@@ -140,5 +142,5 @@ describe('A cluster with clients that use up all they can', () => {
       expect(exitCode).to.equal(0);
       await directory.remove();
     }
-  }).timeout(90_000);
+  });
 });

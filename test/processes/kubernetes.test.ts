@@ -154,11 +154,28 @@ async function write(endpoints: Endpoints, seed: number, isOver: () => boolean):
   return changes;
 }
 
+/** Compacts the history periodically, up to the revision of one interval before. */
+async function compact(endpoints: Endpoints, isOver: () => boolean): Promise<void> {
+  let before = 0n;
+  while (!isOver()) {
+    await sleep(compactionIntervalMs);
+    const { header } = await endpoints.call((client) => client.range(range('/registry/health')));
+    const revision = before;
+    if (revision > 0n)
+      await endpoints.call((client) => client.compact({ revision, physical: false })).catch(ignoreCompacted);
+    before = header!.revision;
+  }
+}
+
 describe('a cluster used as by a Kubernetes API server', () => {
   let directory: TemporaryDirectory;
   let replicas: RunningCommand[];
   let startReplica: (index: number) => RunningCommand;
   let clients: readonly EtcdClient[];
+  let caches: readonly WatchCache[] = [];
+  /** Ends the load and the kills, also after a failure: they would disturb the next file of this process. */
+  const over = new AbortController();
+  const isOver = () => over.signal.aborted;
 
   before(async () => {
     directory = await temporaryDirectory();
@@ -183,6 +200,8 @@ describe('a cluster used as by a Kubernetes API server', () => {
     await untilAllServe();
   });
   after(async () => {
+    over.abort();
+    for (const cache of caches) cache.close();
     for (const client of clients) client.close();
     await killCommands();
     await directory.remove();
@@ -196,6 +215,18 @@ describe('a cluster used as by a Kubernetes API server', () => {
       return answers.every(({ status: outcome }) => outcome === 'fulfilled') ? true : undefined;
     });
 
+  const killInTurn = async () => {
+    for (let kill = 0; kill < killCount; kill += 1) {
+      await sleep(300);
+      const victim = replicas[kill % 3]!;
+      victim.kill('SIGKILL');
+      await victim.exited;
+      if (isOver()) return;
+      replicas[kill % 3] = startReplica(kill % 3);
+      await untilAllServe();
+    }
+  };
+
   it('sends every event to 200 watches, while replicas are killed and the history is compacted', async () => {
     const endpoints = new Endpoints(clients);
     const { version } = await clients[0]!.status({});
@@ -207,41 +238,20 @@ describe('a cluster used as by a Kubernetes API server', () => {
       );
       await Promise.all(keys.map((key) => clients[resource % 3]!.put(put(key, 'o'.repeat(objectBytes)))));
     }
-    const caches = Array.from(
+    caches = Array.from(
       { length: resourceCount },
       (_, resource) => new WatchCache(new Endpoints(clients), prefixOf(resource)),
     );
     await Promise.all(caches.map((cache) => cache.start()));
 
-    const over = new AbortController();
-    const isOver = () => over.signal.aborted;
-    const writers = Array.from({ length: writerCount }, (_, seed) =>
-      write(new Endpoints(clients), seed, isOver),
-    );
-    const compacting = (async () => {
-      let before = 0n;
-      while (!isOver()) {
-        await sleep(compactionIntervalMs);
-        const { header } = await endpoints.call((client) => client.range(range('/registry/health')));
-        const revision = before;
-        if (revision > 0n)
-          await endpoints
-            .call((client) => client.compact({ revision, physical: false }))
-            .catch(ignoreCompacted);
-        before = header!.revision;
-      }
-    })();
-    for (let kill = 0; kill < killCount; kill += 1) {
-      await sleep(300);
-      const victim = replicas[kill % 3]!;
-      victim.kill('SIGKILL');
-      await victim.exited;
-      replicas[kill % 3] = startReplica(kill % 3);
-      await untilAllServe();
-    }
-    over.abort();
-    const changes = (await Promise.all(writers)).reduce((sum, count) => sum + count, 0);
-    await compacting;
+    const [counts] = await Promise.all([
+      Promise.all(
+        Array.from({ length: writerCount }, (_, seed) => write(new Endpoints(clients), seed, isOver)),
+      ),
+      compact(endpoints, isOver),
+      killInTurn().then(() => over.abort()),
+    ]);
+    const changes = counts.reduce((sum, count) => sum + count, 0);
 
     const all = await endpoints.call((client) => client.range(range('/registry/', endOf('/registry/'))));
     const expected = new Map(all.kvs.map(({ key, modRevision }) => [key.toString(), modRevision]));
@@ -251,9 +261,7 @@ describe('a cluster used as by a Kubernetes API server', () => {
       const isSame = found.every(([key, { modRevision }]) => expected.get(key) === modRevision);
       return found.length === expected.size && isSame ? true : undefined;
     };
-    await until('all watches have every event', 30_000, hasEveryEvent).finally(() => {
-      for (const cache of caches) cache.close();
-    });
+    await until('all watches have every event', 30_000, hasEveryEvent);
     const events = caches.reduce((sum, cache) => sum + cache.events, 0);
     console.log(`    ${changes} changes, ${events} events, ${killCount} kills`);
     expect(events).to.be.at.least(changes);

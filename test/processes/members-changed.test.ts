@@ -4,8 +4,7 @@ import { until } from '../support/until.js';
 import { MemberCluster, removedCode } from './member-cluster.js';
 
 for (const engine of ['paxos', 'omnipaxos']) {
-  describe(`A cluster under load (${engine})`, function () {
-    this.timeout(180_000);
+  describe(`A cluster under load (${engine})`, () => {
     let cluster: MemberCluster;
     afterEach(() => cluster.close());
 
@@ -41,6 +40,12 @@ for (const engine of ['paxos', 'omnipaxos']) {
       for (const id of [1, 4]) endings.push(await cluster.changes('remove', String(id)));
       expect(endings.map((text) => /(\d) voters: /.exec(text)?.[1]).join('')).to.equal('234543');
       await cluster.serves(2, 3, 5);
+      await cluster.checkWrites();
+    });
+
+    it('removes two founders that have never started, in one step', async () => {
+      cluster = await MemberCluster.start(engine, { founders: 7, absent: 2 });
+      expect(await cluster.changes('remove', '6', '7')).to.match(/6 is out.* 7 is out.* 5 voters: /);
       await cluster.checkWrites();
     });
 

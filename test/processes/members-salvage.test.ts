@@ -44,6 +44,6 @@ for (const engine of ['paxos', 'omnipaxos']) {
       await rename(`${cluster.dataOf(1)}-old`, cluster.dataOf(1));
       expect((await cluster.startFounder(1).exited).stderr).to.match(/refuse replica 1: .* is of cluster /);
       await cluster.checkWrites();
-    }).timeout(180_000);
+    });
   });
 }

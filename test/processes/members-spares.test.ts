@@ -19,7 +19,7 @@ describe('synod dev --spares', () => {
 
   it('replaces a lost replica, and keeps its successor at the next start', async () => {
     const ports = (await freePorts(4)).slice(0, 3);
-    const { dev, replicas, addresses } = await devCluster(ports, directory.path, ['--spares', '1'], 60_000);
+    const { dev, replicas, addresses } = await devCluster(ports, directory.path, ['--spares', '1']);
     const synod = async (...words: string[]) =>
       (await runCommandLine([...words, '--endpoints', addresses.join(), '--timeout', '20s'])).stdout;
     const replaced = () =>
@@ -38,8 +38,8 @@ describe('synod dev --spares', () => {
 
     dev.kill('SIGTERM');
     await dev.exited;
-    await devCluster(ports, directory.path, [], 60_000);
+    await devCluster(ports, directory.path);
     await replaced();
     expect(await synod('get', 'key')).to.equal('value\n');
-  }).timeout(240_000);
+  });
 });

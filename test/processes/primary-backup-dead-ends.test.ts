@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runCommandLine } from '../cli/fake-terminal.js';
 import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
@@ -42,10 +43,10 @@ describe('A dead end of primary/backup', () => {
 
   /** Expects the reason in the output of status and in the error message of get, with both kinds of address. */
   const expectReported = async (trouble: string, server: string): Promise<void> => {
-    await until('the view service reports the reason', 10_000, async () => {
+    await until('the view service reports the reason', 30_000, async () => {
       return (await viewStatus(viewService)).view.trouble === trouble || undefined;
     });
-    await until('the server reports the reason', 10_000, async () => {
+    await until('the server reports the reason', 30_000, async () => {
       const { stdout } = await runCommand(['status', '--wide', '--endpoints', server]);
       return stdout.split('\n').includes(`server ${server}: ${trouble}`) || undefined;
     });
@@ -56,10 +57,11 @@ describe('A dead end of primary/backup', () => {
       ['--view-service', viewService],
       ['--endpoints', server],
     ]) {
+      // The start of a process takes seconds on a busy machine, so this call runs in the process of the test.
       const askedAtMs = performance.now();
-      const get = await runCommand(['get', 'key', '--timeout', '2s', ...flags]);
+      const get = await runCommandLine(['get', 'key', '--timeout', '2s', ...flags]);
       expect(performance.now() - askedAtMs).to.be.within(2000, 5000);
-      expect([get.exit, get.stdout]).to.deep.equal([2, '']);
+      expect([get.exitCode, get.stdout]).to.deep.equal([2, '']);
       expect(get.stderr).to.match(/^synod: get timed out after 2s \(.*\)\n$/);
       expect(get.stderr).to.contain(trouble);
     }
@@ -75,14 +77,14 @@ describe('A dead end of primary/backup', () => {
       `view 1: its only holder of the data ${first} is gone; a restarted server is empty and cannot take over`,
       first,
     );
-  }).timeout(60_000);
+  });
 
   it('is reported if a primary fails before it acknowledges its view', async () => {
     // Long enough to kill the backup between the failure of the primary and the next view.
     const pings = ['--ping-interval', '400ms'];
     await started('viewd', '--listen', viewService, ...pings);
     const primary = await serve(first, ...pings);
-    await until('there is a primary', 10_000, async () => {
+    await until('there is a primary', 30_000, async () => {
       return (await viewStatus(viewService)).view.acknowledged || undefined;
     });
     const backup = await serve(second, ...pings);
@@ -90,10 +92,10 @@ describe('A dead end of primary/backup', () => {
     await kill(primary);
     await sleep(1000);
     await kill(backup);
-    await until('the backup is the primary', 10_000, async () => {
+    await until('the backup is the primary', 30_000, async () => {
       return (await viewStatus(viewService)).view.primary === second || undefined;
     });
     await serve(second, ...pings);
     await expectReported(`view ${viewNumber + 1} waits for its primary ${second} to acknowledge it`, second);
-  }).timeout(60_000);
+  });
 });

@@ -56,7 +56,7 @@ describe('synod sim', () => {
 
   it('prints the totals so far on Ctrl-C', async () => {
     const command = new RunningCommand(['sim', '--seeds', '100000', '--jobs', '2']);
-    await command.printed('stderr', /^paxos \d+ of 100000 seeds, .*left$/m, 60_000);
+    await command.printed('stderr', /^paxos \d+ of 100000 seeds, .*left$/m);
     command.pressCtrlC();
     const { exit, stdout, stderr } = await command.exited;
     expect(exit).to.equal(0);

@@ -102,10 +102,10 @@ describe('A cluster with TLS and roles under load', () => {
         ...['--peer-tls-cert', file('peer.crt'), '--peer-tls-key', file('peer.key')],
         ...['--peer-tls-ca', file('ca.crt'), '--access', access],
       ]);
-      await replica.printed('stdout', /^replica /, limitMs);
+      await replica.printed('stdout', /^replica /);
       return replica;
     };
-    const isServing = (replica: RunningCommand) => replica.printed('stderr', /"event":"serving"/, limitMs);
+    const isServing = (replica: RunningCommand) => replica.printed('stderr', /"event":"serving"/);
     const replicas = await Promise.all([1, 2, 3].map(start));
     await Promise.all(replicas.map(isServing));
 
@@ -136,7 +136,7 @@ describe('A cluster with TLS and roles under load', () => {
     await issue('--for', 'ca,peer,server,shop');
     // Each replica has a listener for clients and one for peers.
     const renewed = /("event":"certificates-renewed"[^]*){2}/;
-    await Promise.all(replicas.map((replica) => replica.printed('stderr', renewed, limitMs)));
+    await Promise.all(replicas.map((replica) => replica.printed('stderr', renewed)));
     await moreCalls();
     for (const [index, replica] of replicas.entries()) {
       replica.kill('SIGTERM');

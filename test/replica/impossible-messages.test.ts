@@ -24,7 +24,7 @@ import type { RunningReplica } from '../../src/server/services/client-services.j
 import { startPrimaryBackup } from '../../src/server/start-primary-backup.js';
 import { startReplica } from '../../src/server/start-replica.js';
 import { startViewService } from '../../src/server/start-view-service.js';
-import { untilAllServe } from '../support/all-serve.js';
+import { untilAllServe, untilLogsAreIdle } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { Impostor } from '../support/impostor.js';
 import { until } from '../support/until.js';
@@ -211,6 +211,7 @@ describe('replicas that receive impossible messages', () => {
 
   it('paxos: do not believe a decision that the peers do not confirm', async () => {
     cluster = await Cluster.start('paxos');
+    await untilLogsAreIdle(cluster.replicas);
     const next = (cluster.replica(1).status().log.applied ?? -1) + 1;
     await cluster.forge(2, 1, (impostor, header) =>
       impostor.send(paxos.decide, { header, slot: next, value: anyBatch() }),

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { PutRequest } from '../../gen/synod/kv/v1/kv.js';
 import { valueLimitBytes } from '../../src/kv/limits.js';
 import { CallError, type CallCode, type CallReason } from '../../src/rpc/call-error.js';
+import { untilLogsAreIdle } from '../support/all-serve.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { callOptions, RawClient } from '../support/raw-client.js';
 import { rejection } from '../support/rejection.js';
@@ -21,12 +21,7 @@ describe('the key/value service', () => {
   before(async () => {
     cluster = await startLocalCluster(3);
     client = new RawClient(cluster.endpoints[0]!);
-    // Each replica registers its directory once.
-    for (let before = -1; before !== maxSlot;) {
-      before = maxSlot ?? -1;
-      await sleep(500);
-      maxSlot = cluster.replicas[0]!.status().log.max;
-    }
+    await untilLogsAreIdle(cluster.replicas);
   });
   after(async () => {
     client.close();

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { RunningReplica } from '../../src/index.js';
 import { until } from './until.js';
 
@@ -7,4 +8,18 @@ import { until } from './until.js';
  */
 export async function untilAllServe(replicas: readonly RunningReplica[], limitMs = 10_000): Promise<void> {
   await until('all replicas serve', limitMs, () => replicas.every(({ serving }) => serving) || undefined);
+}
+
+/**
+ * Waits until no log has changed for a second. Each new replica registers its directory in the log within half a second after it
+ * begins to serve, so a test that counts slots must not begin earlier.
+ */
+export async function untilLogsAreIdle(replicas: readonly RunningReplica[]): Promise<void> {
+  const ends = () =>
+    String(replicas.map((replica) => replica.status().log).map(({ max, applied }) => [max, applied]));
+  await until('the logs are idle', 30_000, async () => {
+    const before = ends();
+    await sleep(1000);
+    return ends() === before || undefined;
+  });
 }

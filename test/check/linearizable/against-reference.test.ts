@@ -80,9 +80,7 @@ const hasOrderWithoutCollisions = (history: readonly HistoryEntry[]): boolean =>
     return new Search(operations, new Budget({}), rules).run().kind === 'order';
   });
 
-describe('the checker and the reference checker', function () {
-  this.timeout(120_000);
-
+describe('the checker and the reference checker', () => {
   it(`agree on random histories, and violations are explained correctly (seed ${seed})`, () => {
     const random = randomFor('the checker and the reference checker');
     const found = { linearizable: 0, violated: 0 };

@@ -73,9 +73,7 @@ function withStaleRead(
   throw new Error('no read can be made stale');
 }
 
-describe('large histories', function () {
-  this.timeout(120_000);
-
+describe('large histories', () => {
   const legal: readonly (readonly [string, RandomHistoryOptions])[] = [
     ['16 clients, 5,000 operations over 20 keys', mixed],
     ['the same with 4 of 100 outcomes unknown', { ...mixed, unknownPercent: 4 }],

@@ -9,8 +9,7 @@ import { replicaReport } from '../replica-report.js';
 const printed = (terminal: FakeTerminal, text: string) =>
   until(text, 20_000, () => terminal.stdout.includes(text) || undefined);
 
-describe('synod status', function () {
-  this.timeout(60_000);
+describe('synod status', () => {
   let cluster: LocalCluster;
   const status = (flags: string[], terminal?: FakeTerminal) =>
     runCommandLine(['status', '--endpoints', cluster.endpoints[0]!, ...flags], terminal);

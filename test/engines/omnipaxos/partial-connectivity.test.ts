@@ -131,7 +131,7 @@ describe('OmniPaxos under partial connectivity', () => {
       console.log(
         `      ${recoveries.length} cuts; mean ${mean.toFixed(2)}, worst ${Math.max(...recoveries).toFixed(2)}`,
       );
-    }).timeout(isExhaustive ? 1_800_000 : 120_000);
+    }).timeout(1_800_000);
   }
 
   it('deposes a leader at the end of a chain, which then reports its successor', async () => {

@@ -190,7 +190,7 @@ for (const { format, state, kinds } of formats)
 
     it('if any bit or byte is flipped', () => {
       expect(accepted(withBytesChanged([1, 2, 4, 8, 16, 32, 64, 128, 255]))).to.deep.equal([]);
-    }).timeout(60_000);
+    });
 
     it('if any chunk is truncated or lacks a byte', () => {
       expect(accepted(withBytesMissing())).to.deep.equal([]);

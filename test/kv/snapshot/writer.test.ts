@@ -221,7 +221,7 @@ describe('the chunks of a large snapshot', () => {
       const swapped = chunks.with(index, chunks[index - 1]!).with(index - 1, chunk);
       expect(attempt(swapped), `chunk ${index} before ${index - 1}`).to.throw(InvalidSnapshot);
     }
-  }).timeout(60_000);
+  });
 });
 
 describe('the recorded result of a write', () => {

@@ -5,6 +5,13 @@ const ready = /^ready: /m;
 const listening = /^replica \d+ pid /m;
 const all = [1, 2, 3];
 const shortCheck = { replace: { '1m': '2s' }, prints: /^linearizable/m };
+const shortSim: Rule = { command: 'make sim', append: 'SEEDS=1 JOBS=1 ENGINE=paxos' };
+const shortBench: Rule = {
+  command: 'make bench',
+  append: `--dry-run | grep versus-etcd.js | sed "s|$| --systems omnipaxos --parts leader --operations put \
+    --in-flight 1 --rounds 1 --seconds 1 --data-dir $TMPDIR|" | sh`,
+  prints: /^put, 1 in flight +[1-9]/m,
+};
 
 /**
  * Every line of an indented block or a block of `sh`, and every block of `js`, runs as written and must exit with 0. The commands
@@ -37,8 +44,14 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/checker.md': [{ command: 'check --duration', before: 'dev --replicas 1', ...shortCheck }],
   'docs/clients.md': [{ command: 'AsyncLocalStorage', notRun: 'make interop runs it' }],
   'docs/deployment.md': [
-    { command: /^(make package|docker|kubectl)|synod-peers/, notRun: 'test/linux/deploy follows it' },
-    { command: /^(npm install --global|useradd)/, notRun: 'needs a registry, or a second user' },
+    { command: /^(docker|kubectl)|synod-peers/, notRun: 'test/linux/deploy follows it' },
+    { command: /^(make package|npm install --global)/, notRun: 'make interop runs it, with a registry' },
+    {
+      command: 'useradd',
+      // The namespace has no second user id, so the user of sandbox.sh returns afterwards.
+      before: 'mv /etc/passwd . && touch /etc/passwd /etc/group',
+      after: 'id synod && mv passwd /etc',
+    },
     { command: 'certs', before: 'machines' },
     { command: /^install/, on: all },
     { command: 'config check', before: 'configure', on: [2] },
@@ -67,12 +80,13 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/operations.md': failures,
   'docs/performance.md': [
     { command: 'ARGS=--help', prints: /^Usage/m },
-    // Takes up to 35 minutes, so only its parser of flags runs.
+    { ...shortBench, command: '--baseline', before: 'ln -s "$PWD" ../earlier' },
     {
-      command: 'make bench',
-      before: `echo "(await import('./build/bench/options.js')).parseOptions(process.argv.slice(2))" > flags.mjs`,
-      append: '--dry-run | sed s,build/bench/versus-etcd.js,flags.mjs, | grep flags.mjs | sh',
+      ...shortBench,
+      command: '--page docs',
+      before: 'mkdir -p docs && cp "$clone/docs/performance.md" docs',
     },
+    shortBench,
     { command: 'start.js', append: '--keys 1000 --rounds 1' },
     { command: 'apply.js', ready: /\d.*\n/ },
   ],
@@ -80,19 +94,25 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'certs tls', before: 'machines', after: 'cp tls/* .' },
     { command: 'synod serve', on: all, replace: { '--id 1': '--id $MACHINE' }, ready: listening },
     { command: 'get greeting', before: 'healthy 1', exitCode: 1, after: 'clean_up' },
-    { command: 'make fuzz ENGINE=', append: 'COUNT=50' },
-    { command: 'make fuzz', notRun: 'takes minutes; test/fuzz has a short form' },
+    { command: 'make fuzz', append: 'COUNT=50' },
   ],
-  'docs/simulation.md': [
-    { command: 'make sim', append: 'SEEDS=1 JOBS=1 ENGINE=paxos' },
-    { command: 'sim --totals', mention: true },
-  ],
+  'docs/simulation.md': [shortSim, { command: 'sim --totals', mention: true }],
   'docs/testing.md': [
-    { command: 'TEST=kv/sessions', prints: /[1-9]\d* passing/ },
-    { command: '--grep', prints: /[1-9]\d* passing/ },
+    { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* passing/ },
     { command: /^make (test|interop)/, notRun: 'CI consists of these' },
-    { command: /^make (sim|bench)/, notRun: 'runs for simulation.md and performance.md' },
-    { command: /^make (scenarios|mutants$)|scenarios\/paxos/, notRun: 'takes minutes to hours' },
+    shortSim,
+    shortBench,
+    {
+      command: 'make scenarios',
+      before: 'ln -sfn "$clone/.git" .git',
+      append: 'RUNS=1 SUITE=view',
+      prints: /: 1 runs, 0 failed/,
+    },
+    {
+      command: /^make mutants$/,
+      append: "ARGS='--only none-paxos --limit 1'",
+      prints: /^1 of 1 as expected/m,
+    },
     { command: 'fuzz.js', replace: { '10000000': '1000' } },
   ],
   'examples/README.md': [{ command: '', notRun: 'make interop runs the commands of this page' }],

@@ -40,8 +40,7 @@ async function recoveredOn(disk: SimulatedDisk) {
 }
 
 describe('a data directory after a power failure before any operation', () => {
-  it('of its initialization is initialized in the end, with the same id if one was returned', async function () {
-    this.timeout(60_000);
+  it('of its initialization is initialized in the end, with the same id if one was returned', async () => {
     let handedOut: string | undefined;
     const points = await atEveryCrash({
       prepare: nothing,
@@ -64,8 +63,7 @@ describe('a data directory after a power failure before any operation', () => {
     expect(points).to.be.above(20);
   });
 
-  it('of a repeated initialization is initialized in the end, without records of the first attempt', async function () {
-    this.timeout(60_000);
+  it('of a repeated initialization is initialized in the end, without records of the first attempt', async () => {
     await atEveryCrash({
       prepare: async (disk) => {
         let operations = 0;
@@ -86,8 +84,7 @@ describe('a data directory after a power failure before any operation', () => {
     });
   });
 
-  it('of a restore is empty, complete or rejected, but never without the restored state', async function () {
-    this.timeout(60_000);
+  it('of a restore is empty, complete or rejected, but never without the restored state', async () => {
     const outcomes = new Set<string>();
     await atEveryCrash({
       prepare: nothing,
@@ -108,8 +105,7 @@ describe('a data directory after a power failure before any operation', () => {
     expect([...outcomes]).to.have.members(['undefined', 'being-restored', 'born']);
   });
 
-  it('of a snapshot installation has all later votes, and the snapshot or the log it covers', async function () {
-    this.timeout(60_000);
+  it('of a snapshot installation has all later votes, and the snapshot or the log it covers', async () => {
     await atEveryCrash({
       prepare: async (disk) => {
         const directory = await openOn(disk);
@@ -136,8 +132,7 @@ describe('a data directory after a power failure before any operation', () => {
     });
   });
 
-  it('of a rebuild keeps its votes, and needs --rebuild again until the rebuild is complete', async function () {
-    this.timeout(60_000);
+  it('of a rebuild keeps its votes, and needs --rebuild again until the rebuild is complete', async () => {
     await atEveryCrash({
       prepare: async (disk) => {
         const directory = await openOn(disk);

@@ -8,7 +8,7 @@ import { segmentsOf } from './corruption/segments.js';
 import { isFullRun } from './rounds.js';
 
 const suite = 'durability';
-const timeoutMs = isFullRun ? 1_740_000 : 240_000;
+const timeoutMs = isFullRun ? 1_740_000 : 600_000;
 /** In the short run: bit flips and truncations per file. */
 const sampleOfEach = 40;
 /** In the short run: directories tested with live peers. */

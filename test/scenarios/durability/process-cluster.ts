@@ -34,6 +34,7 @@ export class ProcessCluster implements Observed {
   readonly #running = new Map<number, ReplicaProcess>();
   readonly #endpoints: ReadonlyMap<number, Endpoint>;
   #starts = 0;
+  #isClosed = false;
   /** Set when the cluster has ended. */
   #finalCounts: PointCounts | undefined;
   operationCount = 0;
@@ -123,7 +124,9 @@ export class ProcessCluster implements Observed {
     return replica;
   }
 
+  /** @throws Error after the end of the cluster: a failed test can leave work behind that restarts killed replicas */
   start(id: number, killAt?: KillAt): ReplicaProcess {
+    if (this.#isClosed) throw new Error(`replica ${id} cannot start: the cluster has ended`);
     if (this.#running.has(id)) throw new Error(`replica ${id} is already running`);
     this.#starts += 1;
     const { options = {}, syncedOnly = false, syncDelaysMs = [], withoutSync } = this.settings;
@@ -261,6 +264,7 @@ export class ProcessCluster implements Observed {
   }
 
   async #close(keepLogs: boolean): Promise<void> {
+    this.#isClosed = true;
     for (const endpoint of this.#endpoints.values()) endpoint.close();
     await Promise.all([...this.#running.values()].map((replica) => replica.kill()));
     this.#finalCounts = this.pointCounts();

@@ -23,8 +23,7 @@ const valueIn = (page: string, series: string): number =>
       ?.slice(series.length),
   );
 
-describe('the metrics of a replica', function () {
-  this.timeout(60_000);
+describe('the metrics of a replica', () => {
   let authority: TestAuthority;
   let replicas: RunningReplica[];
   let clerk: Clerk;

@@ -17,8 +17,7 @@ const header = (digit: string, flags = '01') => `00-${digit.repeat(32)}-${caller
 const context = new AsyncLocalStorage<string>();
 const pipeline = 'synod.kv.v1.KVService/Pipeline';
 
-describe('traces', function () {
-  this.timeout(60_000);
+describe('traces', () => {
   let receiver: Awaited<ReturnType<typeof startOtlpReceiver>>;
   const opened: { close(): unknown }[] = [];
   const keep = <Opened extends { close(): unknown }>(resource: Opened) => {

@@ -74,8 +74,7 @@ const countOutcomes = (outcomes: readonly Outcome[]): Record<string, number> => 
 };
 
 describe('a damaged log', () => {
-  it('with any changed byte returns no wrong records and reports all missing ones', async function () {
-    this.timeout(120_000);
+  it('with any changed byte returns no wrong records and reports all missing ones', async () => {
     const intact = await written();
     const random = seededRandom(2);
     const outcomes: Outcome[] = [];

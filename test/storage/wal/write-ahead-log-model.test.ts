@@ -173,8 +173,7 @@ async function recover(disk: SimulatedDisk, random: Random) {
 }
 
 describe('a write-ahead log after random operations and crashes', () => {
-  it('contains all acknowledged appends, complete and in order, and no other records', async function () {
-    this.timeout(60_000);
+  it('contains all acknowledged appends, complete and in order, and no other records', async () => {
     let frames = 0;
     await fc.assert(
       fc.asyncProperty(fc.noShrink(fc.integer()), async (seed) => {

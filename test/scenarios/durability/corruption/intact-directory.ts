@@ -135,8 +135,8 @@ class Builder {
   }
 }
 
-/** Number of slots in flight at the power cut. */
-const inFlightSlots = 28;
+/** Number of slots of each state at the power cut. */
+const slotsPerState = 3;
 
 /**
  * Leaves slots in flight at a power cut. The messages simulate delayed ones, and their rounds are lower than those used
@@ -150,7 +150,8 @@ class InFlightSlots {
     this.#builder = builder;
   }
 
-  async createFrom(first: Slot): Promise<void> {
+  /** Returns the last slot. */
+  async createFrom(first: Slot): Promise<Slot> {
     const states: ((slot: Slot) => Promise<unknown>)[] = [
       (slot) => this.#decided(slot),
       (slot) => this.#chosen(slot),
@@ -159,15 +160,19 @@ class InFlightSlots {
       (slot) => this.#votedTwice(slot),
       (slot) => this.#promised(slot),
     ];
-    for (let index = 1; index < inFlightSlots; index += 1) {
-      const create = states[this.#builder.random.below(states.length)]!;
+    const { random } = this.#builder;
+    let slot = first;
+    for (const create of shuffled(Array.from({ length: slotsPerState }, () => states).flat(), random)) {
+      slot += 1;
       // In a third of the cases, the records of two slots share a frame.
-      const isShared = this.#builder.random.below(3) === 0;
-      if (isShared) await Promise.all([create(first + index), this.#decided(first + index + 1)]);
-      else await create(first + index);
-      if (isShared) index += 1;
+      const isShared = random.below(3) === 0;
+      if (isShared) await Promise.all([create(slot), this.#decided(slot + 1)]);
+      else await create(slot);
+      if (isShared) slot += 1;
     }
-    await this.#promised(first + inFlightSlots + 1);
+    const last = slot + 2;
+    await this.#promised(last);
+    return last;
   }
 
   /** The victim and a peer have voted for the same value, but no replica has learned the decision. */
@@ -228,11 +233,10 @@ class InFlightSlots {
 async function cutPower(builder: Builder): Promise<void> {
   const [second, third] = peers as [ReplicaId, ReplicaId];
   const first = appliedAt(builder.cluster, victim) + 1;
-  await new InFlightSlots(builder).createFrom(first);
+  const above = (await new InFlightSlots(builder).createFrom(first)) + 1;
   for (const peer of peers) await builder.exchangeLogPosition(peer, victim);
   builder.cluster.crash(victim);
   // The peers persist the victim's LSN with their next frames.
-  const above = first + inFlightSlots + 2;
   await builder.prepare(second, third, above, { round: 2, replica: second });
   await builder.prepare(third, second, above + 1, { round: 2, replica: third });
 }
