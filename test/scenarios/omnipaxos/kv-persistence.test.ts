@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { EventEmitter, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClerkError, type Clerk } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
@@ -23,6 +24,8 @@ const callsWithoutOne = 30;
 const progressLimitMs = 20_000;
 /** The longest timeout of an impatient client. */
 const impatienceMs = 40;
+/** The longest pause of a client after a timeout. */
+const pauseLimitMs = 250;
 
 /** Reads all values from one server, with links that only let that server lead. */
 async function valuesAt(cluster: KvomnipaxosCluster, server: number, keys: readonly string[]) {
@@ -68,8 +71,18 @@ class Appender {
     private readonly limitMs: (() => number) | undefined,
   ) {}
 
-  async run(goesOn: () => boolean): Promise<void> {
-    while (goesOn()) this.outcomes.push(await this.#append(`x ${this.outcomes.length} y`));
+  /**
+   * Pauses after a timeout until any client gets an answer. The clients share the event loop with all servers, so calls at a
+   * fixed rate would leave the servers no time on a slow machine.
+   */
+  async run(goesOn: () => boolean, answers: EventEmitter): Promise<void> {
+    while (goesOn()) {
+      const outcome = await this.#append(`x ${this.outcomes.length} y`);
+      this.outcomes.push(outcome);
+      if (outcome === 'answered') answers.emit('answer');
+      else
+        await once(answers, 'answer', { signal: AbortSignal.timeout(pauseLimitMs) }).catch(() => undefined);
+    }
   }
 
   async #append(value: string): Promise<Outcome> {
@@ -114,7 +127,10 @@ class Appenders {
       const limitMs = client % 2 === 0 ? undefined : () => 1 + own.below(impatienceMs);
       return new Appender(`key ${client}`, clerk, limitMs);
     });
-    this.#running = Promise.all(this.#appenders.map((appender) => appender.run(() => this.#isActive)));
+    const answers = new EventEmitter();
+    this.#running = Promise.all(
+      this.#appenders.map((appender) => appender.run(() => this.#isActive, answers)),
+    );
     this.#running.catch((error: unknown) => (this.#failure = { error }));
   }
 
