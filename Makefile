@@ -23,8 +23,8 @@ TEST_FILES := $(if $(TEST),'build/test/$(TEST).test.js','build/test/{engines,sim
 # These hold limits of time, so they run alone.
 TIMED_TESTS := $(addprefix processes/,kill-replica kill-leader busy-machine greedy-clients members-changed kubernetes) \
   $(addprefix scenarios/omnipaxos/,election-timeouts steady)
-# These start several busy processes each, so only two of them run side by side in `make test-all`.
-CLUSTER_TESTS := processes/* scenarios/durability/*
+# These run busy clusters on real disks, so only two of them run side by side in `make test-all`.
+CLUSTER_TESTS := processes/* scenarios/durability/* scenarios/omnipaxos/kv-persistence
 # These repeat or enumerate what the simulator, the contract suite and faster tests check. Only `make test-all` runs them.
 LONG_TESTS := $(TIMED_TESTS) scenarios/durability/* scenarios/omnipaxos/kv-* $(addprefix sim/,found-seeds impostor members) \
   $(addprefix processes/,any-replica catch-up check dev-data dev-data-loss log-truncation members* primary-backup-* sim \

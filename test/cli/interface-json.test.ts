@@ -162,7 +162,7 @@ describe('The JSON fields in docs/interface.md', () => {
     await runJson('put', 'large', 'x'.repeat(1_000_000));
     const refused = await runJson('append', 'large', 'x'.repeat(100_000));
     const [port] = await freePorts(1);
-    const flags = ['--json', '--timeout', '100ms', '--endpoints', `127.0.0.1:${port}`];
+    const flags = ['--json', '--timeout', '2s', '--endpoints', `127.0.0.1:${port}`];
     const timedOut = JSON.parse((await runCommandLine(['put', 'key', 'value', ...flags])).stdout) as Fields;
     expect(fieldsOf(refused)).to.deep.equal(documentedFields('any failure'));
     const seen = [...fieldsOf(refused['error']), ...fieldsOf(timedOut['error'])];

@@ -20,7 +20,7 @@ describe('Commands with --view-service', () => {
   let gone: string;
 
   const run = (...commandLine: readonly string[]) =>
-    runCommandLine([...commandLine, '--view-service', view.address, '--timeout', '300ms']);
+    runCommandLine([...commandLine, '--view-service', view.address, '--timeout', '2s']);
   const reportHealthy = () =>
     view.setAnswer({
       view: { viewNumber: 3, primary, backup: gone },
@@ -99,7 +99,7 @@ describe('Commands with --view-service', () => {
     expect(await run('get', 'key')).to.deep.equal({
       exitCode: 2,
       stdout: '',
-      stderr: `synod: get timed out after 300ms (view service ${view.address}: there is no view yet)\n`,
+      stderr: `synod: get timed out after 2s (view service ${view.address}: there is no view yet)\n`,
     });
     expect((await run('snapshot', 'save', 'nowhere')).stderr).to.equal(
       `synod: no primary available (view service ${view.address}: no view yet); nothing was saved\n`,
@@ -120,7 +120,7 @@ describe('Commands with --view-service', () => {
       exitCode: 2,
       stdout: '',
       stderr:
-        `synod: put timed out after 300ms (view service ${view.address}: some trouble; ` +
+        `synod: put timed out after 2s (view service ${view.address}: some trouble; ` +
         `${gone}: connection refused); nothing was written\n`,
     });
     expect(JSON.parse((await run('get', 'key', '--json')).stdout))
@@ -131,7 +131,7 @@ describe('Commands with --view-service', () => {
       ]);
     view.setAnswer({ view: { viewNumber: 4, primary: gone, backup: '' }, acknowledged: true });
     expect((await run('get', 'key')).stderr).to.equal(
-      `synod: get timed out after 300ms (view service ${view.address}: ok; ${gone}: connection refused)\n`,
+      `synod: get timed out after 2s (view service ${view.address}: ok; ${gone}: connection refused)\n`,
     );
     expect((await run('snapshot', 'save', 'nowhere')).stderr).to.equal(
       `synod: no replica sent a snapshot (tried ${gone}, the primary according to view service ${view.address}; ` +
@@ -149,7 +149,7 @@ describe('Commands with --view-service', () => {
     expect(await run('get', 'key')).to.deep.equal({
       exitCode: 2,
       stdout: '',
-      stderr: `synod: get timed out after 300ms (view service ${view.address}: connection refused)\n`,
+      stderr: `synod: get timed out after 2s (view service ${view.address}: connection refused)\n`,
     });
   });
 

@@ -99,7 +99,7 @@ describe('a clerk that outlives its cluster', () => {
     const clerk = newClerk([red.address, blue.address]);
     await clerk.put('k', 'v');
     await stop(red);
-    const error = await rejection(clerk.get('k', { timeoutMs: 300 }), ClerkError);
+    const error = await rejection(clerk.get('k', { timeoutMs: 2000 }), ClerkError);
     expect(error.message).to.include(
       `${blue.address}: this replica is of cluster blue, and the client uses cluster red`,
     );

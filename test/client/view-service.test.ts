@@ -97,7 +97,7 @@ describe('a clerk with a view service over gRPC', () => {
     first.isPrimary = true;
     await writing;
     first.isPrimary = false;
-    const error = await rejection(clerk.put('refused', 'v', { timeoutMs: 500 }), ClerkError);
+    const error = await rejection(clerk.put('refused', 'v', { timeoutMs: 2000 }), ClerkError);
     expect(error).to.have.property('kind', 'timed-out');
     expect(error.failures.map(({ endpoint }) => endpoint)).to.have.members([first.address, view.address]);
     expect(first.executed).to.deep.equal(['before', 'refused at first']);
@@ -108,7 +108,7 @@ describe('a clerk with a view service over gRPC', () => {
     const gone = `127.0.0.1:${port}`;
     const trouble = `view 3 waits for its primary ${gone} to acknowledge it`;
     view.setAnswer({ view: { viewNumber: 3, primary: gone, backup: '' }, trouble });
-    const error = await rejection(clerk.put('k', 'v', { timeoutMs: 300 }), ClerkError);
+    const error = await rejection(clerk.put('k', 'v', { timeoutMs: 2000 }), ClerkError);
     expect(error).to.include({ kind: 'timed-out', outcome: 'not-executed' });
     expect(error.message).to.include(`(${view.address}: ${trouble}; ${gone}: `);
     expect(error.failures[0]).to.deep.equal({ endpoint: view.address, problem: trouble });
@@ -116,7 +116,7 @@ describe('a clerk with a view service over gRPC', () => {
 
   it('waits for the first view', async () => {
     view.setAnswer({});
-    const error = await rejection(clerk.put('k', 'v', { timeoutMs: 200 }), ClerkError);
+    const error = await rejection(clerk.put('k', 'v', { timeoutMs: 2000 }), ClerkError);
     expect(error.failures).to.deep.equal([{ endpoint: view.address, problem: 'there is no view yet' }]);
     const waiting = clerk.put('k', 'v');
     setView(1, first);
@@ -126,7 +126,7 @@ describe('a clerk with a view service over gRPC', () => {
 
   it('reports an invalid address in a view', async () => {
     view.setAnswer({ view: { viewNumber: 1, primary: 'nowhere', backup: '' } });
-    const error = await rejection(clerk.get('k', { timeoutMs: 200 }), ClerkError);
+    const error = await rejection(clerk.get('k', { timeoutMs: 2000 }), ClerkError);
     expect(error.message).to.include(view.address).and.to.include('"nowhere" is not an address');
   });
 

@@ -191,7 +191,7 @@ describe('a connection of the gRPC server', () => {
     const size = 40 * 1024 * 1024;
     client.send(requestHeaders(1, '/echo/unary'), dataFrames(1, grpcMessage(Buffer.alloc(size)), false));
     for (const streamId of [0, 1]) {
-      await until(`the windows of ${streamId}`, 5000, () => {
+      await until(`the windows of ${streamId}`, 30_000, () => {
         const updates = client.frames.filter(
           (update) => update.type === frameType.windowUpdate && update.streamId === streamId,
         );

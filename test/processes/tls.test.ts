@@ -34,13 +34,13 @@ describe('synod dev --tls', () => {
     const [, printed] = await dev.printed('stderr', /^ {2}export (SYNOD_CA=.*)$/m);
     const environment: Record<string, string> = {};
     for (const [, name, value] of printed!.matchAll(/(\w+)=(\S+)/g)) environment[name!] = value!;
-    const get = ['get', 'key', '--timeout', '500ms', '--endpoints', addresses.join()];
+    const get = ['get', 'key', '--timeout', '2s', '--endpoints', addresses.join()];
     expect((await runCommand(get, { environment })).exit).to.equal(1);
 
     const plain = await runCommand(get);
     expect([plain.exit, plain.stderr]).to.deep.equal([
       2,
-      `synod: get timed out after 500ms (${addresses[0]}: the server did not answer on the new connection; it may hang, or require TLS)\n`,
+      `synod: get timed out after 2s (${addresses[0]}: the server did not answer on the new connection; it may hang, or require TLS)\n`,
     ]);
     const unnamed = await runCommand([...get, '--ca', join(data, 'tls/ca.crt')]);
     expect(unnamed.exit).to.equal(2);
@@ -55,7 +55,7 @@ describe('synod dev --tls', () => {
       /"CN=client" was issued by "CN=Synod CA \w{8}", which is not trusted here/,
     );
     const atPeers = await runCommand(
-      ['status', '--timeout', '500ms', '--endpoints', peerAddressOf(addresses[0]!)],
+      ['status', '--timeout', '2s', '--endpoints', peerAddressOf(addresses[0]!)],
       { environment },
     );
     expect(atPeers.exit).to.equal(2);

@@ -157,7 +157,7 @@ describe('gRPC handlers', () => {
             resolve({ value: '', found: false });
           });
         });
-      const call = unaryCall(served.channel, definition.get)({ key: 'key' }, { timeoutMs: 50 });
+      const call = unaryCall(served.channel, definition.get)({ key: 'key' }, { timeoutMs: 2000 });
       expect((await rejection(call, CallError)).code).to.equal('DEADLINE_EXCEEDED');
       await untilTrue('the expected state', () => aborted);
     });

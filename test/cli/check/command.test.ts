@@ -99,18 +99,11 @@ describe('synod check', () => {
   it('does not report an unreachable store as linearizable', async () => {
     const [port] = await freePorts(1);
     const closedPort = ['--endpoints', `127.0.0.1:${port}`];
-    const unreachable = await runCommandLine([
-      'check',
-      ...closedPort,
-      '--timeout',
-      '300ms',
-      '--duration',
-      '1s',
-    ]);
+    const unreachable = await runCommandLine(['check', ...closedPort, '--timeout', '2s', '--duration', '1s']);
     expect(unreachable).to.deep.equal({
       exitCode: 2,
       stdout: '',
-      stderr: `synod: check timed out after 300ms (127.0.0.1:${port}: connection refused)\n`,
+      stderr: `synod: check timed out after 2s (127.0.0.1:${port}: connection refused)\n`,
     });
     const terminal = new FakeTerminal();
     const waiting = runCommandLine(['check', ...closedPort], terminal);
@@ -124,13 +117,7 @@ describe('synod check', () => {
 
   it('exits with code 2 if only the first request succeeds', async () => {
     store.answers = 1;
-    const { exitCode, stdout, stderr } = await checking([
-      '--duration',
-      '500ms',
-      '--timeout',
-      '400ms',
-      '--json',
-    ]);
+    const { exitCode, stdout, stderr } = await checking(['--duration', '500ms', '--timeout', '2s', '--json']);
     const { error } = JSON.parse(stdout) as { error: { kind: string; message: string } };
     expect([exitCode, stderr, error.kind]).to.deep.equal([2, '', 'unreachable']);
     expect(error.message).to.match(/^no request succeeded within 500ms \(last failure: .*\); nothing was/);

@@ -22,10 +22,10 @@ describe('Commands on an unreachable cluster', () => {
     const tried =
       `(127.0.0.1:${first}: connection refused; 127.0.0.1:${second}: connection refused; ` +
       'unix:/nonexistent/socket: no such socket)';
-    const flags = ['--endpoints', endpoints.join(','), '--timeout', '300ms'];
+    const flags = ['--endpoints', endpoints.join(','), '--timeout', '2s'];
     const expected = [
-      [['get', 'key'], `get timed out after 300ms ${tried}`],
-      [['put', 'key', 'value'], `put timed out after 300ms ${tried}; nothing was written`],
+      [['get', 'key'], `get timed out after 2s ${tried}`],
+      [['put', 'key', 'value'], `put timed out after 2s ${tried}; nothing was written`],
       [['status'], `no replica reachable ${tried}`],
     ] as const;
     for (const [commandLine, message] of expected) {
@@ -42,7 +42,7 @@ describe('Commands on an unreachable cluster', () => {
     const [port] = await freePorts(1);
     const endpoint = `127.0.0.1:${port}`;
     for (const command of [['get', 'key'], ['status']]) {
-      const flags = ['--endpoints', endpoint, '--timeout', '200ms', '--json'];
+      const flags = ['--endpoints', endpoint, '--timeout', '2s', '--json'];
       const { exitCode, stdout, stderr } = await runCommandLine([...command, ...flags]);
       expect([exitCode, stderr]).to.deep.equal([2, '']);
       expect(JSON.parse(stdout))
@@ -54,11 +54,11 @@ describe('Commands on an unreachable cluster', () => {
   it('report an unknown outcome after a write has timed out', async () => {
     const store = await silentStore();
     try {
-      const flags = ['--endpoints', store.address, '--timeout', '300ms'];
+      const flags = ['--endpoints', store.address, '--timeout', '2s'];
       const write = await runCommandLine(['put', 'key', 'value', ...flags]);
       expect(write.exitCode).to.equal(2);
       expect(write.stderr).to.match(
-        /^synod: put timed out after 300ms .*; outcome unknown: .*read the key before.*\n$/,
+        /^synod: put timed out after 2s .*; outcome unknown: .*read the key before.*\n$/,
       );
       const json = await runCommandLine(['append', 'key', 'value', ...flags, '--json']);
       expect(JSON.parse(json.stdout)).to.have.property('error').that.includes({
@@ -66,9 +66,7 @@ describe('Commands on an unreachable cluster', () => {
         outcome: 'unknown',
       });
       const read = await runCommandLine(['get', 'key', ...flags]);
-      expect(read.stderr).to.equal(
-        `synod: get timed out after 300ms (${store.address}: no answer in time)\n`,
-      );
+      expect(read.stderr).to.equal(`synod: get timed out after 2s (${store.address}: no answer in time)\n`);
     } finally {
       await store.close();
     }

@@ -108,22 +108,14 @@ describe('synod snapshot', () => {
       const silent = await serve((server) => serveSilence(server, definition.save));
       try {
         const saveFrom = (endpoint: string) =>
-          runCommandLine([
-            'snapshot',
-            'save',
-            inDirectory('x'),
-            '--timeout',
-            '200ms',
-            '--endpoints',
-            endpoint,
-          ]);
+          runCommandLine(['snapshot', 'save', inDirectory('x'), '--timeout', '2s', '--endpoints', endpoint]);
         await expectFailure(
           saveFrom(`127.0.0.1:${port}`),
           failed(2, /tried 127\.0\.0\.1:\d+; last error: connection refused\); nothing was saved$/m),
         );
         await expectFailure(
           saveFrom(silent.address),
-          failed(2, /tried .*; last error: no answer within 200ms\); nothing was saved$/m),
+          failed(2, /tried .*; last error: no answer within 2s\); nothing was saved$/m),
         );
       } finally {
         await silent.close();

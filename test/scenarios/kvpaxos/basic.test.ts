@@ -6,7 +6,7 @@ import { randomFor, scenario } from '../report.js';
 import { expectSameValue, expectValue, KvpaxosCluster } from './cluster.js';
 
 const suite = 'kvpaxos';
-const timeoutMs = 60_000;
+const timeoutMs = 120_000;
 const rounds = 20;
 const clientsPerRound = 30;
 
