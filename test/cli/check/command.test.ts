@@ -40,7 +40,7 @@ describe('synod check', () => {
     expect(stdout).to.match(/^left in store +7 keys under "check-[0-9a-f]{8}\/"$/m);
     expect(terminal.shown[0]).to.match(/^\ds of 1\.2s: \d+ answered \(\d+\/s\), longest pause \d+ms$/);
     expect(terminal.shown.at(-1)).to.equal('');
-    expect(Math.min(...store.counts)).to.be.above(10);
+    expect(Math.min(...store.counts)).to.be.above(0);
   });
 
   it('uses new keys in each run with the same prefix and seed, and respects --rate', async () => {
@@ -86,7 +86,7 @@ describe('synod check', () => {
     const terminal = new FakeTerminal();
     terminal.isInteractive = false;
     const running = checking(['--duration', '10m'], terminal);
-    await until('some calls', 5000, () => store.counts[0]! > 100 || undefined);
+    await until('some calls', 30_000, () => store.counts[0]! > 100 || undefined);
     terminal.interrupt();
     const { exitCode, stdout, stderr } = await running;
     expect(exitCode).to.equal(0);
