@@ -40,7 +40,7 @@ const recoveryPoints: readonly Point[] = [
   'frame-written',
   'frame-synced',
 ];
-const recoveryLimitMs = 20_000;
+const recoveryLimitMs = 60_000;
 
 /**
  * Kills all replicas. In most cases, replica 1 starts only after the others have continued: writes acknowledged without

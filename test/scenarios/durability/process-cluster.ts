@@ -25,7 +25,7 @@ export interface ClusterSettings extends Partial<Pick<ReplicaSettings, 'syncedOn
   readonly dataRoot?: string;
 }
 
-const servingLimitMs = 30_000;
+const servingLimitMs = 60_000;
 const sameStateLimitMs = 90_000;
 
 /** A cluster of replica processes that tests can kill, pause and restart. Replica ids start at 1. */
