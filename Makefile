@@ -5,8 +5,10 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := build
 BIN := node_modules/.bin
 INSTALLED := node_modules/.package-lock.json
-SOURCES := $(shell find src gen test bench proto -type f 2>/dev/null)
+# TypeScript 7 compiles ten times as fast as version 6, which is installed because eslint needs its API.
+TSC := node node_modules/@typescript/native/bin/tsc
 BUILT := build/.built
+TESTS_BUILT := build/.tests-built
 PAGE := build/src/page/browser
 GRPCURL := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
 
@@ -55,35 +57,27 @@ SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if 
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build run test test-all test-linux test-page interop scenarios sim sim-long mutants fuzz bench lint format gen clean
+.PHONY: help build build-tests package typecheck run test test-all test-linux test-page interop scenarios sim sim-long mutants fuzz bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
 
-build: $(BUILT) $(PAGE)/index.html ## compile to build/
+build: $(BUILT) ## compile the product to build/
+
+build-tests: $(TESTS_BUILT) ## compile the tests and benchmarks too
 
 $(INSTALLED): package.json package-lock.json .npmrc
-	npm ci
+	npm ci --ignore-scripts
 	@touch $@
 
-# Removes compiled output first: tests deleted in test/ would otherwise keep running from build/.
-$(BUILT): $(INSTALLED) $(SOURCES) tsconfig.json
-	@rm -rf build/src build/test build/gen build/bench build/.built
-	$(BIN)/tsc -p tsconfig.json
+# Folders are prerequisites too, so that a deleted source file takes its output with it. `make lint` checks the types.
+# The libraries and fonts of the pages are copied, so that the package does not depend on them.
+$(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.json)
+	@rm -rf build/src build/gen $@
+	$(TSC) --noCheck -p tsconfig.build.json
+	$(TSC) --noCheck -p src/page/browser
+	$(TSC) --noCheck -p src/diagram/browser
 	$(BIN)/buf build --as-file-descriptor-set -o build/descriptors.binpb
-	@chmod +x build/src/cli/{main,viewd,pbd,pbc}.js
-	@mkdir -p build/bin && ln -sf ../src/cli/main.js build/bin/synod
-	@for program in viewd pbd pbc; do ln -sf ../src/cli/$$program.js build/bin/$$program; done
-	@touch $@
-
-.PHONY: package
-package: build ## pack the npm package into build/
-	npm pack --silent --pack-destination build
-
-# The files of the live page and the diagrams. Libraries and fonts are copied, so that the package does not depend on them.
-$(PAGE)/index.html: $(BUILT)
-	$(BIN)/tsc -p src/page/browser
-	$(BIN)/tsc -p src/diagram/browser
 	@cp src/diagram/browser/*.css build/src/diagram/browser
 	@cp node_modules/preact/{dist/preact,hooks/dist/hooks,jsx-runtime/dist/jsxRuntime}.mjs node_modules/uplot/dist/uPlot.min.css \
 	  node_modules/@fontsource-variable/ibm-plex-sans/files/*-latin-wght-normal.woff2 \
@@ -91,6 +85,18 @@ $(PAGE)/index.html: $(BUILT)
 	@cp node_modules/uplot/dist/uPlot.esm.js $(PAGE)/uplot.mjs
 	@(cd node_modules && tail -n +1 {preact,uplot,@fontsource*/ibm-plex-*}/LICENSE) > $(PAGE)/LICENSES.txt
 	@cp src/page/browser/*.{css,svg,html} $(PAGE)
+	@chmod +x build/src/cli/{main,viewd,pbd,pbc}.js
+	@mkdir -p build/bin && ln -sf ../src/cli/main.js build/bin/synod
+	@for program in viewd pbd pbc; do ln -sf ../src/cli/$$program.js build/bin/$$program; done
+	@touch $@
+
+$(TESTS_BUILT): $(BUILT) $(shell find test/. bench/. -name fixtures -prune -o -type d -print -o -name '*.ts' -print)
+	@rm -rf build/test build/bench $@
+	$(TSC) -p tsconfig.test.json
+	@touch $@
+
+package: build ## pack the npm package into build/
+	npm pack --silent --pack-destination build
 
 # At a terminal the cluster gets a process group of its own (set -m): Ctrl-C would otherwise end make by the signal, and hide the
 # exit code. Without a terminal it replaces the shell, so that a signal to make reaches it.
@@ -99,10 +105,10 @@ run: build ## run a cluster of three replicas on this machine
 	  exec node build/src/cli/main.js dev $(ARGS)
 
 # Inlining by V8 costs short tests more processor time than it saves.
-test: build ## run the tests, long scenarios in a short form
+test: build-tests ## run the tests, long scenarios in a short form
 	$(MOCHA_PARALLEL) --jobs $(TEST_JOBS) --node-option no-turbo-inlining $(TEST_FILES) $(if $(TEST),,$(call compiled,$(LONG_TESTS),--ignore ))
 
-test-all: build ## run all tests in full, and the scenarios of the Paxos labs on disks
+test-all: build-tests ## run all tests in full, and the scenarios of the Paxos labs on disks
 	SYNOD_EXHAUSTIVE=1 $(MOCHA_PARALLEL) --jobs $(TEST_JOBS) $(TEST_FILES) $(call compiled,$(TIMED_TESTS) $(CLUSTER_TESTS),--ignore )
 	SYNOD_EXHAUSTIVE=1 $(MOCHA_PARALLEL) --jobs 2 $(call compiled,$(CLUSTER_TESTS)) $(call compiled,$(TIMED_TESTS),--ignore )
 	$(BIN)/mocha $(call compiled,$(TIMED_TESTS))
@@ -120,15 +126,15 @@ build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt te
 	$(@D)/venv/bin/pip install --quiet --disable-pip-version-check -r test/linux/deploy/requirements.txt
 	@touch $@
 
-test-linux: build build/linux/.downloaded ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/testing.md for what it needs
+test-linux: build-tests build/linux/.downloaded ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/testing.md for what it needs
 	$(MOCHA_ISOLATED) 'build/test/$(or $(TEST),linux/*).test.js'
 	$(if $(TEST),,$(MOCHA_ISOLATED) --parallel --jobs 2 'build/test/linux/*/*.test.js')
 
-test-page: build ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
+test-page: build-tests ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
 	$(BIN)/mocha 'build/test/page/*.test.js'
 
 # Each command does nothing if the pinned version is there already.
-interop: build ## call clusters from other languages and by etcdctl, and test the gRPC server; needs Go, Python 3, Maven, curl and etcdctl 3.4
+interop: build-tests ## call clusters from other languages and by etcdctl, and test the gRPC server; needs Go, Python 3, Maven, curl and etcdctl 3.4
 	@mkdir -p build/interop
 	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
@@ -143,7 +149,7 @@ interop: build ## call clusters from other languages and by etcdctl, and test th
 	build/interop/venv/bin/pip install --quiet --disable-pip-version-check -r test/interop/python/requirements.txt
 	$(BIN)/mocha 'build/test/interop/*.test.js'
 
-scenarios: build ## run the lab scenarios again and again; continues an interrupted series
+scenarios: build-tests ## run the lab scenarios again and again; continues an interrupted series
 	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(ENGINE)"
 
 sim: build ## simulate clusters under random faults
@@ -154,25 +160,25 @@ sim-long: build ## simulate 20,000 seeds in parts; continues where it was interr
 	node build/src/cli/main.js sim $(SIM_FLAGS) --seeds "$(if $(filter file,$(origin SEEDS)),20000,$(SEEDS))" \
 	  --from "$(FROM)" --record build/sim/parts.jsonl
 
-mutants: build ## break one rule after the other, and check that the simulator notices
+mutants: build-tests ## break one rule after the other, and check that the simulator notices
 	node build/test/mutants/run.js $(ARGS)
 
-fuzz: build ## send random messages to all services of a cluster; SEED=, COUNT=, ENGINE= or ARGS=--help
+fuzz: build-tests ## send random messages to all services of a cluster; SEED=, COUNT=, ENGINE= or ARGS=--help
 	node build/test/fuzz/run.js $(FUZZ_FLAGS) $(ARGS)
 
-bench: build ## compare the speed of Synod and etcd; ARGS=--quick for a short run, ARGS=--help for the parts
+bench: build-tests ## compare the speed of Synod and etcd; ARGS=--quick for a short run, ARGS=--help for the parts
 	node build/bench/versus-etcd.js $(ARGS)
 
-lint: $(INSTALLED) ## check types, style, layers and the compatibility of proto/
+typecheck: $(INSTALLED) ## check the types
+	for project in . src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project; done
+
+lint: typecheck ## check types, style, layers and the compatibility of proto/
 	$(BIN)/buf lint
 	$(BIN)/buf format --diff --exit-code --path proto/synod
 	@rm -rf build/gen-fresh && $(BIN)/buf generate -o build/gen-fresh && \
 	  $(BIN)/buf generate --template buf.gen.etcd.yaml -o build/gen-fresh
 	@diff -r gen build/gen-fresh/gen || { echo 'gen/ differs from what proto/ generates: run make gen and commit it' >&2; exit 1; }
 	for old in test/fixtures/*/descriptors.binpb; do $(BIN)/buf breaking --against "$$old"; done
-	$(BIN)/tsc -p tsconfig.json --noEmit
-	$(BIN)/tsc -p src/page/browser --noEmit
-	$(BIN)/tsc -p src/diagram/browser --noEmit
 	$(BIN)/depcruise src test bench --config .dependency-cruiser.js --output-type err
 	$(BIN)/eslint .
 	$(BIN)/prettier --check --log-level warn .
