@@ -1,6 +1,6 @@
-import { randomInt } from 'node:crypto';
 import { appendFileSync } from 'node:fs';
 import { seededRandom, type Random } from '../../src/runtime/random.js';
+import { isExhaustive, seed } from '../support/run-settings.js';
 
 /** Result of one test, a line of the results file. */
 export interface ScenarioResult {
@@ -28,17 +28,7 @@ export interface Scenario {
   readonly observe: <Subject extends Observed>(observed: Subject) => Subject;
 }
 
-const readSeed = (text: string | undefined): number => {
-  if (text === undefined || text === '') return randomInt(2 ** 31);
-  const seed = Number(text);
-  if (!Number.isInteger(seed) || seed < 0 || seed >= 2 ** 31) {
-    throw new RangeError(`SYNOD_SEED is "${text}": it must be a whole number from 0 to ${2 ** 31 - 1}`);
-  }
-  return seed;
-};
-
-/** Determines all random faults and choices of the tests in this process. From SYNOD_SEED, or random. */
-export const seed = readSeed(process.env['SYNOD_SEED']);
+export { isExhaustive, seed };
 
 /** Returns the same random source for the same name and seed, so that a single test behaves as in its suite. */
 export function randomFor(name: string): Random {
@@ -48,10 +38,6 @@ export function randomFor(name: string): Random {
 }
 
 const secondsSince = (startMs: number): number => (performance.now() - startMs) / 1000;
-
-/** Whether to run scenarios in full length and with all cases: in `make scenarios` and `make test-all`. */
-export const isExhaustive =
-  process.env['SYNOD_EXHAUSTIVE'] === '1' || (process.env['SYNOD_SCENARIO_RESULTS'] ?? '') !== '';
 
 /** Duration of the faults in a scenario: `fullMs` as in the labs, or a third of it. */
 export const disturbedMs = (fullMs: number): number => (isExhaustive ? fullMs : fullMs / 3);
