@@ -18,7 +18,7 @@ lint:
 breaking:
   use:
     - FILE
-  # The earlier versions have none of these options. test/package.test.ts keeps them from changing.
+  # The earlier versions have none of these options. test/package.real.test.ts keeps them from changing.
   except:
     - FILE_SAME_GO_PACKAGE
     - FILE_SAME_JAVA_MULTIPLE_FILES

@@ -16,7 +16,7 @@ const linkOf = (fd: string): string | undefined => {
   }
 };
 
-// disk-conformance.test.ts covers the behaviour that all disks share.
+// disk-conformance.real.test.ts covers the behaviour that all disks share.
 describe('nodeDisk', () => {
   let directory: string;
   let disk: Disk;
