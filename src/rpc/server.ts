@@ -73,6 +73,8 @@ type ObserverFor = (path: string, request: MethodHandler['request']) => CallObse
 export class Server {
   readonly #grpc: GrpcServer;
   readonly #listeners: NetServer[] = [];
+  readonly #methods = new Map<string, MethodHandler>();
+  #answerHttp: RequestListener | undefined;
   #handshakes = Infinity;
   #isClosed = false;
   #observerFor: ObserverFor | undefined;
@@ -101,6 +103,7 @@ export class Server {
 
   /** Answers the requests GET, HEAD and POST of HTTP/1.1 on the same address. */
   serveHttp(answer: RequestListener): void {
+    this.#answerHttp = answer;
     const http = createHttpServer(answer);
     // The other limits of the module `http` apply only to servers that listen themselves.
     http.setTimeout(httpIdleMs);
@@ -119,7 +122,18 @@ export class Server {
   add(path: string, handler: MethodHandler): void {
     const guarded = this.guard?.(path, handler) ?? handler;
     const observer = this.#observerFor?.(path, handler.request);
-    this.#grpc.add(path, observer === undefined ? guarded : { ...guarded, observer });
+    this.#mount(path, observer === undefined ? guarded : { ...guarded, observer });
+  }
+
+  /** Also serves the web pages that `other` has now, and those of its methods that this server lacks. */
+  include(other: Server): void {
+    for (const [path, handler] of other.#methods) if (!this.#methods.has(path)) this.#mount(path, handler);
+    if (other.#answerHttp !== undefined) this.serveHttp(other.#answerHttp);
+  }
+
+  #mount(path: string, handler: MethodHandler): void {
+    this.#methods.set(path, handler);
+    this.#grpc.add(path, handler);
   }
 
   /**

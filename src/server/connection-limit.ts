@@ -6,8 +6,15 @@ import type { Logger } from '../runtime/logger.js';
 const clientPart = 0.65;
 const peerPart = 0.15;
 
-/** Limits the connections of each server, so that the process can always open files and reach its peers. */
-export function limitConnections(clients: Server, peers: Server | undefined, logger: Logger): void {
+/**
+ * Limits the connections of each server, so that the process can always open files and reach its peers.
+ * @param clients undefined if all clients use the server for peers
+ */
+export function limitConnections(
+  clients: Server | undefined,
+  peers: Server | undefined,
+  logger: Logger,
+): void {
   const descriptors = descriptorLimit();
   const limit = (server: Server, kind: 'clients' | 'peers', part: number) => {
     const connections = Math.floor(part * descriptors);
@@ -18,6 +25,6 @@ export function limitConnections(clients: Server, peers: Server | undefined, log
       }),
     );
   };
-  limit(clients, 'clients', clientPart);
-  if (peers !== undefined) limit(peers, 'peers', peerPart);
+  if (clients !== undefined) limit(clients, 'clients', clientPart);
+  if (peers !== undefined) limit(peers, 'peers', clients === undefined ? clientPart + peerPart : peerPart);
 }

@@ -124,7 +124,7 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
     });
     const listening = formatAddress(await clientServer.listen(parseAddress(listen), tls.clients));
     const peerListening = formatAddress(await peerServer.listen(parseAddress(peerListen), tls.peers));
-    stopHealth = publishHealth(replica, pingIntervalMs, health, logger);
+    stopHealth = publishHealth(replica, pingIntervalMs, [health], logger);
     replica.start();
     logger.info('listening', 'listening', { address: listening, peerAddress: peerListening, viewService });
     return runningReplica(options.id ?? 0, listening, peerListening, replica, close);

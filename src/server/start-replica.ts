@@ -19,6 +19,7 @@ import { limitConnections } from './connection-limit.js';
 import { defaultElectionTimeoutMs } from './defaults.js';
 import { engineNamed } from './engines.js';
 import { joinCluster, searchMembers } from './join.js';
+import { planListeners } from './listeners.js';
 import { checkAddress, checkMembers, checkPositive, type MemberOption } from './members.js';
 import { Monitoring, type TracingOptions } from './monitoring/monitoring.js';
 import { openPeerChannel, PeerChannels } from './peer-channel.js';
@@ -27,6 +28,7 @@ import {
   runningReplica,
   serveClientServices,
   serveOperatorServices,
+  shareClientServices,
   type RunningReplica,
 } from './services/client-services.js';
 import { publishHealth } from './services/health.js';
@@ -34,7 +36,7 @@ import { inspectService } from './services/inspect.js';
 import type { PageSetting } from './services/page.js';
 import { servePeer } from './services/peer.js';
 import { openJoinedStorage, openStorage, type JoinedStorage, type ReplicaStorage } from './storage.js';
-import { openTls, type TlsOptions } from './tls.js';
+import { openTls, type ReplicaTls, type TlsOptions } from './tls.js';
 
 /** Options of a replica that belongs to a cluster from its beginning. */
 export interface StartReplicaOptions extends ReplicaProcessOptions {
@@ -65,7 +67,10 @@ export interface JoinClusterOptions extends ReplicaProcessOptions {
 interface ReplicaProcessOptions extends TlsOptions {
   /** The address to listen on for peers: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. Default: the one at which they reach this replica. */
   readonly peerListen?: string;
-  /** The address to listen on for clients. Default: a free port of the host in `peerListen`; see `RunningReplica.address`. */
+  /**
+   * The address to listen on for clients. Default: a free port of the host in `peerListen`; see `RunningReplica.address`. Without `tls`,
+   * `peerTls` and `access`, the peer address also serves clients, unless this option names another address.
+   */
   readonly listen?: string;
   /**
    * The address at which clients reach this replica; other replicas name it to clients when this one leads. Default: `listen`,
@@ -111,7 +116,7 @@ interface ReplicaProcessOptions extends TlsOptions {
 }
 
 /**
- * Starts a replica in this process. Clients and the other replicas connect to different addresses.
+ * Starts a replica in this process.
  * @throws OptionsError if the options cannot work
  * @throws ListenError if the address is taken
  * @throws CredentialsError if a certificate or key cannot be used
@@ -123,10 +128,20 @@ interface ReplicaProcessOptions extends TlsOptions {
  * await replica.close();
  * ```
  */
-export async function startReplica(
+export function startReplica(options: StartReplicaOptions | JoinClusterOptions): Promise<RunningReplica> {
+  return startReplicaWith(options, freePortBeside);
+}
+
+/**
+ * Like `startReplica`, with another default for `listen`.
+ * @param defaultListen returns undefined if clients get no listener of their own
+ */
+export async function startReplicaWith(
   options: StartReplicaOptions | JoinClusterOptions,
+  defaultListen: (peerListen: Address) => Address | undefined,
 ): Promise<RunningReplica> {
-  const { ownAddress, peerListen, listen, advertise } = addressesIn(options);
+  const addresses = addressesIn(options, defaultListen);
+  const { listeners } = addresses;
   const logger = options.logger ?? silentLogger;
   const monitoring = new Monitoring(options);
   const access = await openAccessControl(options.access, logger);
@@ -137,11 +152,10 @@ export async function startReplica(
   const onDiskFailure = (error: unknown) => (replica?.fail ?? options.onFailure)?.(error);
   const trace = monitoring.onStorageEvent;
   const storage = await storageFor({ ...options, trace }, onDiskFailure, tls.toPeers);
-  const { me } = storage;
   let stopHealth: (() => void) | undefined;
   const clientServer = new Server(options.injectFault, access?.guard);
   const peerServer = new Server(options.injectFault);
-  limitConnections(clientServer, peerServer, logger);
+  limitConnections(listeners.clients && clientServer, peerServer, logger);
   const close = async () => {
     closing.abort();
     stopHealth?.();
@@ -168,26 +182,19 @@ export async function startReplica(
     opened.serveEngine(peerServer);
     servePeer(peerServer, replica);
     const peerServices = [...engine.serviceNames, 'synod.peer.v1.PeerService', inspectService];
-    await serveOperatorServices(peerServer, peerServices);
     const page = pageSetting(options, peerServer, tls.toPeers);
-    const health = await serveClientServices(clientServer, replica, logger, monitoring, access, tls, page);
-    // Peers record this incarnation as soon as they can connect. A replica in memory that failed afterwards could not start
-    // again.
-    const address = await clientServer.listen(listen, tls.clients);
-    const advertised = formatAddress(advertise ?? reachableAddress(address, ownAddress));
-    replica.registry.clientAddresses.set(me, advertised);
-    const peerAddress = await peerServer.listen(peerListen, tls.peers);
-    stopHealth = publishHealth(replica, settings.helloIntervalMs, health, logger);
+    const healths = [await serveClientServices(clientServer, replica, logger, monitoring, access, tls, page)];
+    if (!listeners.isShared) await serveOperatorServices(peerServer, peerServices);
+    else healths.push(await shareClientServices(peerServer, peerServices, clientServer, replica));
+    const servers = { clients: clientServer, peers: peerServer };
+    const { address, peerAddress, advertised } = await listenOn(addresses, servers, tls, replica);
+    stopHealth = publishHealth(replica, settings.helloIntervalMs, healths, logger);
     replica.start();
     if ('join' in options)
       void searchMembers(replica, { endpoints: options.join, tls: tls.toPeers }, closing.signal);
-    logger.info('listening', 'listening', {
-      address: formatAddress(address),
-      peerAddress: formatAddress(peerAddress),
-      advertised,
-      dataDirectory: options.dataDirectory ?? null,
-    });
-    return runningReplica(me, formatAddress(address), formatAddress(peerAddress), replica, close);
+    const dataDirectory = options.dataDirectory ?? null;
+    logger.info('listening', 'listening', { address, peerAddress, advertised, dataDirectory });
+    return runningReplica(storage.me, address, peerAddress, replica, close);
   } catch (error) {
     await close();
     throw error;
@@ -195,12 +202,34 @@ export async function startReplica(
 }
 
 /** @throws OptionsError */
-function addressesIn(options: StartReplicaOptions | JoinClusterOptions) {
+function addressesIn(
+  options: StartReplicaOptions | JoinClusterOptions,
+  defaultListen: (peerListen: Address) => Address | undefined,
+) {
   const ownAddress = peerAddressIn(options);
-  const peerListen = options.peerListen === undefined ? ownAddress : checkAddress(options.peerListen);
-  const listen = options.listen === undefined ? freePortBeside(peerListen) : checkAddress(options.listen);
+  const peers = options.peerListen === undefined ? ownAddress : checkAddress(options.peerListen);
+  const listen = options.listen === undefined ? undefined : checkAddress(options.listen);
+  const listeners = planListeners({ listen, peers, fallback: defaultListen(peers) }, options);
   const advertise = options.advertise === undefined ? undefined : checkAddress(options.advertise);
-  return { ownAddress, peerListen, listen, advertise };
+  return { ownAddress, listeners, advertise };
+}
+
+/** Opens the listeners, and returns their addresses. @throws ListenError, CredentialsError */
+async function listenOn(
+  { ownAddress, listeners, advertise }: ReturnType<typeof addressesIn>,
+  servers: Readonly<Record<'clients' | 'peers', Server>>,
+  tls: ReplicaTls,
+  { registry }: Replica,
+) {
+  // Peers record this incarnation as soon as they can connect, so their listener is last. A replica in memory that failed afterwards
+  // could not start again.
+  const forClients = listeners.clients && (await servers.clients.listen(listeners.clients, tls.clients));
+  const advertised = formatAddress(
+    advertise ?? (forClients ? reachableAddress(forClients, ownAddress) : ownAddress),
+  );
+  registry.clientAddresses.set(registry.me, advertised);
+  const peerAddress = formatAddress(await servers.peers.listen(listeners.peers, tls.peers));
+  return { address: forClients ? formatAddress(forClients) : peerAddress, peerAddress, advertised };
 }
 
 const pageSetting = (

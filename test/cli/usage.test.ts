@@ -107,9 +107,14 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   ['a port above 65535', [...serve, '1=a:65536'], /not an address/],
   ['port 0 of a peer', [...serve, '1=a:0'], /needs a port from 1/],
   [
-    'a peer address without an address for clients',
-    [...serve, '1=unix:/run/synod'],
+    'an access file, and a peer address without an address for clients',
+    [...serve, '1=unix:/run/synod', '--access', 'access.yaml'],
     /derived from the peer address unix:\/run\/synod; set one with --listen/,
+  ],
+  [
+    'an access file, and the peer address for clients',
+    [...serve, '1=unix:/run/synod', '--listen', 'unix:/run/synod', '--access', 'access.yaml'],
+    /clients cannot share the peer address unix:\/run\/synod; set another address with --listen/,
   ],
   ['a malformed listen address', [...serve, '1=a:1', '--listen', ':1'], /":1" is not an address/],
   ['an empty cluster id', [...serve, '1=a:1', '--cluster-id', ''], /1 to 64 letters/],

@@ -2,16 +2,28 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { status, type Client, type StatusObject } from '@grpc/grpc-js';
 import { expect } from 'chai';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import {
   ServerReflectionService as definition,
   type ServerReflectionRequest,
   type ServerReflectionResponse,
 } from '../../gen/grpc/reflection/v1/reflection.js';
-import { startPrimaryBackup, startReplica, startViewService } from '../../src/index.js';
-import { parseAddress } from '../../src/rpc/address.js';
-import { openChannel } from '../../src/rpc/channel.js';
+import {
+  startPrimaryBackup,
+  startReplica,
+  startViewService,
+  type StartReplicaOptions,
+} from '../../src/index.js';
+import { silentLogger } from '../../src/runtime/logger.js';
+import { openPeerChannel } from '../../src/server/peer-channel.js';
 import { loadDescriptors } from '../../src/server/services/reflection.js';
+import { openTls, type PeerTls } from '../../src/server/tls.js';
+import type { ConnectionTls } from '../../src/tls/connect.js';
+import { forLoopback, forPeer, TestAuthority } from '../support/certificates.js';
 import { freePorts } from '../support/free-ports.js';
+import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
 
 const inspect = 'synod.inspect.v1.InspectService';
 const forClients = [
@@ -30,7 +42,6 @@ const forOperators = [
   'grpc.reflection.v1.ServerReflection',
   'grpc.reflection.v1alpha.ServerReflection',
 ];
-const callLimitMs = 10_000;
 
 /** The names of the services that a listener lists. */
 function listedOver(channel: Client): Promise<readonly string[]> {
@@ -39,7 +50,7 @@ function listedOver(channel: Client): Promise<readonly string[]> {
     path,
     requestSerialize,
     responseDeserialize,
-    { deadline: Date.now() + callLimitMs },
+    { deadline: Date.now() + hangLimitMs },
   );
   return new Promise<readonly string[]>((resolve, reject) => {
     stream.on('error', reject);
@@ -57,7 +68,7 @@ function listedOver(channel: Client): Promise<readonly string[]> {
 function isServed(channel: Client, path: string): Promise<boolean> {
   const bytes = (message: Buffer) => message;
   const call = channel.makeBidiStreamRequest<Buffer, Buffer>(path, bytes, bytes, {
-    deadline: Date.now() + callLimitMs,
+    deadline: Date.now() + hangLimitMs,
   });
   return new Promise((resolve) => {
     call.on('error', () => undefined);
@@ -70,7 +81,11 @@ function isServed(channel: Client, path: string): Promise<boolean> {
 }
 
 /** Expects that exactly these services, with all of their methods, are served and listed at an address. */
-async function expectOffered(address: string, services: readonly string[]): Promise<void> {
+async function expectOffered(
+  address: string,
+  services: readonly string[],
+  tls?: ConnectionTls,
+): Promise<void> {
   const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, await loadDescriptors()));
   const methods = [...registry].flatMap((described) =>
     described.kind === 'service'
@@ -78,7 +93,7 @@ async function expectOffered(address: string, services: readonly string[]): Prom
       : [],
   );
   expect(methods.map(({ service }) => service)).to.include.members([...services]);
-  const channel = openChannel(parseAddress(address));
+  const channel = openPeerChannel(address, [], tls);
   try {
     const served: string[] = [];
     for (const { service, name } of methods)
@@ -92,6 +107,19 @@ async function expectOffered(address: string, services: readonly string[]): Prom
 }
 
 describe('the services', () => {
+  let authority: TestAuthority;
+  let protection: { readonly tls: PeerTls; readonly peerTls: PeerTls; readonly access: string };
+  before(async () => {
+    authority = new TestAuthority();
+    const { ca, directory } = authority;
+    protection = {
+      tls: { ca, ...authority.issue('server', forLoopback).identity },
+      peerTls: { ca, ...authority.issue('peer', forPeer()).identity },
+      access: join(directory, 'access.json'),
+    };
+    await writeFile(protection.access, JSON.stringify({ users: {} }));
+  });
+  after(() => authority.remove());
   const running: { close(): Promise<void> }[] = [];
   afterEach(async () => {
     for (const server of running.splice(0)) await server.close();
@@ -101,17 +129,39 @@ describe('the services', () => {
     ['paxos', 'synod.paxos.v1.PaxosPeerService'],
     ['omnipaxos', 'synod.omnipaxos.v1.OmniPaxosPeerService'],
   ] as const) {
-    it(`of a replica with ${engine} are offered to clients or to peers`, async () => {
-      const replica = await startReplica({ id: 1, peers: [{ id: 1, address: '127.0.0.1:0' }], engine });
+    const forPeers = ['synod.peer.v1.PeerService', service];
+    const start = async (options: Partial<StartReplicaOptions>) => {
+      const replica = await startReplica({
+        id: 1,
+        peers: [{ id: 1, address: '127.0.0.1:0' }],
+        engine,
+        ...options,
+      });
       running.push(replica);
+      return replica;
+    };
+
+    it(`of a replica with ${engine} and an address for clients are offered to clients or to peers`, async () => {
+      const replica = await start({ listen: '127.0.0.1:0' });
       await expectOffered(replica.address, [...forClients, ...ofEtcd, ...forOperators]);
-      await expectOffered(replica.peerAddress, [
-        'synod.peer.v1.PeerService',
-        service,
-        inspect,
-        ...forOperators,
-      ]);
+      await expectOffered(replica.peerAddress, [...forPeers, inspect, ...forOperators]);
     });
+
+    it(`of a replica with ${engine} are all offered at the peer address by default`, async () => {
+      const replica = await start({});
+      await expectOffered(replica.address, [...forClients, ...ofEtcd, ...forOperators]);
+      await expectOffered(replica.peerAddress, [...forPeers, ...forClients, ...ofEtcd, ...forOperators]);
+      expect((await fetch(`http://${replica.peerAddress}/version`)).status).to.equal(200);
+    });
+
+    for (const option of ['tls', 'peerTls', 'access'] as const) {
+      it(`of a replica with ${engine} and the option ${option} are not offered to clients at the peer address`, async () => {
+        const replica = await start({ [option]: protection[option] });
+        const tls = option === 'peerTls' ? (await openTls(protection, silentLogger)).toPeers : undefined;
+        await expectOffered(replica.peerAddress, [...forPeers, inspect, ...forOperators], tls);
+        if (tls === undefined) await rejection(fetch(`http://${replica.peerAddress}/version`), TypeError);
+      });
+    }
   }
 
   it('of a server with primary-backup are offered to clients or to other servers', async () => {

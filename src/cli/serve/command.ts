@@ -1,10 +1,11 @@
 import type { AnyEngineName, EngineName } from '../../replica/engine.js';
-import { formatAddress, isWildcard, parseAddress } from '../../rpc/address.js';
+import { formatAddress, isWildcard, parseAddress, type Address } from '../../rpc/address.js';
 import { defaultEngine } from '../../server/defaults.js';
 import { checkMembers, OptionsError, type MemberOption } from '../../server/members.js';
 import { clientAddressOf, peerAddressOf, reachableAddress } from '../../server/addresses.js';
 import type { RunningReplica } from '../../server/services/client-services.js';
-import { startReplica } from '../../server/start-replica.js';
+import { planListeners } from '../../server/listeners.js';
+import { startReplicaWith } from '../../server/start-replica.js';
 import type { TlsOptions } from '../../server/tls.js';
 import { checkEngineFlags, requireOption, type GivenFlags } from '../engine-flags.js';
 import { CommandFailure, type ExitCode } from '../errors.js';
@@ -102,22 +103,26 @@ function votingReplica(
   const peers = requireOption(flags.peers, '--peers <list>');
   const dataDirectory = flags.inMemory ? undefined : (flags.dataDir ?? `data-${id}`);
   const own = ownPeerAddress(id, peers);
-  const listeners = listenersAt(flags.listen ?? defaultListen(own), flags.peerListen ?? own, flags, terminal);
+  const fallback = defaultListen(own, peers);
+  const listeners = replicaListeners(flags.peerListen ?? own, fallback, flags, terminal);
   return {
     name: `replica ${id}`,
     listeners,
     start: (onFailure) =>
-      startReplica({
-        id,
-        peers,
-        ...listeners,
-        ...replicaOptions(flags, terminal),
-        ...(engine === undefined ? {} : { engine }),
-        ...(flags.clusterId === undefined ? {} : { clusterId: flags.clusterId }),
-        ...(dataDirectory === undefined ? {} : { dataDirectory }),
-        logger: pinoLogger(flags.logLevel, { replica: id }),
-        onFailure,
-      }),
+      startReplicaWith(
+        {
+          id,
+          peers,
+          ...listenerOptions(listeners, flags),
+          ...replicaOptions(flags, terminal),
+          ...(engine === undefined ? {} : { engine }),
+          ...(flags.clusterId === undefined ? {} : { clusterId: flags.clusterId }),
+          ...(dataDirectory === undefined ? {} : { dataDirectory }),
+          logger: pinoLogger(flags.logLevel, { replica: id }),
+          onFailure,
+        },
+        () => fallback,
+      ),
     startupNotice: storageNotice(id, dataDirectory),
     startupLine: (pid, address) => replicaLine(id, pid, address),
   };
@@ -152,21 +157,25 @@ function joiningReplica(flags: ServeFlags, join: readonly string[], terminal: Te
     throw wrongUsage('--join needs --data-dir, the same at every start; or --in-memory');
   const { listen, peerListen, peerAddress } = joiningAddresses(flags);
   const name = `replica at ${peerAddress}`;
-  const listeners = listenersAt(listen, peerListen, flags, terminal);
+  const fallback = parseAddress(listen);
+  const listeners = replicaListeners(peerListen, fallback, flags, terminal);
   let replica: RunningReplica | undefined;
   return {
     name,
     listeners,
     start: async (onFailure) => {
-      replica = await startReplica({
-        join,
-        peerAddress,
-        ...listeners,
-        ...replicaOptions(flags, terminal),
-        ...(dataDir === undefined ? {} : { dataDirectory: dataDir }),
-        logger: pinoLogger(flags.logLevel, { replica: peerAddress }),
-        onFailure,
-      });
+      replica = await startReplicaWith(
+        {
+          join,
+          peerAddress,
+          ...listenerOptions(listeners, flags),
+          ...replicaOptions(flags, terminal),
+          ...(dataDir === undefined ? {} : { dataDirectory: dataDir }),
+          logger: pinoLogger(flags.logLevel, { replica: peerAddress }),
+          onFailure,
+        },
+        () => fallback,
+      );
       return replica;
     },
     get startupNotice() {
@@ -221,21 +230,39 @@ function listenersAt(listen: string, peerListen: string, flags: ServeFlags, term
       ? [{ address: peerListen, remedy: '--peer-tls-cert, --peer-tls-key and --peer-tls-ca' }]
       : []),
   ];
-  checkExposure(plain, flags, terminal);
+  checkExposure(listen === peerListen ? plain.slice(0, 1) : plain, flags, terminal);
   return { listen, peerListen, ...(tls && { tls }), ...(links && { peerTls: links }) };
 }
+
+/** The addresses on which a voting replica will listen. @throws CommandFailure, OptionsError */
+function replicaListeners(
+  peerListen: string,
+  fallback: Address | undefined,
+  flags: ServeFlags,
+  terminal: Terminal,
+): Listeners {
+  const listen = flags.listen === undefined ? undefined : parseAddress(flags.listen);
+  const protection = { tls: serverTls(flags), peerTls: peerTls(flags), access: flags.access };
+  const { peers, clients = peers } = planListeners(
+    { listen, fallback, peers: parseAddress(peerListen) },
+    protection,
+  );
+  return listenersAt(formatAddress(clients), formatAddress(peers), flags, terminal);
+}
+
+/** Passes `listen` only if the flag is set, because the option closes the peer address to clients. */
+const listenerOptions = ({ listen, ...others }: Listeners, flags: ServeFlags) =>
+  flags.listen === undefined ? others : { ...others, listen };
 
 /** @throws OptionsError */
 const ownPeerAddress = (id: number, peers: readonly MemberOption[]): string =>
   checkMembers(peers, id).find((member) => member.id === id)?.address ?? '';
 
-/** The address for clients that belongs to the replica's peer address. @throws OptionsError */
-function defaultListen(own: string): string {
+/** The address for clients that belongs to the replica's peer address, unless there is none or another member has it. */
+function defaultListen(own: string, peers: readonly MemberOption[]): Address | undefined {
   const address = clientAddressOf(own);
-  if (address !== undefined) return address;
-  throw new OptionsError(
-    `no address for clients can be derived from the peer address ${own}; set one with --listen`,
-  );
+  const isTaken = peers.some((peer) => formatAddress(parseAddress(peer.address)) === address);
+  return address === undefined || isTaken ? undefined : parseAddress(address);
 }
 
 function primaryBackupServer(flags: ServeFlags, terminal: Terminal): ConfiguredServer {

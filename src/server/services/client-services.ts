@@ -117,13 +117,32 @@ export async function serveClientServices(
     monitoring.metricsPage({ replica, tls, watches: watches?.count }),
   );
   access?.file.watch();
-  return serveReflectionAndHealth(server, [
-    keyValueService,
-    inspectService,
-    'synod.snapshot.v1.SnapshotService',
-    'synod.members.v1.MembersService',
-    ...(offersEtcd ? [...etcdServices, ...etcdOperatorServices] : []),
-  ]);
+  return serveReflectionAndHealth(server, clientServicesOf(engine));
+}
+
+const clientServicesOf = (engine: ReplicaStatus['engine']): string[] => [
+  keyValueService,
+  inspectService,
+  'synod.snapshot.v1.SnapshotService',
+  'synod.members.v1.MembersService',
+  ...(engine === 'primary-backup' ? [] : [...etcdServices, ...etcdOperatorServices]),
+];
+
+/**
+ * Adds the services of `clientServer` to the server for peers, with reflection and health for both kinds. The caller publishes the
+ * health of the client services.
+ */
+export async function shareClientServices(
+  peerServer: Server,
+  peerServices: readonly string[],
+  clientServer: Server,
+  replica: ServiceBackend,
+): Promise<Health> {
+  const services = new Set([...clientServicesOf(replica.status().engine), ...peerServices]);
+  const health = await serveReflectionAndHealth(peerServer, [...services]);
+  for (const service of peerServices) health.setStatus(service, 'SERVING');
+  peerServer.include(clientServer);
+  return health;
 }
 
 /**

@@ -90,11 +90,11 @@ export function watchHealth(
   return () => timer?.cancel();
 }
 
-/** Publishes the replica's status in the health service. Returns a function that stops the updates. */
+/** Publishes the replica's status in the health services. Returns a function that stops the updates. */
 export function publishHealth(
   replica: Pick<ServiceBackend, 'serving'>,
   intervalMs: number,
-  health: Health,
+  healths: readonly Health[],
   logger: Logger,
 ): () => void {
   let hasServed = false;
@@ -103,7 +103,8 @@ export function publishHealth(
     intervalMs,
     () => replica.serving,
     (status) => {
-      for (const service of ['', keyValueService]) health.setStatus(service, status);
+      for (const health of healths)
+        for (const service of ['', keyValueService]) health.setStatus(service, status);
       // The end of an outage has the level of its start, so that a log never shows only the start.
       if (status === 'SERVING' && hasServed) logger.warn('serving', 'serving clients again');
       else if (status === 'SERVING') logger.info('serving', 'serving clients');
