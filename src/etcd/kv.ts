@@ -118,7 +118,7 @@ export class KeyValueApi {
     if (refusal !== undefined) throw refusalError(refusal);
     const selection = new Selection(request);
     await visitRange(store, range, at, this.clock, (version) => selection.add(version));
-    return { ...selection.finish(), header: this.#headers.encodedAt(revision), keysOnly: request.keysOnly };
+    return { ...selection.finish(), header: this.#headers.encodedAt(revision) };
   }
 
   /** Returns an encoded PutResponse. */

@@ -36,7 +36,6 @@ const partBytes = 64 * 1024;
 export interface RangeReply extends Selected {
   /** Encoded. */
   readonly header: Uint8Array;
-  readonly keysOnly: boolean;
 }
 
 /** An encoded message, whose parts are produced when they are sent. */

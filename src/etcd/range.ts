@@ -50,7 +50,9 @@ export function checkRange({ key, sortOrder, sortTarget }: RangeRequest): void {
 /** @throws CallError */
 export function checkStreamedRange(request: RangeRequest): void {
   checkRange(request);
-  if (orderOf(request) !== undefined) throw requestErrors.streamOrder();
+  // As in etcd, a sort target without an order is accepted.
+  if (request.sortOrder !== SortOrder.NONE && orderOf(request) !== undefined)
+    throw requestErrors.streamOrder();
   if (filterOf(request) !== undefined) throw requestErrors.streamFilters();
 }
 
@@ -97,6 +99,8 @@ export interface Selected {
   readonly more: boolean;
   /** Keys in the range, before limit and filters. */
   readonly count: number;
+  /** Whether the response leaves out values and leases. */
+  readonly keysOnly: boolean;
 }
 
 /** Selects from the versions of a range, which must be added in order of their keys, what a request asks for. */
@@ -105,6 +109,8 @@ export class Selection {
   readonly #filter: ((version: Version) => boolean) | undefined;
   readonly #order: Order | undefined;
   readonly #countOnly: boolean;
+  readonly #keysOnly: boolean;
+  readonly #isSortedByValue: boolean;
   readonly #selected: Version[] = [];
   #count = 0;
 
@@ -113,6 +119,8 @@ export class Selection {
     this.#filter = filterOf(request);
     this.#order = orderOf(request);
     this.#countOnly = request.countOnly;
+    this.#keysOnly = request.keysOnly;
+    this.#isSortedByValue = request.sortTarget === SortTarget.VALUE;
   }
 
   add(version: Version): void {
@@ -127,7 +135,11 @@ export class Selection {
     const selected = this.#selected;
     if (this.#order !== undefined) selected.sort(this.#order);
     const more = selected.length > this.#limit;
-    return { versions: more ? selected.slice(0, this.#limit) : selected, more, count: this.#count };
+    const versions = more ? selected.slice(0, this.#limit) : selected;
+    const count = this.#count;
+    if (!this.#keysOnly || !this.#isSortedByValue) return { versions, more, count, keysOnly: this.#keysOnly };
+    // When etcd has to read the values to sort them, it returns the leases too.
+    return { versions: versions.map((version) => ({ ...version, value: '' })), more, count, keysOnly: false };
   }
 }
 

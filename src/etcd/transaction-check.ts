@@ -1,6 +1,6 @@
 import type { PutRequest, RequestOp, TxnRequest } from '../../gen/etcdserverpb/rpc.js';
-import { contains, type KeyRange } from '../mvcc/key-range.js';
-import type { Transaction, TransactionOperation } from '../mvcc/transaction.js';
+import { contains, unlimited, type KeyRange } from '../mvcc/key-range.js';
+import type { PutOperation, Transaction, TransactionOperation } from '../mvcc/transaction.js';
 import { requestErrors } from './errors.js';
 import { checkRange } from './range.js';
 
@@ -55,23 +55,33 @@ const hasSeveralOperations = (branch: readonly TransactionOperation[]): boolean 
 
 /** What the operations of a branch change, nested transactions included. */
 interface ChangedKeys {
-  readonly puts: Set<string>;
+  readonly puts: PutOperation[];
   readonly deletions: KeyRange[];
 }
 
-const isDeleted = (key: string, deletions: readonly KeyRange[]): boolean =>
-  deletions.some((range) => contains(range, key));
+/**
+ * etcd accepts a put into a deleted range that has no end, so a transaction can replace all keys. That does not extend to a put
+ * that keeps a value or a lease, because the deletion could remove them first.
+ */
+function isDeleted({ key, value, keepsLease }: PutOperation, deletions: readonly KeyRange[]): boolean {
+  const needsKey = value === undefined || keepsLease;
+  return deletions.some((range) => contains(range, key) && (needsKey || range.end !== unlimited));
+}
 
 /**
  * All changes of a transaction have one revision, so a key may be put once, and not be deleted too. Branches that exclude each
  * other may put the same key. Deletions may overlap.
  */
 function checkKeys(operations: readonly TransactionOperation[]): ChangedKeys {
-  const puts = new Set<string>();
+  const puts: PutOperation[] = [];
+  const keys = new Set<string>();
   const deletions: KeyRange[] = [];
-  const addPut = (key: string, isInOtherBranch = false) => {
-    if ((puts.has(key) && !isInOtherBranch) || isDeleted(key, deletions)) throw requestErrors.duplicateKey();
-    puts.add(key);
+  /** @param added the puts of one operation, which have been checked against each other */
+  const addPuts = (added: readonly PutOperation[]): void => {
+    if (added.some((put) => keys.has(put.key) || isDeleted(put, deletions)))
+      throw requestErrors.duplicateKey();
+    for (const { key } of added) keys.add(key);
+    puts.push(...added);
   };
   for (const operation of operations) if (operation.kind === 'delete') deletions.push(operation.range);
   for (const operation of operations) {
@@ -80,10 +90,9 @@ function checkKeys(operations: readonly TransactionOperation[]): ChangedKeys {
       checkKeys(operation.transaction.success),
       checkKeys(operation.transaction.failure),
     ];
-    for (const key of success.puts) addPut(key);
-    for (const key of failure.puts) addPut(key, success.puts.has(key));
+    addPuts([...success.puts, ...failure.puts]);
     deletions.push(...success.deletions, ...failure.deletions);
   }
-  for (const operation of operations) if (operation.kind === 'put') addPut(operation.key);
+  for (const operation of operations) if (operation.kind === 'put') addPuts([operation]);
   return { puts, deletions };
 }

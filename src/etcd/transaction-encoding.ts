@@ -89,7 +89,7 @@ function responseField(operation: RequestOp | undefined, reply: OperationReply):
       const selected = select(request.value, versions);
       return messageField(tags.response.range, [
         header,
-        ...keyValues(tags.range.kvs, selected.versions, request.value.keysOnly),
+        ...keyValues(tags.range.kvs, selected.versions, selected.keysOnly),
         numberField(tags.range.more, Number(selected.more)),
         numberField(tags.range.count, selected.count),
       ]);

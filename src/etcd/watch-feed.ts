@@ -33,6 +33,13 @@ interface Batch {
 const batchLimitRevisions = 1000;
 const batchLimitBytes = 1024 * 1024;
 
+/** If a transaction put a key and then deleted it, the event of the deletion has the version before the transaction, as in etcd. */
+function watchedEvent(store: VersionedStore, event: StoreEvent): StoreEvent {
+  const { change, before } = event;
+  if (before?.modRevision !== change.modRevision) return event;
+  return { change, before: store.get(change.key, { revision: change.modRevision - 1 }) };
+}
+
 /** Reads the history once for all of its watchers. */
 class HistoryReader {
   readonly watchers = new Set<Watcher>();
@@ -64,7 +71,8 @@ class HistoryReader {
   /** Reads on for a slice of time. Returns whether the watchers have received everything. */
   advance(store: VersionedStore, slices: TimeSlices): boolean {
     if (this.#revision < store.historyRevision) this.#skipCompacted(store);
-    for (const event of store.changes(this.#revision, this.#skipped)) {
+    for (const stored of store.changes(this.#revision, this.#skipped)) {
+      const event = watchedEvent(store, stored);
       const { key, modRevision, index } = event.change;
       [this.#revision, this.#skipped] = [modRevision, index + 1];
       let isOver = slices.isOver();

@@ -94,6 +94,8 @@ export class WatchStream {
   readonly #watches = new Map<bigint, Watch>();
   /** Watches with events that the client could not take. */
   readonly #held = new Set<Watch>();
+  /** As in etcd, the id of a watch that ended by a compaction stays in use until the client cancels it. */
+  readonly #compactedIds = new Set<bigint>();
   #unsentBytes = 0;
   #nextId = 0n;
   #progressTimer: Timer | undefined;
@@ -109,8 +111,11 @@ export class WatchStream {
         this.#create(requestUnion.value);
         return;
       case 'cancelRequest': {
-        const watch = this.#watches.get(requestUnion.value.watchId);
+        const { watchId } = requestUnion.value;
+        const watch = this.#watches.get(watchId);
         if (watch !== undefined) this.#cancel(watch, {});
+        else if (this.#compactedIds.delete(watchId))
+          this.#send(this.api.store.revision, { watchId, canceled: true });
         return;
       }
       case 'progressRequest':
@@ -170,7 +175,7 @@ export class WatchStream {
     const denial = this.#denialOf(range);
     if (denial !== undefined) return denial;
     if (end !== undefined && end !== unlimited && key >= end) return 'mvcc: watcher range is empty';
-    return watchId !== 0n && this.#watches.has(watchId)
+    return watchId !== 0n && this.#isInUse(watchId)
       ? 'mvcc: duplicate watch ID provided on the WatchStream'
       : undefined;
   }
@@ -185,8 +190,12 @@ export class WatchStream {
     }
   }
 
+  #isInUse(id: bigint): boolean {
+    return this.#watches.has(id) || this.#compactedIds.has(id);
+  }
+
   #freeId(): bigint {
-    while (this.#watches.has(this.#nextId)) this.#nextId += 1n;
+    while (this.#isInUse(this.#nextId)) this.#nextId += 1n;
     this.#nextId += 1n;
     return this.#nextId - 1n;
   }
@@ -195,6 +204,7 @@ export class WatchStream {
     this.api.feed.delete(watch);
     this.#held.delete(watch);
     if (this.#watches.delete(watch.id)) this.api.count -= 1;
+    if (why.compactRevision !== undefined) this.#compactedIds.add(watch.id);
     const revision = why.compactRevision === undefined ? this.api.store.revision : 0;
     this.#send(revision, { watchId: watch.id, canceled: true, ...why });
   }

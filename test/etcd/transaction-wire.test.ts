@@ -38,8 +38,8 @@ function messageOf(request: TxnRequest, revision: number, reply: TransactionRepl
     const before = versions.map((version) => keyValueOf(version));
     switch (operation.$case) {
       case 'requestRange': {
-        const { more, count, versions: selected } = select(operation.value, versions);
-        const kvs = selected.map((version) => keyValueOf(version, operation.value.keysOnly));
+        const { more, count, keysOnly, versions: selected } = select(operation.value, versions);
+        const kvs = selected.map((version) => keyValueOf(version, keysOnly));
         const value = { header: header(seen), kvs, more, count: BigInt(count) };
         return { response: { $case: 'responseRange', value } };
       }

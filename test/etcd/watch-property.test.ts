@@ -96,7 +96,16 @@ class CheckedClient {
   }
 
   #expected({ range, first }: Known): readonly ReferenceEvent[] {
-    return this.reference.events.filter(({ revision, key }) => revision >= first && isInRange(key, range));
+    const events = this.reference.events.filter(
+      ({ revision, key }) => revision >= first && isInRange(key, range),
+    );
+    // A deletion has the version from before its transaction, also if that has put the key.
+    return events.map((event) => {
+      const firstChange = events.find(
+        ({ revision, key }) => revision === event.revision && key === event.key,
+      )!;
+      return event.after === undefined ? { ...event, before: firstChange.before } : event;
+    });
   }
 
   /** Nothing up to a revision is missing. */

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import { WatchCreateRequest_FilterType as FilterType } from '../../gen/etcdserverpb/rpc.js';
 import { permissionDenied } from '../../src/access/access-control.js';
+import { transactionOf } from '../../src/etcd/transaction-wire.js';
 import { defaultWatchSettings } from '../../src/etcd/watch.js';
 import { oneKey, withPrefix } from '../../src/mvcc/key-range.js';
+import { puts, removes, txn } from './etcd-client.js';
 import { summary, WatchedStore, type WatchingClient } from './watched-store.js';
 
 const everything = { key: '\0', end: '\0' };
@@ -74,6 +76,34 @@ describe('a watch', () => {
       { revision: 0, canceled: true, compactRevision: 3 },
       { revision: 4, created: true, watchId: 1 },
       { revision: 4, watchId: 1, events: ['3 k', '4 k=2'] },
+    ]);
+  });
+
+  it('that ended by a compaction keeps its id until the client cancels it', () => {
+    store.compact(store.put(['k', '1']));
+    client.create(oneKey('k'), { startRevision: 1n, watchId: 1n });
+    received();
+    for (const watchId of [1n, 0n, 0n]) client.create(oneKey('k'), { watchId });
+    client.cancel(1n);
+    client.cancel(1n);
+    client.create(oneKey('k'), { watchId: 1n });
+    const cancelReason = 'mvcc: duplicate watch ID provided on the WatchStream';
+    expect(received()).to.deep.equal([
+      { revision: 2, created: true, canceled: true, watchId: -1, cancelReason },
+      { revision: 2, created: true },
+      { revision: 2, created: true, watchId: 2 },
+      { revision: 2, canceled: true, watchId: 1 },
+      { revision: 2, created: true, watchId: 1 },
+    ]);
+  });
+
+  it('receives a deletion with the version from before its transaction', () => {
+    store.put(['k1', 'old']);
+    client.create(withPrefix('k'), { prevKv: true });
+    const success = [puts('k1', 'new'), puts('k2', 'new'), removes('k', '\0')];
+    store.run({ kind: 'transaction', transaction: transactionOf(txn([], success)) });
+    expect(received().slice(1)).to.deep.equal([
+      { revision: 3, events: ['3 k1=new was old', '3 k2=new', '3 k1 was old', '3 k2'] },
     ]);
   });
 

@@ -75,7 +75,7 @@ const { transaction: anyTransaction } = fc.letrec<{
   }),
 }));
 
-/** Every key changed at most once, as the service demands of a transaction. */
+/** The service lets a transaction put a key once. It accepts some that also delete the key, unless the put keeps a part of it. */
 function isValid(transaction: Transaction): boolean {
   const branch = (list: readonly TransactionOperation[]): boolean => {
     const flat = list.flatMap(function flatten(operation): TransactionOperation[] {
@@ -83,10 +83,13 @@ function isValid(transaction: Transaction): boolean {
         ? [...operation.transaction.success, ...operation.transaction.failure].flatMap(flatten)
         : [operation];
     });
-    const puts = flat.flatMap((operation) => (operation.kind === 'put' ? [operation.key] : []));
+    const puts = flat.flatMap((operation) => (operation.kind === 'put' ? [operation] : []));
     const isDeleted = (key: string) =>
       flat.some((operation) => operation.kind === 'delete' && isInRange(key, operation.range));
-    return new Set(puts).size === puts.length && !puts.some(isDeleted);
+    const losesKey = puts.some(
+      ({ key, value, keepsLease }) => (value === undefined || keepsLease) && isDeleted(key),
+    );
+    return new Set(puts.map(({ key }) => key)).size === puts.length && !losesKey;
   };
   return branch(transaction.success) && branch(transaction.failure);
 }
