@@ -20,6 +20,8 @@ import {
   RangeRequest_SortTarget as SortTarget,
   type Compare,
   type DeleteRangeRequest,
+  type LeaseKeepAliveRequest,
+  type LeaseKeepAliveResponse,
   type PutRequest,
   type RangeRequest,
   type RequestOp,
@@ -36,6 +38,9 @@ export class EtcdClient {
   readonly txn;
   readonly compact;
   readonly leaseGrant;
+  readonly leaseRevoke;
+  readonly leaseTimeToLive;
+  readonly leaseLeases;
   readonly status;
   readonly alarm;
   readonly defragment;
@@ -66,6 +71,9 @@ export class EtcdClient {
     this.txn = this.#unary(KVService.txn);
     this.compact = this.#unary(KVService.compact);
     this.leaseGrant = this.#unary(LeaseService.leaseGrant);
+    this.leaseRevoke = this.#unary(LeaseService.leaseRevoke);
+    this.leaseTimeToLive = this.#unary(LeaseService.leaseTimeToLive);
+    this.leaseLeases = this.#unary(LeaseService.leaseLeases);
     this.status = this.#unary(MaintenanceService.status);
     this.alarm = this.#unary(MaintenanceService.alarm);
     this.defragment = this.#unary(MaintenanceService.defragment);
@@ -105,6 +113,25 @@ export class EtcdClient {
     const metadata = this.#metadata();
     metadata.set('hasleader', 'true');
     return this.#channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
+  }
+
+  /** Sends the requests on one stream, ends it, and returns all responses. */
+  async leaseKeepAlive(requests: readonly LeaseKeepAliveRequest[]): Promise<LeaseKeepAliveResponse[]> {
+    const { path, requestSerialize, responseDeserialize } = LeaseService.leaseKeepAlive;
+    const call = this.#channel.makeBidiStreamRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      this.#metadata(),
+      {
+        deadline: Date.now() + callLimitMs,
+      },
+    );
+    for (const request of requests) call.write(request);
+    call.end();
+    const responses: LeaseKeepAliveResponse[] = [];
+    for await (const response of call as AsyncIterable<LeaseKeepAliveResponse>) responses.push(response);
+    return responses;
   }
 
   close(): void {
