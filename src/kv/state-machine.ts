@@ -112,6 +112,8 @@ export interface KeyValueStateOptions {
   readonly members?: readonly Member[];
   /** For tests: a shorter distance from a change of the members to its first slot, the same on all replicas. */
   readonly changeDistanceSlots?: number;
+  /** For tests: fewer fragments in each chunk of a snapshot, so that a small state has several. */
+  readonly chunkLimitFragments?: number | undefined;
   /** Called at each checkpoint with the digest after `slot`. */
   readonly onCheckpoint?: (slot: Slot, digest: Uint8Array) => void;
   readonly checkpointIntervalSlots?: number;
@@ -233,6 +235,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       store: this.#store instanceof VersionedTexts ? this.#store.versions.view() : this.#store.view(),
       sessions: this.#sessions.view(),
       requests: this.#requests.view(),
+      chunkLimitFragments: this.#options.chunkLimitFragments,
     });
   }
 

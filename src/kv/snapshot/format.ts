@@ -82,6 +82,8 @@ export type ChunkContent =
   | { readonly kind: 'entries'; readonly entries: readonly EntryFragment[] }
   | { readonly kind: 'leases'; readonly leases: readonly Lease[] }
   | VersionsContent
+  /** Leading bytes of the key of the next version, which has only the rest. */
+  | { readonly kind: 'key-start'; readonly text: string }
   | { readonly kind: 'footer'; readonly checksum: Uint8Array };
 
 export class InvalidSnapshot extends Error {

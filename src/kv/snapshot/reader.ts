@@ -1,7 +1,8 @@
 import type { Lease } from '../../mvcc/leases.js';
-import { appendBytes, versionOf, type Version } from '../../mvcc/version.js';
+import { appendBytes, hashBytes, versionOf, type Version } from '../../mvcc/version.js';
 import { appendText, hashText, type HashedText } from '../hashed-text.js';
 import { keyLimitBytes, storeOperationLimitBytes, valueLimitBytes } from '../limits.js';
+import type { WriteResult } from '../operation.js';
 import { recordedReply, resultText } from '../session-entry.js';
 import type { RecordedRequest } from '../recent-requests.js';
 import type { RestoredSession } from '../sessions.js';
@@ -64,6 +65,8 @@ export class SnapshotReader {
   #request: PartialRequest | undefined;
   #entry: EntryFragment | undefined;
   #version: VersionFragment | undefined;
+  /** Leading bytes of the key of `#version`, or of the next version if there is none. */
+  #keyStart = '';
   /** Sequence of the last request. */
   #lastRequest = 0;
   #sessionCount = 0;
@@ -97,9 +100,23 @@ export class SnapshotReader {
   }
 
   #takeContent(header: SnapshotHeader, section: Section, chunk: ChunkContent): void {
+    const awaitsVersion = this.#keyStart !== '' && this.#version === undefined;
+    check(
+      !awaitsVersion || chunk.kind === 'key-start' || 'versions' in chunk,
+      () => `${chunk.kind} after the start of a key`,
+    );
     switch (chunk.kind) {
       case 'header':
         throw new InvalidSnapshot('it has a second header');
+      case 'key-start':
+        check(
+          chunk.text !== '' && header.revisions !== undefined,
+          () => 'a chunk is empty or of another format',
+        );
+        this.#endSection(section);
+        this.#keyStart += chunk.text;
+        checkText('key', this.#keyStart.length, storeOperationLimitBytes);
+        return;
       case 'footer':
         this.#endSection(section);
         this.#checkCounts(header);
@@ -155,10 +172,9 @@ export class SnapshotReader {
     let mayContinue = true;
     for (const fragment of versions) {
       const before = this.#version;
-      if (mayContinue && before?.modRevision === fragment.modRevision && before.index === fragment.index) {
-        const { key, value } = fragment;
-        check(value.text !== '' && before.key.text === key.text, () => 'the fragments of a version differ');
-        this.#version = { ...before, value: appendBytes(before.value, value.text) };
+      if (mayContinue && before !== undefined && isSameVersion(before, fragment)) {
+        check(fragment.value.text !== '', () => 'a version continues with nothing');
+        this.#version = { ...before, value: appendBytes(before.value, fragment.value.text) };
       } else {
         this.#endVersion(kind);
         this.#version = fragment;
@@ -170,11 +186,14 @@ export class SnapshotReader {
 
   #endVersion(kind: VersionsContent['kind']): void {
     if (this.#version === undefined) return;
-    const { key, value, modRevision, index, version, age, lease } = this.#version;
+    const { value, modRevision, index, version, age, lease } = this.#version;
+    const key =
+      this.#keyStart === '' ? this.#version.key : hashBytes(this.#keyStart + this.#version.key.text);
     checkText('key', key.text.length, storeOperationLimitBytes);
     checkText('value', value.text.length, storeOperationLimitBytes);
     const createRevision = version === 0 ? 0 : modRevision - age;
     this.#version = undefined;
+    this.#keyStart = '';
     this.sink.version(
       kind,
       versionOf(key.text, key, value, createRevision, modRevision, index, version, lease),
@@ -287,6 +306,10 @@ export class SnapshotReader {
   }
 }
 
+/** Revision and index do not identify a version: they are equal for all keys that were converted to state version 4. */
+const isSameVersion = (one: VersionFragment, other: VersionFragment): boolean =>
+  one.modRevision === other.modRevision && one.index === other.index && one.key.text === other.key.text;
+
 const checkText = (name: string, bytes: number, limitBytes: number): void =>
   check(bytes <= limitBytes, () => `it has a ${name} of ${bytes} bytes; the limit is ${limitBytes}`);
 
@@ -303,12 +326,22 @@ function takeReply(header: SnapshotHeader, session: PartialSession, reply: Reply
 
 /** Appends to a reply whose text began in the preceding chunk. */
 function continueReply(reply: PartialReply, { result }: ReplyFragment): PartialReply {
-  const { sequence, text: before } = reply;
-  check(
-    result.kind === 'put-hash' && result.previousValue !== '',
-    () => `the reply to sequence ${sequence} continues with no text`,
-  );
-  const text = appendText(before, resultText(result));
-  checkText('reply', text.bytes, valueLimitBytes);
-  return { ...reply, result: { kind: 'put-hash', previousValue: text.text }, text };
+  const joined = joinResults(reply.result, result);
+  if (joined === undefined)
+    throw new InvalidSnapshot(`the reply to sequence ${reply.sequence} continues with no text`);
+  const text = appendText(reply.text, resultText(joined).slice(reply.text.text.length));
+  // PutHash also returns values that were written through the etcd API.
+  checkText('reply', text.bytes, storeOperationLimitBytes);
+  return { ...reply, result: joined, text };
+}
+
+/** Returns undefined unless `rest` adds something to `start`. */
+function joinResults(start: WriteResult, rest: WriteResult): WriteResult | undefined {
+  if (start.kind === 'put-hash' && rest.kind === 'put-hash' && rest.previousValue !== '')
+    return { kind: 'put-hash', previousValue: start.previousValue + rest.previousValue };
+  if (start.kind !== 'stored' || rest.kind !== 'stored') return undefined;
+  const [first, second] = [start.outcome, rest.outcome];
+  if (typeof first === 'string' || typeof second === 'string' || second.succeeded.length === 0)
+    return undefined;
+  return { kind: 'stored', outcome: { ...first, succeeded: first.succeeded.concat(second.succeeded) } };
 }

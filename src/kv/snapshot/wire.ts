@@ -168,6 +168,8 @@ function contentToWire(content: ChunkContent): ChunkMessage['kind'] {
     case 'newest':
     case 'superseded':
       return { $case: content.kind, value: { versions: content.versions.map(versionToWire) } };
+    case 'key-start':
+      return { $case: 'keyStart', value: Buffer.from(content.text, 'latin1') };
     case 'footer':
       return { $case: 'closing', value: { digest: Buffer.from(content.checksum) } };
   }
@@ -199,6 +201,8 @@ function contentFromWire(kind: ChunkMessage['kind']): ChunkContent {
     case 'newest':
     case 'superseded':
       return { kind: kind.$case, versions: kind.value.versions.map(versionFromWire) };
+    case 'keyStart':
+      return { kind: 'key-start', text: kind.value.toString('latin1') };
     case 'closing':
       return { kind: 'footer', checksum: kind.value.digest };
     case undefined:

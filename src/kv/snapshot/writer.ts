@@ -1,186 +1,36 @@
-import { hashLease, type Lease, type LeasesView } from '../../mvcc/leases.js';
+import { hashLease, type Lease } from '../../mvcc/leases.js';
 import type { StoreView } from '../../mvcc/store.js';
-import { isTombstone, noBytes, valueOf, type HashedBytes, type Version } from '../../mvcc/version.js';
+import type { Version } from '../../mvcc/version.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import { foundedBy, type Membership } from '../../replicated-log/membership.js';
 import type { StateSnapshot } from '../../replicated-log/state-machine.js';
 import { digestOf } from '../digest.js';
 import { hash64Bytes, Hasher, HashSum } from '../../runtime/hash.js';
-import { hashText, sliceEnd } from '../hashed-text.js';
-import { requestIdLimitBytes, type SessionParameters } from '../limits.js';
-import { SessionEntry, type RecordedReply } from '../session-entry.js';
-import type { RestoredSession, SessionsView } from '../sessions.js';
-import { RecentRequests, type RecordedRequest, type RequestsView } from '../recent-requests.js';
-import { entryHash, type EntriesView } from '../store.js';
+import type { SessionParameters } from '../limits.js';
+import { SessionEntry } from '../session-entry.js';
+import type { RestoredSession } from '../sessions.js';
+import { RecentRequests, type RecordedRequest } from '../recent-requests.js';
+import { entryHash } from '../store.js';
+import { contentChunks, type StateContent } from './chunks.js';
 import {
   formatVersionOf,
-  chunkLimitBytes,
   type EntryFragment,
   type SnapshotHeader,
   type ChunkContent,
-  type ReplyFragment,
-  type RequestFragment,
-  type SessionFragment,
   type StoreHeader,
-  type VersionFragment,
   type VersionsContent,
 } from './format.js';
 import { SnapshotReader, type SnapshotSink } from './reader.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 
 /** An immutable view of the whole state. */
-export interface StateView {
+export interface StateView extends StateContent {
   readonly through: Slot | undefined;
   readonly stateVersion: number;
   readonly membership: Membership;
   readonly sessionParameters: SessionParameters;
-  /** `StoreView` from state version 4 on. */
-  readonly store: EntriesView | StoreView;
-  readonly sessions: SessionsView;
-  readonly requests: RequestsView;
-}
-
-/** Upper bounds of the encoded size of a fragment without its texts. */
-const entryOverheadBytes = 16;
-const versionOverheadBytes = 64;
-const leaseBytes = 32;
-const sessionOverheadBytes = 40;
-const replyOverheadBytes = 32;
-const requestOverheadBytes = 8 + requestIdLimitBytes;
-/** Limit of the fragments in a chunk, which has a few bytes of its own. */
-const contentLimitBytes = chunkLimitBytes - 16;
-/** Bounds the time to encode or decode a chunk of small fragments. */
-const fragmentsLimit = 1024;
-
-interface Sized<Item> {
-  readonly item: Item;
-  readonly bytes: number;
-}
-
-/** Groups items into chunks, in order and as few as possible. */
-function* pack<Item>(items: Iterable<Sized<Item>>): Generator<Item[]> {
-  let chunk: Item[] = [];
-  let chunkBytes = 0;
-  for (const { item, bytes } of items) {
-    if (chunk.length === fragmentsLimit || (chunk.length > 0 && chunkBytes + bytes > contentLimitBytes)) {
-      yield chunk;
-      chunk = [];
-      chunkBytes = 0;
-    }
-    chunk.push(item);
-    chunkBytes += bytes;
-  }
-  if (chunk.length > 0) yield chunk;
-}
-
-function* slices(text: string, limitBytes: number): Generator<Sized<string>> {
-  for (let start = 0; start < text.length;) {
-    const end = sliceEnd(text, start, limitBytes);
-    const item = text.slice(start, end);
-    yield { item, bytes: Buffer.byteLength(item, 'utf8') };
-    start = end;
-  }
-}
-
-function* entryFragments(entries: EntriesView): Generator<Sized<EntryFragment>> {
-  for (const [name, value] of entries.entries()) {
-    const key = hashText(name);
-    const overhead = entryOverheadBytes + key.bytes;
-    if (overhead + value.bytes <= contentLimitBytes) {
-      yield { item: { key, value }, bytes: overhead + value.bytes };
-      continue;
-    }
-    for (const slice of slices(value.text, contentLimitBytes - overhead)) {
-      yield { item: { key, value: hashText(slice.item) }, bytes: overhead + slice.bytes };
-    }
-  }
-}
-
-const versionFragmentOf = (version: Version, value: HashedBytes): VersionFragment => ({
-  key: { text: version.key, first: noBytes.first, second: noBytes.second },
-  value,
-  modRevision: version.modRevision,
-  index: version.index,
-  version: version.version,
-  age: isTombstone(version) ? 0 : version.modRevision - version.createRevision,
-  lease: version.lease,
-});
-
-function* versionFragments(versions: Iterable<Version>): Generator<Sized<VersionFragment>> {
-  for (const version of versions) {
-    const overhead = versionOverheadBytes + version.key.length;
-    const { length } = version.value;
-    const limitBytes = contentLimitBytes - overhead;
-    if (length <= limitBytes) {
-      yield { item: versionFragmentOf(version, valueOf(version)), bytes: overhead + length };
-      continue;
-    }
-    for (let start = 0; start < length; start += limitBytes) {
-      const text = version.value.slice(start, start + limitBytes);
-      yield { item: versionFragmentOf(version, { ...noBytes, text }), bytes: overhead + text.length };
-    }
-  }
-}
-
-function* replyFragments({
-  sequence,
-  result,
-  text,
-  writeHash,
-}: RecordedReply): Generator<Sized<ReplyFragment>> {
-  const limitBytes = contentLimitBytes - sessionOverheadBytes - requestOverheadBytes - replyOverheadBytes;
-  if (result.kind !== 'put-hash' || text.bytes <= limitBytes) {
-    yield { item: { sequence, result, writeHash }, bytes: replyOverheadBytes + text.bytes };
-    return;
-  }
-  for (const { item: previousValue, bytes } of slices(result.previousValue, limitBytes)) {
-    yield {
-      item: { sequence, result: { kind: 'put-hash', previousValue }, writeHash },
-      bytes: replyOverheadBytes + bytes,
-    };
-  }
-}
-
-function* sessionFragments(sessions: SessionsView): Generator<Sized<SessionFragment>> {
-  for (const entry of sessions.entries()) {
-    const { id, acknowledgedThrough, usedAt } = entry;
-    let replies: ReplyFragment[] = [];
-    let fragmentBytes = sessionOverheadBytes;
-    for (const reply of entry.replies()) {
-      for (const { item, bytes } of replyFragments(reply)) {
-        if (fragmentBytes + bytes > contentLimitBytes) {
-          yield { item: { id, acknowledgedThrough, usedAt, replies }, bytes: fragmentBytes };
-          replies = [];
-          fragmentBytes = sessionOverheadBytes;
-        }
-        replies.push(item);
-        fragmentBytes += bytes;
-      }
-    }
-    yield { item: { id, acknowledgedThrough, usedAt, replies }, bytes: fragmentBytes };
-  }
-}
-
-function* requestFragments({ requests }: RequestsView): Generator<Sized<RequestFragment>> {
-  for (const { id, reply } of requests)
-    for (const { item, bytes } of replyFragments(reply))
-      yield { item: { id, reply: item }, bytes: bytes + requestOverheadBytes };
-}
-
-function* contentChunks({ sessions, requests, store }: StateView): Generator<ChunkContent> {
-  for (const fragments of pack(sessionFragments(sessions))) yield { kind: 'sessions', sessions: fragments };
-  for (const fragments of pack(requestFragments(requests))) yield { kind: 'requests', requests: fragments };
-  if ('entries' in store) {
-    for (const fragments of pack(entryFragments(store))) yield { kind: 'entries', entries: fragments };
-    return;
-  }
-  for (const leases of pack(sizedLeases(store.leases))) yield { kind: 'leases', leases };
-  for (const kind of ['newest', 'superseded'] as const)
-    for (const versions of pack(versionFragments(store[kind]()))) yield { kind, versions };
-}
-
-function* sizedLeases(leases: LeasesView): Generator<Sized<Lease>> {
-  for (const item of leases.entries()) yield { item, bytes: leaseBytes };
+  /** Default 1,024. */
+  readonly chunkLimitFragments?: number | undefined;
 }
 
 const revisionsOf = (store: StoreView): StoreHeader => ({
@@ -286,7 +136,7 @@ function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array
     return chunk;
   };
   yield encode({ kind: 'header', header: headerOf(view) });
-  for (const content of contentChunks(view)) yield encode(content);
+  for (const content of contentChunks(view, view.chunkLimitFragments)) yield encode(content);
   const footer = encode({ kind: 'footer', checksum: snapshotChecksum(digest, hash) });
   const recomputed = recomputation.digest();
   if (Buffer.compare(recomputed, digest) !== 0) {

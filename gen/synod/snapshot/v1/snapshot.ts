@@ -49,6 +49,12 @@ export interface Part {
     | { $case: "newest"; value: Versions }
     | { $case: "superseded"; value: Versions }
     | { $case: "requests"; value: Requests }
+    | //
+    /**
+     * Leading bytes of the key of the next version, if that key is too long to be repeated
+     * in each chunk. The version and its continuations have only the rest of the key.
+     */
+    { $case: "keyStart"; value: Buffer }
     | undefined;
 }
 
@@ -138,8 +144,9 @@ export interface Sessions {
 
 /**
  * Session is a session or a fragment of one. Replies that exceed a chunk continue
- * in the next chunks, which repeat the other fields. A previous value that exceeds
- * a chunk continues under the same sequence. Replies are ordered by sequence.
+ * in the next chunks, which repeat the other fields. A previous value, or the results
+ * of compares, that exceed a chunk continue under the same sequence. Replies are
+ * ordered by sequence.
  */
 export interface Session {
   clientId: number;
@@ -398,6 +405,9 @@ export const Part: MessageFns<Part> = {
       case "requests":
         Requests.encode(message.kind.value, writer.uint32(66).fork()).join();
         break;
+      case "keyStart":
+        writer.uint32(74).bytes(message.kind.value);
+        break;
     }
     return writer;
   },
@@ -477,6 +487,14 @@ export const Part: MessageFns<Part> = {
             }
 
             message.kind = { $case: "requests", value: Requests.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.kind = { $case: "keyStart", value: Buffer.from(reader.bytes()) };
             continue;
           }
         }
