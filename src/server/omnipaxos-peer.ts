@@ -1,4 +1,3 @@
-import { OmnipaxosPeer } from '../engines/omnipaxos/peer.js';
 import { omnipaxosJournal } from '../engines/omnipaxos/records.js';
 import { omnipaxosLink, serveOmnipaxosPeer } from '../engines/omnipaxos/service.js';
 import { realClock } from '../nodejs/clock.js';
@@ -6,6 +5,7 @@ import { realRandom } from '../nodejs/random.js';
 import { omnipaxosEngine } from '../replica/omnipaxos-engine.js';
 import type { Slot } from '../replicated-log/ids.js';
 import { defaultElectionTimeoutMs } from './defaults.js';
+import { OmnipaxosPeer } from './deprecated/omnipaxos-peer.js';
 import { checkPositive } from './members.js';
 import {
   startStandalonePeer,

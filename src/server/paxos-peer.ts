@@ -1,9 +1,9 @@
-import { PaxosPeer } from '../engines/paxos/peer.js';
 import { paxosJournal } from '../engines/paxos/records.js';
 import { paxosLink, servePaxosPeer } from '../engines/paxos/service.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { paxosEngine } from '../replica/paxos-engine.js';
+import { PaxosPeer } from './deprecated/paxos-peer.js';
 import {
   startStandalonePeer,
   type StandalonePeerOptions,
@@ -35,7 +35,7 @@ export type RunningPaxosPeer = RunningStandalonePeer<PaxosPeer>;
  */
 export function makePaxosPeer(options: PaxosPeerOptions): Promise<RunningPaxosPeer> {
   const { roundTimeoutMs } = options;
-  return startStandalonePeer(options, {
+  return startStandalonePeer<PaxosPeer>(options, {
     name: 'paxos-library',
     open: ({ registry, channels, journal, recovered, fatal }) =>
       new PaxosPeer({

@@ -45,7 +45,7 @@ export type ProposalOutcome =
   | { readonly kind: 'proposed'; readonly slot: Slot; readonly ballot: Ballot }
   | { readonly kind: 'not-leader'; readonly leader: ReplicaId | undefined }
   /** The next slot belongs to the next epoch. Its first leader will append the value. */
-  | { readonly kind: 'epoch-over' };
+  | { readonly kind: 'epoch-over'; readonly leader?: undefined };
 
 /** How long the decided index waits for entries to travel with, before followers receive it alone. */
 const decidedDelayMs = 5;
