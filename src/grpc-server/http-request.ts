@@ -4,6 +4,7 @@ import type { HeaderField } from './hpack.js';
 export interface HttpRequest {
   readonly method: string;
   readonly path: string;
+  readonly authority: string | undefined;
   /** All fields but pseudo-header fields, in order. */
   readonly fields: readonly HeaderField[];
   /** Undefined without `content-length`. */
@@ -41,5 +42,11 @@ export function parseRequest(fields: readonly HeaderField[]): HttpRequest | unde
   if (method === undefined || scheme === undefined || !path || !others.every(isValidField)) return undefined;
   const length = others.find(({ name }) => name === 'content-length')?.value;
   if (length !== undefined && !/^\d{1,15}$/.test(length)) return undefined;
-  return { method, path, fields: others, contentLength: length === undefined ? undefined : Number(length) };
+  return {
+    method,
+    path,
+    authority: pseudo.get(':authority'),
+    fields: others,
+    contentLength: length === undefined ? undefined : Number(length),
+  };
 }

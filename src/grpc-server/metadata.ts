@@ -7,7 +7,10 @@ const isBinary = (name: string): boolean => name.endsWith('-bin');
 const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 export class ReceivedMetadata implements RequestMetadata {
-  constructor(private readonly fields: readonly HeaderField[]) {}
+  constructor(
+    readonly fields: readonly HeaderField[],
+    readonly authority = '',
+  ) {}
 
   get(name: string): string | undefined {
     return isBinary(name) ? undefined : this.fields.find((field) => field.name === name)?.value;

@@ -173,7 +173,7 @@ export class GrpcServer {
     if (request === undefined)
       return this.failing({ code: statusCode.resourceExhausted, message: 'the metadata exceeds the limit' });
     const { method, path, fields, contentLength } = request;
-    const metadata = new ReceivedMetadata(fields);
+    const metadata = new ReceivedMetadata(fields, request.authority);
     const refusal = refuse(method, metadata.get('content-type'));
     if (refusal !== undefined) {
       const [status, text] = refusal;

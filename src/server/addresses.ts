@@ -22,6 +22,15 @@ export function peerAddressOf(clientAddress: string): string {
   );
 }
 
+/** Like `peerAddressOf`, but undefined if there is no such address. */
+export function peerAddressBeside(clientAddress: string): string | undefined {
+  try {
+    return peerAddressOf(clientAddress);
+  } catch {
+    return undefined;
+  }
+}
+
 /** The address for clients that belongs to a peer address, or undefined: the reverse of `peerAddressOf`. */
 export function clientAddressOf(peerAddress: string): string | undefined {
   const peer = parseAddress(peerAddress);

@@ -15,7 +15,7 @@ import { CallError, type CallReason } from '../rpc/call-error.js';
 import { unaryCall } from '../rpc/channel.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { ConnectionTls } from '../tls/connect.js';
-import { peerAddressOf } from './addresses.js';
+import { peerAddressBeside } from './addresses.js';
 import { openPeerChannel } from './peer-channel.js';
 
 /** No member of the cluster lets the replica join. */
@@ -160,14 +160,6 @@ async function askMember(
     return await ask(beside, request, tls).catch((other: unknown) => {
       throw isRefusal(other) || isUnimplemented(other) ? other : error;
     });
-  }
-}
-
-function peerAddressBeside(endpoint: string): string | undefined {
-  try {
-    return peerAddressOf(endpoint);
-  } catch {
-    return undefined;
   }
 }
 

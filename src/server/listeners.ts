@@ -1,4 +1,5 @@
-import { formatAddress, isWildcard, type Address } from '../rpc/address.js';
+import { formatAddress, isWildcard, parseAddress, type Address } from '../rpc/address.js';
+import { peerAddressBeside, peerAddressOf } from './addresses.js';
 import { OptionsError } from './members.js';
 import type { PeerTls, ServerTls } from './tls.js';
 
@@ -44,6 +45,34 @@ export function planListeners(
   throw new OptionsError(
     `with TLS or an access file, clients cannot share the peer address ${formatAddress(peers)}; set another address with --listen`,
   );
+}
+
+/** The addresses on which a primary/backup server listens. */
+export interface PrimaryBackupListeners {
+  readonly listen: string;
+  /** Equal to `listen` if the other servers have no listener of their own. */
+  readonly peerListen: string;
+  /** Whether the listener for clients also serves the other servers. */
+  readonly isShared: boolean;
+}
+
+/**
+ * Like `planListeners` for primary/backup, where the single address of the first release is now the one for clients.
+ * @throws RangeError if the listeners must be apart, and no peer address belongs to the one for clients
+ */
+export function planPrimaryBackupListeners(
+  given: {
+    readonly address: string;
+    readonly listen?: string | undefined;
+    readonly peerListen?: string | undefined;
+  },
+  protection: Protection,
+): PrimaryBackupListeners {
+  const { address, listen = address, peerListen } = given;
+  const isOwn = listen === address || covers(parseAddress(listen), parseAddress(address));
+  if (isProtected(protection) || !isOwn || (peerListen !== undefined && peerListen !== listen))
+    return { listen, peerListen: peerListen ?? peerAddressOf(listen), isShared: false };
+  return { listen, peerListen: peerListen ?? peerAddressBeside(listen) ?? listen, isShared: true };
 }
 
 /** Whether a listener on `listen` receives the connections to `address`. */

@@ -1,23 +1,23 @@
 import type { Client, Interceptor } from '@grpc/grpc-js';
-import type { InjectFault } from '../grpc-server/call.js';
 import { realClock } from '../nodejs/clock.js';
 import { engineJournal, piggybackPeerRecords } from '../replica/membership/membership-store.js';
 import { recordedPeers } from '../replica/membership/peer-records.js';
 import { replicaId, type ReplicaId } from '../replicated-log/ids.js';
 import { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { parseAddress } from '../rpc/address.js';
-import { Server } from '../rpc/server.js';
+import type { Server } from '../rpc/server.js';
 import { crashProcess } from '../runtime/errors.js';
 import type { Disk } from '../storage/disk.js';
 import type { Journal } from '../storage/journal.js';
 import type { LogRecord } from '../storage/wal/record.js';
 import type { RecoveredLog } from '../storage/wal/write-ahead-log.js';
+import { serverFactory, type IncomingCallOptions } from './interceptors/option.js';
 import { checkMembers, type MemberOption } from './members.js';
 import { openPeerChannel } from './peer-channel.js';
 import { openStorage, type ReplicaStorage } from './storage.js';
 
 /** Options of a Paxos or OmniPaxos peer without the key/value service. */
-export interface StandalonePeerOptions {
+export interface StandalonePeerOptions extends IncomingCallOptions {
   /** All members, this peer included. */
   readonly peers: readonly MemberOption[];
   /** This peer's own id. */
@@ -33,8 +33,6 @@ export interface StandalonePeerOptions {
   readonly onFailure?: (error: unknown) => void;
   /** For tests: intercepts disk access. */
   readonly wrapDisk?: (disk: Disk) => Disk;
-  /** For tests: loses or delays incoming calls. */
-  readonly injectFault?: InjectFault;
   /** Interceptors for requests to each peer. */
   readonly peerInterceptors?: (peer: number) => readonly Interceptor[];
 }
@@ -83,6 +81,7 @@ export async function startStandalonePeer<Peer extends ClosablePeer>(
 ): Promise<RunningStandalonePeer<Peer>> {
   const members = checkMembers(options.peers, options.me);
   const me = replicaId(options.me);
+  const newServer = await serverFactory(options);
   let peer: Peer | undefined;
   let hasFailed = false;
   const fatal = (error: unknown) => {
@@ -99,7 +98,7 @@ export async function startStandalonePeer<Peer extends ClosablePeer>(
   const channels = new Map(
     others.map(({ id, address }) => [id, openPeerChannel(address, options.peerInterceptors?.(id))]),
   );
-  const server = new Server(options.injectFault);
+  const server = newServer();
   const close = async () => {
     peer?.close();
     for (const channel of channels.values()) channel.close();

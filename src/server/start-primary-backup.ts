@@ -1,19 +1,21 @@
 import type { Interceptor } from '@grpc/grpc-js';
+import type { BackupLink } from '../engines/primary-backup/messages.js';
 import { backupLink, serveBackup } from '../engines/primary-backup/backup-service.js';
 import { serverIncarnation } from '../engines/primary-backup/ids.js';
 import { viewLink } from '../engines/primary-backup/view-service.js';
 import { openAccessControl } from '../access/access-control.js';
-import type { InjectFault } from '../grpc-server/call.js';
 import { defaultSessionParameters, type SessionParameters } from '../kv/limits.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { PrimaryBackupServer } from '../replica/primary-backup-server.js';
 import { formatAddress, parseAddress } from '../rpc/address.js';
-import { Server } from '../rpc/server.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
-import { peerAddressOf } from './addresses.js';
+import { peerAddressBeside, peerAddressOf } from './addresses.js';
 import { limitConnections } from './connection-limit.js';
 import { defaultPingIntervalMs } from './defaults.js';
+import { eitherLink } from './deprecated/single-address.js';
+import { hasInterceptors, serverFactory, type IncomingCallOptions } from './interceptors/option.js';
+import { isProtected, planPrimaryBackupListeners } from './listeners.js';
 import { checkPositive } from './members.js';
 import { Monitoring, type TracingOptions } from './monitoring/monitoring.js';
 import { openPeerChannel } from './peer-channel.js';
@@ -23,16 +25,19 @@ import {
   runningReplica,
   serveClientServices,
   serveOperatorServices,
+  sharePeerServices,
   type RunningReplica,
 } from './services/client-services.js';
 import { publishHealth } from './services/health.js';
 import { inspectService } from './services/inspect.js';
-import { openTls, type TlsOptions } from './tls.js';
+import { openTls, type ReplicaTls, type TlsOptions } from './tls.js';
 
-export interface StartPrimaryBackupOptions extends TlsOptions {
+const peerServices = ['synod.backup.v1.BackupService', inspectService];
+
+export interface StartPrimaryBackupOptions extends TlsOptions, IncomingCallOptions {
   /**
    * The address for clients, and the name in views: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. Other servers connect to the port
-   * 100 above it, or to the socket `PATH.peer`.
+   * 100 above it, or to the socket `PATH.peer`. Without TLS, `access` and other addresses to listen on, this address serves them too.
    */
   readonly address: string;
   /** The address to listen on for clients; default: `address`. */
@@ -59,8 +64,6 @@ export interface StartPrimaryBackupOptions extends TlsOptions {
   readonly trace?: (event: string) => void;
   /** Called when the server closes itself after a fatal error. */
   readonly onFailure?: (error: unknown) => void;
-  /** For tests: loses or delays incoming calls. */
-  readonly injectFault?: InjectFault;
   /** Interceptors for requests to other servers, and to the view service. */
   readonly peerInterceptors?: (address: string) => readonly Interceptor[];
   readonly viewInterceptors?: readonly Interceptor[];
@@ -78,21 +81,20 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
   const monitoring = new Monitoring(options);
   const access = await openAccessControl(options.access, logger);
   const tls = await openTls(options, logger);
+  const newServer = await serverFactory(options);
   const address = formatAddress(parseAddress(options.address));
-  const listen = options.listen ?? address;
-  const peerListen = options.peerListen ?? peerAddressOf(listen);
+  const { listen, peerListen, isShared } = planPrimaryBackupListeners(options, options);
   const viewService = formatAddress(parseAddress(options.viewService));
   const pingIntervalMs = checkPositive('pingIntervalMs', options.pingIntervalMs ?? defaultPingIntervalMs);
   const viewChannel = openPeerChannel(viewService, options.viewInterceptors, tls.toViewService);
   const replica = new PrimaryBackupServer({
     id: options.id ?? 0,
     address,
-    peerAddress: peerAddressOf(address),
+    peerAddress: isShared ? (peerAddressBeside(address) ?? address) : peerAddressOf(address),
     incarnation: serverIncarnation(realRandom.hex(32)),
     viewService,
     viewLink: viewLink(viewChannel),
-    openLink: (server) =>
-      backupLink(openPeerChannel(peerAddressOf(server), options.peerInterceptors?.(server), tls.toPeers)),
+    openLink: (server) => linkTo(server, options, tls),
     sessionParameters: options.sessionParameters ?? defaultSessionParameters,
     pingIntervalMs,
     roundTimeoutMs: checkPositive('roundTimeoutMs', options.roundTimeoutMs ?? 1000),
@@ -103,8 +105,8 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
     observer: monitoring.times,
     onFailure: (error) => options.onFailure?.(error),
   });
-  const clientServer = new Server(options.injectFault, access?.guard);
-  const peerServer = new Server(options.injectFault);
+  const clientServer = newServer(access?.guard);
+  const peerServer = newServer();
   limitConnections(clientServer, peerServer, logger);
   let stopHealth: (() => void) | undefined;
   const close = async () => {
@@ -117,13 +119,18 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
   };
   try {
     serveBackup(peerServer, replica.replica, handlerHooks(logger));
-    await serveOperatorServices(peerServer, ['synod.backup.v1.BackupService', inspectService]);
+    await serveOperatorServices(peerServer, peerServices);
     const health = await serveClientServices(clientServer, replica, logger, monitoring, access, tls, {
       peerServer,
+      isOff: hasInterceptors(options),
       channelTo: (peerAddress) => openPeerChannel(peerAddress, [], tls.toPeers),
     });
+    if (isShared) await sharePeerServices(clientServer, health, peerServer, peerServices);
     const listening = formatAddress(await clientServer.listen(parseAddress(listen), tls.clients));
-    const peerListening = formatAddress(await peerServer.listen(parseAddress(peerListen), tls.peers));
+    const peerListening =
+      isShared && peerListen === listen
+        ? listening
+        : formatAddress(await peerServer.listen(parseAddress(peerListen), tls.peers));
     stopHealth = publishHealth(replica, pingIntervalMs, [health], logger);
     replica.start();
     logger.info('listening', 'listening', { address: listening, peerAddress: peerListening, viewService });
@@ -132,4 +139,13 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
     await close();
     throw error;
   }
+}
+
+/** Opens the link to another server. @param server its name in views */
+function linkTo(server: string, options: StartPrimaryBackupOptions, tls: ReplicaTls): BackupLink {
+  const open = (address: string): BackupLink =>
+    backupLink(openPeerChannel(address, options.peerInterceptors?.(server), tls.toPeers));
+  const peerAddress = peerAddressBeside(server);
+  if (peerAddress === undefined) return open(server);
+  return isProtected(options) ? open(peerAddress) : eitherLink(open(peerAddress), () => open(server));
 }

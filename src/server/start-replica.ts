@@ -1,6 +1,5 @@
 import type { Interceptor } from '@grpc/grpc-js';
 import { openAccessControl } from '../access/access-control.js';
-import type { InjectFault } from '../grpc-server/call.js';
 import type { SessionParameters } from '../kv/limits.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
@@ -10,14 +9,16 @@ import type { ReadPath, ReplicaSettings } from '../replica/replica-options.js';
 import { defaultLogLimits } from '../replica/snapshots/compactor.js';
 import { replicaId } from '../replicated-log/ids.js';
 import { formatAddress, type Address } from '../rpc/address.js';
-import { Server } from '../rpc/server.js';
+import type { Server } from '../rpc/server.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import type { Disk } from '../storage/disk.js';
 import type { ConnectionTls } from '../tls/connect.js';
 import { freePortBeside, reachableAddress } from './addresses.js';
 import { limitConnections } from './connection-limit.js';
 import { defaultElectionTimeoutMs } from './defaults.js';
+import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';
+import { hasInterceptors, serverFactory, type IncomingCallOptions } from './interceptors/option.js';
 import { joinCluster, searchMembers } from './join.js';
 import { planListeners } from './listeners.js';
 import { checkAddress, checkMembers, checkPositive, type MemberOption } from './members.js';
@@ -64,7 +65,7 @@ export interface JoinClusterOptions extends ReplicaProcessOptions {
 }
 
 /** Options of every replica. */
-interface ReplicaProcessOptions extends TlsOptions {
+interface ReplicaProcessOptions extends TlsOptions, IncomingCallOptions {
   /** The address to listen on for peers: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. Default: the one at which they reach this replica. */
   readonly peerListen?: string;
   /**
@@ -109,8 +110,6 @@ interface ReplicaProcessOptions extends TlsOptions {
   readonly logger?: Logger;
   /** Called when the replica closes itself after a fatal error. */
   readonly onFailure?: (error: unknown) => void;
-  /** For tests: loses or delays incoming calls. */
-  readonly injectFault?: InjectFault;
   /** Interceptors for requests to each peer. */
   readonly peerInterceptors?: (peer: number) => readonly Interceptor[];
 }
@@ -146,6 +145,7 @@ export async function startReplicaWith(
   const monitoring = new Monitoring(options);
   const access = await openAccessControl(options.access, logger);
   const tls = await openTls(options, logger);
+  const newServer = await serverFactory(options);
   const channels = new PeerChannels((peer) => options.peerInterceptors?.(peer), tls.toPeers);
   const closing = new AbortController();
   let replica: Replica | undefined;
@@ -153,8 +153,8 @@ export async function startReplicaWith(
   const trace = monitoring.onStorageEvent;
   const storage = await storageFor({ ...options, trace }, onDiskFailure, tls.toPeers);
   let stopHealth: (() => void) | undefined;
-  const clientServer = new Server(options.injectFault, access?.guard);
-  const peerServer = new Server(options.injectFault);
+  const clientServer = newServer(access?.guard);
+  const peerServer = newServer();
   limitConnections(listeners.clients && clientServer, peerServer, logger);
   const close = async () => {
     closing.abort();
@@ -194,7 +194,8 @@ export async function startReplicaWith(
       void searchMembers(replica, { endpoints: options.join, tls: tls.toPeers }, closing.signal);
     const dataDirectory = options.dataDirectory ?? null;
     logger.info('listening', 'listening', { address, peerAddress, advertised, dataDirectory });
-    return runningReplica(storage.me, address, peerAddress, replica, close);
+    const reporter = listeners.isShared ? withKnownAddresses(replica) : replica;
+    return runningReplica(storage.me, address, peerAddress, reporter, close);
   } catch (error) {
     await close();
     throw error;
@@ -233,13 +234,14 @@ async function listenOn(
 }
 
 const pageSetting = (
-  { dataDirectory, peerInterceptors }: ReplicaProcessOptions,
+  options: ReplicaProcessOptions,
   peerServer: Server,
   tls: ConnectionTls | undefined,
 ): PageSetting => ({
   peerServer,
-  dataDirectory,
-  channelTo: (address, id) => openPeerChannel(address, peerInterceptors?.(id), tls),
+  dataDirectory: options.dataDirectory,
+  isOff: hasInterceptors(options),
+  channelTo: (address, id) => openPeerChannel(address, options.peerInterceptors?.(id), tls),
 });
 
 /** The address at which the other replicas reach this one. @throws OptionsError */
@@ -258,12 +260,26 @@ function storageFor(
     const me = replicaId(options.id);
     return openStorage({ ...options, me, members: checkMembers(options.peers, me), onDiskFailure });
   }
+  warnOfFounderOptions(options);
   const address = checkAddress(options.peerAddress);
   return openJoinedStorage({
     ...options,
     onDiskFailure,
     join: (directory, found) => joinCluster({ endpoints: options.join, address, tls, directory, found }),
   });
+}
+
+/** Programs pass the same object to founders and to replicas that join, so these options cannot be an error. */
+function warnOfFounderOptions(options: JoinClusterOptions): void {
+  const founderOptions = ['id', 'peers', 'engine', 'clusterId', 'sessionParameters'];
+  const given = Object.entries(options).flatMap(([name, value]) =>
+    founderOptions.includes(name) && value !== undefined ? [name] : [],
+  );
+  if (given.length === 0) return;
+  process.emitWarning(
+    `startReplica ignores ${given.join(', ')} with the option join, because the cluster determines them`,
+    { code: 'SYNOD_IGNORED_OPTIONS' },
+  );
 }
 
 /** Applies the defaults. @throws OptionsError */

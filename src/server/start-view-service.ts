@@ -2,19 +2,18 @@ import { ViewServiceService as definition } from '../../gen/synod/view/v1/view.j
 import { viewServiceIncarnation } from '../engines/primary-backup/ids.js';
 import { ViewServer } from '../engines/primary-backup/view-server.js';
 import { serveViews } from '../engines/primary-backup/view-service.js';
-import type { InjectFault } from '../grpc-server/call.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { formatAddress, parseAddress } from '../rpc/address.js';
-import { Server } from '../rpc/server.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import { limitConnections } from './connection-limit.js';
 import { defaultDeadPings, defaultPingIntervalMs } from './defaults.js';
+import { serverFactory, type IncomingCallOptions } from './interceptors/option.js';
 import { checkPositive, OptionsError } from './members.js';
 import { closeGraceMs, handlerHooks, serveOperatorServices } from './services/client-services.js';
 import { clientListenerTls, fromReplicasOnly, type ServerTls } from './tls.js';
 
-export interface StartViewServiceOptions {
+export interface StartViewServiceOptions extends IncomingCallOptions {
   /** The address to listen on: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. */
   readonly address: string;
   /** Expected interval between the pings of a server; default 100. */
@@ -25,8 +24,6 @@ export interface StartViewServiceOptions {
   readonly tls?: ServerTls;
   /** Default: silent. */
   readonly logger?: Logger;
-  /** For tests: loses or delays incoming calls. */
-  readonly injectFault?: InjectFault;
 }
 
 /** The current view. */
@@ -66,7 +63,8 @@ export async function startViewService(options: StartViewServiceOptions): Promis
     deadPings: checkDeadPings(options.deadPings ?? defaultDeadPings),
   });
   const tls = options.tls && clientListenerTls(options.tls, logger);
-  const server = new Server(options.injectFault, (path, handler) =>
+  const newServer = await serverFactory(options);
+  const server = newServer((path, handler) =>
     path === definition.ping.path && options.tls?.ca !== undefined ? fromReplicasOnly(handler) : handler,
   );
   limitConnections(server, undefined, logger);

@@ -87,8 +87,8 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
     /"a" is not an address/,
   ],
   [
-    'a server whose port for peers would be above 65535',
-    ['serve', '--engine', 'primary-backup', '--address', 'a:65436'],
+    'a server with an access file whose port for peers would be above 65535',
+    ['serve', '--engine', 'primary-backup', '--address', 'a:65436', '--access', 'access.yaml'],
     /100 above .* 65436, .* choose a port up to 65435/,
   ],
   ['port 0 of a server', ['serve', '--engine', 'primary-backup', '--address', 'a:0'], /needs a port from 1/],

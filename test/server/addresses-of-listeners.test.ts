@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { formatAddress, parseAddress } from '../../src/rpc/address.js';
-import { planListeners } from '../../src/server/listeners.js';
+import { planListeners, planPrimaryBackupListeners } from '../../src/server/listeners.js';
 import { OptionsError } from '../../src/server/members.js';
 import { thrown } from '../support/rejection.js';
 
@@ -60,4 +60,38 @@ describe('the listeners of a replica', () => {
         expect(thrown(() => plan(given, protection), OptionsError).message).to.include('with --listen');
     });
   }
+});
+
+describe('the listeners of a primary/backup server', () => {
+  const planOf = (...given: Parameters<typeof planPrimaryBackupListeners>) =>
+    Object.values(planPrimaryBackupListeners(...given));
+
+  it('both serve other servers, unless another address is set', () => {
+    expect(planOf({ address: 'a:7101' }, {})).to.deep.equal(['a:7101', 'a:7201', true]);
+    expect(planOf({ address: 'a:7101', listen: '0.0.0.0:7101' }, {})).to.deep.equal([
+      '0.0.0.0:7101',
+      '0.0.0.0:7201',
+      true,
+    ]);
+    expect(planOf({ address: 'a:7101', listen: 'b:7105' }, {})).to.deep.equal(['b:7105', 'b:7205', false]);
+    expect(planOf({ address: 'a:7101', peerListen: 'a:7201' }, {})).to.deep.equal([
+      'a:7101',
+      'a:7201',
+      false,
+    ]);
+  });
+
+  it('are one if there is no port 100 above, or if `peerListen` is the address for clients', () => {
+    expect(planOf({ address: 'a:65500' }, {})).to.deep.equal(['a:65500', 'a:65500', true]);
+    expect(planOf({ address: 'a:7101', peerListen: 'a:7101' }, {})).to.deep.equal(['a:7101', 'a:7101', true]);
+  });
+
+  it('are always apart with TLS or an access file', () => {
+    const files = { cert: 'c', key: 'k', ca: 'a' };
+    for (const protection of [{ tls: files }, { peerTls: files }, { access: 'file' }]) {
+      expect(planOf({ address: 'a:7101' }, protection)).to.deep.equal(['a:7101', 'a:7201', false]);
+      expect(planOf({ address: 'a:7101', peerListen: 'a:7101' }, protection)[2]).to.equal(false);
+      thrown(() => planOf({ address: 'a:65500' }, protection), RangeError);
+    }
+  });
 });

@@ -45,12 +45,31 @@ describe('the addresses of a replica', () => {
     expect(formatAddress(freePortBeside(parseAddress('unix:/tmp/peer')))).to.equal('127.0.0.1:0');
   });
 
+  it('are reported for a member that has sent none, if peer addresses serve clients', async () => {
+    const [port] = await freePorts(1);
+    const peers = [
+      { id: 1, address: '127.0.0.1:0' },
+      { id: 2, address: `127.0.0.1:${port}` },
+    ];
+    for (const [options, expected] of [
+      [{}, `127.0.0.1:${port}`],
+      [{ listen: '127.0.0.1:0' }, undefined],
+    ] as const) {
+      const replica = await startReplica({ id: 1, peers, ...options });
+      const reported = replica.status().peers.map(({ address }) => address);
+      await replica.close();
+      expect(reported).to.deep.equal([replica.address, expected]);
+    }
+  });
+
   it('are known to its peers, which name the leader to clients by the advertised address', async () => {
     const ports = await freePorts(3);
     const peers = ports.map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` }));
     const advertised = (id: number) => `replica-${id}.example:7101`;
     const replicas: RunningReplica[] = await Promise.all(
-      peers.map(({ id }) => startReplica({ id, peers, engine: 'omnipaxos', advertise: advertised(id) })),
+      peers.map(({ id }) =>
+        startReplica({ id, peers, engine: 'omnipaxos', listen: '127.0.0.1:0', advertise: advertised(id) }),
+      ),
     );
     try {
       await untilAllServe(replicas);

@@ -13,9 +13,11 @@ import {
   startPrimaryBackup,
   startReplica,
   startViewService,
+  type StartPrimaryBackupOptions,
   type StartReplicaOptions,
 } from '../../src/index.js';
 import { silentLogger } from '../../src/runtime/logger.js';
+import { peerAddressOf } from '../../src/server/addresses.js';
 import { openPeerChannel } from '../../src/server/peer-channel.js';
 import { loadDescriptors } from '../../src/server/services/reflection.js';
 import { openTls, type PeerTls } from '../../src/server/tls.js';
@@ -164,14 +166,27 @@ describe('the services', () => {
     }
   }
 
-  it('of a server with primary-backup are offered to clients or to other servers', async () => {
-    const [port] = await freePorts(1);
-    const views = await startViewService({ address: '127.0.0.1:0' });
-    running.push(views);
-    await expectOffered(views.address, ['synod.view.v1.ViewService', ...forOperators]);
-    const server = await startPrimaryBackup({ address: `127.0.0.1:${port}`, viewService: views.address });
-    running.unshift(server);
-    await expectOffered(server.address, [...forClients, ...forOperators]);
-    await expectOffered(server.peerAddress, ['synod.backup.v1.BackupService', inspect, ...forOperators]);
+  describe('of a server with primary-backup', () => {
+    const backup = 'synod.backup.v1.BackupService';
+    const start = async (options: (address: string) => Partial<StartPrimaryBackupOptions>) => {
+      const address = `127.0.0.1:${(await freePorts(1)).join()}`;
+      const views = await startViewService({ address: '127.0.0.1:0' });
+      running.push(views);
+      await expectOffered(views.address, ['synod.view.v1.ViewService', ...forOperators]);
+      const server = await startPrimaryBackup({ address, viewService: views.address, ...options(address) });
+      running.unshift(server);
+      await expectOffered(server.peerAddress, [backup, inspect, ...forOperators]);
+      return server;
+    };
+
+    it('are offered to clients or to other servers, if these have an address to listen on', async () => {
+      const server = await start((address) => ({ peerListen: peerAddressOf(address) }));
+      await expectOffered(server.address, [...forClients, ...forOperators]);
+    });
+
+    it('are all offered at its address by default', async () => {
+      const server = await start(() => ({}));
+      await expectOffered(server.address, [...forClients, backup, ...forOperators]);
+    });
   });
 });

@@ -4,7 +4,7 @@ import { defaultEngine } from '../../server/defaults.js';
 import { checkMembers, OptionsError, type MemberOption } from '../../server/members.js';
 import { clientAddressOf, peerAddressOf, reachableAddress } from '../../server/addresses.js';
 import type { RunningReplica } from '../../server/services/client-services.js';
-import { planListeners } from '../../server/listeners.js';
+import { planListeners, planPrimaryBackupListeners } from '../../server/listeners.js';
 import { startReplicaWith } from '../../server/start-replica.js';
 import type { TlsOptions } from '../../server/tls.js';
 import { checkEngineFlags, requireOption, type GivenFlags } from '../engine-flags.js';
@@ -234,6 +234,13 @@ function listenersAt(listen: string, peerListen: string, flags: ServeFlags, term
   return { listen, peerListen, ...(tls && { tls }), ...(links && { peerTls: links }) };
 }
 
+/** @throws CommandFailure */
+const protectionOf = (flags: ServeFlags) => ({
+  tls: serverTls(flags),
+  peerTls: peerTls(flags),
+  access: flags.access,
+});
+
 /** The addresses on which a voting replica will listen. @throws CommandFailure, OptionsError */
 function replicaListeners(
   peerListen: string,
@@ -242,10 +249,9 @@ function replicaListeners(
   terminal: Terminal,
 ): Listeners {
   const listen = flags.listen === undefined ? undefined : parseAddress(flags.listen);
-  const protection = { tls: serverTls(flags), peerTls: peerTls(flags), access: flags.access };
   const { peers, clients = peers } = planListeners(
     { listen, fallback, peers: parseAddress(peerListen) },
-    protection,
+    protectionOf(flags),
   );
   return listenersAt(formatAddress(clients), formatAddress(peers), flags, terminal);
 }
@@ -253,6 +259,10 @@ function replicaListeners(
 /** Passes `listen` only if the flag is set, because the option closes the peer address to clients. */
 const listenerOptions = ({ listen, ...others }: Listeners, flags: ServeFlags) =>
   flags.listen === undefined ? others : { ...others, listen };
+
+/** Likewise, the option `peerListen` closes the address of a primary/backup server to the other servers. */
+const serverListenerOptions = ({ peerListen, ...others }: Listeners, flags: ServeFlags) =>
+  flags.peerListen === undefined ? others : { ...others, peerListen };
 
 /** @throws OptionsError */
 const ownPeerAddress = (id: number, peers: readonly MemberOption[]): string =>
@@ -266,13 +276,14 @@ function defaultListen(own: string, peers: readonly MemberOption[]): Address | u
 }
 
 function primaryBackupServer(flags: ServeFlags, terminal: Terminal): ConfiguredServer {
-  const { id, address, viewService, listen = address } = flags;
+  const { id, address, viewService } = flags;
   if (address === viewService) {
     throw new OptionsError(
       `the server and the view service cannot both use ${address}; set different addresses with --address and --view-service`,
     );
   }
-  const listeners = listenersAt(listen, flags.peerListen ?? peerAddressOf(listen), flags, terminal);
+  const { listen, peerListen } = planPrimaryBackupListeners(flags, protectionOf(flags));
+  const listeners = listenersAt(listen, peerListen, flags, terminal);
   const name = id === undefined ? `server ${address}` : `replica ${id}`;
   return {
     name,
@@ -297,7 +308,7 @@ async function startServer(
       address,
       viewService,
       pingIntervalMs,
-      ...listeners,
+      ...serverListenerOptions(listeners, flags),
       ...(id === undefined ? {} : { id }),
       ...(flags.access === undefined ? {} : { access: flags.access }),
       ...tracingOption(flags),

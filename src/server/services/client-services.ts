@@ -43,7 +43,7 @@ export const runningReplica = (
   id: number,
   address: string,
   peerAddress: string,
-  replica: ServiceBackend,
+  replica: Pick<ServiceBackend, 'serving' | 'status'>,
   close: () => Promise<void>,
 ): RunningReplica => ({
   id,
@@ -143,6 +143,19 @@ export async function shareClientServices(
   for (const service of peerServices) health.setStatus(service, 'SERVING');
   peerServer.include(clientServer);
   return health;
+}
+
+/** Adds the services of the other primary/backup servers to the server for clients, whose `health` then covers them. */
+export async function sharePeerServices(
+  clientServer: Server,
+  health: Health,
+  peerServer: Server,
+  peerServices: readonly string[],
+): Promise<void> {
+  const services = new Set([...clientServicesOf('primary-backup'), ...peerServices, ...operatorServices]);
+  serveReflection(clientServer, [...services], await loadDescriptors());
+  for (const service of peerServices) health.setStatus(service, 'SERVING');
+  clientServer.include(peerServer);
 }
 
 /**

@@ -8,7 +8,7 @@ import { EventLog, healthFact, leaderFacts, memberFacts, type Fact } from '../..
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { Server } from '../../rpc/server.js';
-import { peerAddressOf } from '../addresses.js';
+import { peerAddressBeside } from '../addresses.js';
 import { version } from '../defaults.js';
 import type { CallCounters } from '../monitoring/call-counters.js';
 import { serveInspect, statusToWire } from './inspect.js';
@@ -19,6 +19,8 @@ export interface PageSetting {
   /** Opens a channel to another replica. @param id 0 for primary/backup */
   readonly channelTo: (peerAddress: string, id: number) => Client;
   readonly dataDirectory?: string | undefined;
+  /** The page reads and writes keys without gRPC, so it would bypass server interceptors that authorize calls. */
+  readonly isOff: boolean;
 }
 
 export interface PageOptions extends PageSetting {
@@ -106,7 +108,9 @@ class Recorder {
 const peerAddressesOf = ({ peerAddress, peers, view }: ReplicaStatus): string[] => [
   peerAddress,
   ...peers.map((peer) => peer.peerAddress),
-  ...[view?.primary, view?.backup].filter((address) => address !== undefined).map(peerAddressOf),
+  ...[view?.primary, view?.backup]
+    .filter((address) => address !== undefined)
+    .map((address) => peerAddressBeside(address) ?? address),
 ];
 
 /** Serves the status to clients and peers. Returns the handler of the page, whose code is loaded at the first request. */
@@ -118,6 +122,11 @@ export function serveStatusAndPage(options: PageOptions): RequestListener {
     activity: from === undefined ? undefined : recorder.activity(from),
   });
   for (const listener of [server, peerServer]) serveInspect(listener, ownStatus);
+  if (options.isOff)
+    return (_request, response) =>
+      response
+        .writeHead(403, { 'content-type': 'text/plain' })
+        .end('The page is off, because this replica has server interceptors.\n');
   let site: Promise<RequestListener> | undefined;
   return (request, response) => {
     site ??= import('../../page/replica-site.js').then(({ replicaSite }) =>

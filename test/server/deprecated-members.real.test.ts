@@ -1,0 +1,114 @@
+/* eslint-disable @typescript-eslint/no-deprecated -- These members are the subject of the tests. */
+import { expect } from 'chai';
+import { once } from 'node:events';
+import { makeOmnipaxosPeer, makePaxosPeer, startReplica } from '../../src/index.js';
+import { replicaId } from '../../src/replicated-log/ids.js';
+import { untilAllServe } from '../support/all-serve.js';
+import { freePorts } from '../support/free-ports.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
+
+const untilTrue = (what: string, isTrue: () => boolean) =>
+  until(what, hangLimitMs, () => isTrue() || undefined);
+const value = Buffer.from('value');
+
+const running: { close(): Promise<void> }[] = [];
+const closeAll = async () => {
+  for (const closable of running.splice(0).reverse()) await closable.close();
+};
+const keep = <Closable extends { close(): Promise<void> }>(closable: Closable): Closable => {
+  running.push(closable);
+  return closable;
+};
+const peersOf = async (count: number) =>
+  (await freePorts(count)).map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` }));
+
+describe('the member names of the first release', () => {
+  afterEach(closeAll);
+
+  it('work on a PaxosPeer', async () => {
+    const peers = await peersOf(3);
+    const { peer } = keep(await makePaxosPeer({ peers, me: 1 }));
+    const { roster } = peer;
+    expect([roster.me, roster.members, roster.peers, roster.majority]).to.deep.equal([1, peers, [2, 3], 2]);
+    const events: string[] = [];
+    peer.onDurablyLearned(() => events.push(`learned ${peer.durablyLearnedThrough}`));
+    peer.onForgotten((floor) => events.push(`floor ${floor}`));
+    roster.done.onRise(() => events.push(`done ${roster.done.throughOf(roster.me)}`));
+    peer.start(0, value);
+    expect(peer.openInstances().map(([slot, open]) => [slot, open.decisionSynced])).to.deep.equal([
+      [0, false],
+    ]);
+    keep(await makePaxosPeer({ peers, me: 2 }));
+    await untilTrue('slot 0 is learned', () => events.includes('learned 0'));
+    expect([peer.reach, peer.ownReach(), roster.learnedThrough, peer.silence]).to.deep.equal([
+      0,
+      { reach: 0 },
+      0,
+      undefined,
+    ]);
+    expect(await until('peer 2 responds', hangLimitMs, () => peer.askReach(replicaId(2)))).to.deep.equal({
+      reach: 0,
+    });
+    expect(roster.heardWithin(hangLimitMs)).to.equal(2);
+    expect(roster.peer(replicaId(2)).heardMsAgo).to.be.a('number');
+    peer.done(0);
+    await peer.cut(0);
+    await peer.install(4, () => events.push('installed'));
+    expect(events).to.include.members(['done 0', 'floor 1', 'floor 5', 'installed']);
+
+    const late = keep(await makePaxosPeer({ peers, me: 3 })).peer;
+    const behind: number[][] = [];
+    late.onBehind((from, slot, floor) => behind.push([from, slot, floor]));
+    await until('peer 1 reports its floor', hangLimitMs, () =>
+      late.learnFrom(replicaId(1), 0, 0).then(() => behind[0]),
+    );
+    expect(behind[0]).to.deep.equal([1, 0, 5]);
+  });
+
+  it('work on an OmnipaxosPeer', async () => {
+    const peers = await peersOf(3);
+    const events = new Set<string>();
+    const start = async (me: number) => {
+      const { peer } = keep(await makeOmnipaxosPeer({ peers, me, electionTimeoutMs: 300 }));
+      peer.onLeadership(() => events.add(peer.leadership.kind));
+      peer.onHappening((event) =>
+        events.add(event.kind === 'behind' ? `behind ${event.floor}` : `confirmed ${event.number}`),
+      );
+      return peer;
+    };
+    const pair = [await start(1), await start(2)];
+    const views = pair.map(({ replica }) => replica);
+    expect(pair.map(({ roster }) => roster.me)).to.deep.equal([1, 2]);
+    await untilTrue('a value is decided, and the leader is confirmed', () => {
+      for (const peer of pair) {
+        if (peer.acceptedEnd === 0) peer.proposal(value);
+        peer.confirm(7);
+      }
+      return (
+        views.every(({ log, election }) => log.decidedEnd > 0 && log.counted && election.isLed) &&
+        events.has('confirmed 7')
+      );
+    });
+    expect([...events]).to.include('leading');
+    for (const peer of pair) await peer.cut(0);
+    const late = await start(3);
+    await untilTrue('the third peer needs a snapshot', () => events.has('behind 1'));
+    await late.install(0);
+    expect(late.floor).to.equal(1);
+  });
+});
+
+describe('a replica that joins', () => {
+  afterEach(closeAll);
+
+  it('warns about options that only a founder uses', async () => {
+    const [founder, joining] = await peersOf(2);
+    const options = { id: 1, peers: [founder!], clusterId: 'ours' };
+    await untilAllServe([keep(await startReplica(options))], hangLimitMs);
+    const warning = once(process, 'warning');
+    keep(await startReplica({ ...options, join: [founder!.address], peerAddress: joining!.address }));
+    expect((await warning)[0]).to.have.property('code', 'SYNOD_IGNORED_OPTIONS');
+    expect(String(await warning)).to.include('ignores id, peers, clusterId');
+  });
+});
