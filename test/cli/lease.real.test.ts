@@ -1,12 +1,16 @@
 import { expect } from 'chai';
+import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
-import { FakeTerminal, nothingPrinted, runCommandLine } from './fake-terminal.js';
+import { longTtlSeconds, untilRenewalExtends, withRenewals } from '../support/renewals.js';
+import { runClient } from '../support/run-client.js';
+import { until } from '../support/until.js';
+import { FakeTerminal, nothingPrinted } from './fake-terminal.js';
 import { documentedFields } from './interface-page.js';
 
 describe('The commands for leases', () => {
   let cluster: LocalCluster;
   const endpoints = () => ['--endpoints', cluster.endpoints.join(',')];
-  const run = (...commandLine: string[]) => runCommandLine([...commandLine, ...endpoints()]);
+  const run = (...commandLine: string[]) => runClient([...commandLine, ...endpoints()]);
   const grant = async (seconds: number) => (await run('lease', 'grant', String(seconds))).stdout.trim();
 
   before(async () => {
@@ -15,11 +19,11 @@ describe('The commands for leases', () => {
   after(() => cluster.close());
 
   it('grant, show, list and revoke a lease with its keys', async () => {
-    const id = await grant(60);
+    const id = await grant(longTtlSeconds);
     expect(id).to.match(/^[\da-f]{1,16}$/);
     expect(await run('put', 'a', 'x', '--lease', id)).to.deep.equal(nothingPrinted);
     expect(await run('put', 'b', 'x', '--lease', id)).to.deep.equal(nothingPrinted);
-    expect((await run('lease', 'show', id)).stdout).to.match(/^\d+ of 60 seconds left\na\nb\n$/);
+    expect((await run('lease', 'show', id)).stdout).to.match(/^\d+ of 900 seconds left\na\nb\n$/);
     expect(await run('lease', 'list')).to.deep.equal({ ...nothingPrinted, stdout: `${id}\n` });
     expect(await run('lease', 'revoke', id)).to.deep.equal(nothingPrinted);
     expect((await run('list')).stdout).to.equal('');
@@ -30,26 +34,33 @@ describe('The commands for leases', () => {
     const warnings: Error[] = [];
     const onWarning = (warning: Error) => warnings.push(warning);
     process.on('warning', onWarning);
-    const id = await grant(3);
+    const id = await grant(longTtlSeconds);
     // Longer than any timer.
     const longest = await grant(9_000_000_000);
     const terminal = new FakeTerminal();
-    const renewing = [id, longest].map((each) =>
-      runCommandLine(['lease', 'keep-alive', each, ...endpoints()], terminal),
-    );
-    await run('put', 'kept', 'x', '--lease', id);
-    await new Promise((resolve) => setTimeout(resolve, 5000));
-    expect((await run('get', 'kept')).stdout).to.equal('x\n');
-    terminal.interrupt();
-    for (const command of renewing) expect(await command).to.deep.equal(nothingPrinted);
+    await withRenewals(2, async (renew) => {
+      const renewing = [id, longest].map((each) =>
+        runClient(['lease', 'keep-alive', each, ...endpoints()], terminal),
+      );
+      await untilRenewalExtends(renew, async () => parseInt((await run('lease', 'show', id)).stdout));
+      const waitsMs = await renew();
+      expect(Math.min(...waitsMs)).to.equal((longTtlSeconds * 1000) / 3);
+      expect(Math.max(...waitsMs)).to.be.below(2 ** 31);
+      terminal.interrupt();
+      for (const command of renewing) expect(await command).to.deep.equal(nothingPrinted);
+    });
     expect(await run('lease', 'keep-alive', longest, '--once')).to.deep.equal(nothingPrinted);
     process.off('warning', onWarning);
     expect(warnings).to.deep.equal([]);
   });
 
   it('end without an error if they are interrupted during a renewal', async () => {
+    const [closedPort] = await freePorts(1);
     const terminal = new FakeTerminal();
-    const renewing = runCommandLine(['lease', 'keep-alive', 'ab', '--endpoints', '127.0.0.1:1'], terminal);
+    const renewing = runClient(
+      ['lease', 'keep-alive', 'ab', '--endpoints', `127.0.0.1:${closedPort}`],
+      terminal,
+    );
     await new Promise((resolve) => setTimeout(resolve, 500));
     terminal.interrupt();
     expect(await renewing).to.deep.equal(nothingPrinted);
@@ -74,7 +85,7 @@ describe('The commands for leases', () => {
   it('print the JSON fields in docs/interface.md', async () => {
     const json = async (...commandLine: string[]) =>
       JSON.parse((await run(...commandLine, '--json')).stdout) as Record<string, string>;
-    const granted = await json('lease', 'grant', '60');
+    const granted = await json('lease', 'grant', '900');
     const id = granted['id']!;
     expect(Object.keys(granted)).to.deep.equal(documentedFields('`lease grant`'));
     expect(Object.keys(await json('lease', 'show', id))).to.deep.equal(documentedFields('`lease show`'));

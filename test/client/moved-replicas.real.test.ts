@@ -6,6 +6,8 @@ import { peerAddressOf } from '../../src/server/addresses.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
+import { longTtlSeconds, withRenewals } from '../support/renewals.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 describe('a clerk whose replicas move to other addresses, one after the other', () => {
@@ -42,7 +44,7 @@ describe('a clerk whose replicas move to other addresses, one after the other', 
   });
 
   it('goes on without a failed call if it was given one of the earlier addresses', async () => {
-    clerk = new Clerk({ endpoints: [endpoints[2]!], timeoutMs: 10_000 });
+    clerk = new Clerk({ endpoints: [endpoints[2]!], timeoutMs: hangLimitMs });
     const end = new AbortController();
     let expected = '';
     const writes = (async () => {
@@ -57,23 +59,25 @@ describe('a clerk whose replicas move to other addresses, one after the other', 
     expect(await clerk.get('k')).to.equal(expected);
   });
 
-  it('goes on with a watch and a lock', async () => {
-    clerk = new Clerk({ endpoints: endpoints.slice(0, 3), timeoutMs: 10_000 });
-    const lock = await clerk.lock('lock', { ttlSeconds: 5 });
-    const seen: string[] = [];
-    const changes = await clerk.watch('k');
-    const watched = (async () => {
-      for await (const change of changes) if (change.kind === 'put') seen.push(change.entry.value);
-    })();
-    for (const id of [1, 2]) await move(id);
-    // No call shows the change.
-    await sleep(2500);
-    await move(3);
-    await clerk.put('k', 'v');
-    await until('the watch shows the change', 5000, () => seen.length > 0 || undefined);
-    expect(seen).to.deep.equal(['v']);
-    expect(lock.lost.aborted).to.equal(false);
-    await clerk.close();
-    await watched;
-  });
+  it('goes on with a watch and a lock', () =>
+    withRenewals(1, async (renew) => {
+      clerk = new Clerk({ endpoints: endpoints.slice(0, 3), timeoutMs: hangLimitMs });
+      const lock = await clerk.lock('lock', { ttlSeconds: longTtlSeconds });
+      const seen: string[] = [];
+      const changes = await clerk.watch('k');
+      const watched = (async () => {
+        for await (const change of changes) if (change.kind === 'put') seen.push(change.entry.value);
+      })();
+      for (const id of [1, 2]) await move(id);
+      // No call shows the change.
+      await sleep(2500);
+      await move(3);
+      await clerk.put('k', 'v');
+      await until('the watch shows the change', hangLimitMs, () => seen.length > 0 || undefined);
+      expect(seen).to.deep.equal(['v']);
+      await renew();
+      expect(lock.lost.aborted).to.equal(false);
+      await clerk.close();
+      await watched;
+    }));
 });

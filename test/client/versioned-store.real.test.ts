@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { openChannel, unaryCall } from '../../src/rpc/channel.js';
@@ -7,6 +6,8 @@ import { Clerk, ClerkError, type Change, type Entry } from '../../src/index.js';
 import { startPrimaryBackup, startViewService } from '../../src/index.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { rejection } from '../support/rejection.js';
+import { longTtlSeconds, untilRenewalExtends, withRenewals } from '../support/renewals.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 describe('a clerk', () => {
@@ -96,17 +97,18 @@ describe('a clerk', () => {
     expect(seen.every(({ kind }, index) => kind === (index % 2 === 0 ? 'put' : 'delete'))).to.equal(true);
   });
 
-  it('keeps a lease alive until its end', async () => {
-    const clerk = newClerk();
-    const lease = await clerk.lease(2);
-    await clerk.transaction({ then: [{ put: 'leased', value: 'v', leaseId: lease.id }] });
-    await sleep(3500);
-    expect(await clerk.find('leased')).to.equal('v');
-    expect(lease.ended.aborted).to.equal(false);
-    await lease.end();
-    expect(await clerk.find('leased')).to.equal(undefined);
-    expect(lease.ended.aborted).to.equal(true);
-  });
+  it('keeps a lease alive until its end', () =>
+    withRenewals(1, async (renew) => {
+      const clerk = newClerk();
+      const lease = await clerk.lease(longTtlSeconds);
+      await clerk.transaction({ then: [{ put: 'leased', value: 'v', leaseId: lease.id }] });
+      await untilRenewalExtends(renew, async () => (await clerk.leases.find(lease.id))!.remainingSeconds);
+      expect(await clerk.find('leased')).to.equal('v');
+      expect(lease.ended.aborted).to.equal(false);
+      await lease.end();
+      expect(await clerk.find('leased')).to.equal(undefined);
+      expect(lease.ended.aborted).to.equal(true);
+    }));
 
   it('locks in the order of the requests, with rising fences', async () => {
     const order: number[] = [];
@@ -116,7 +118,7 @@ describe('a clerk', () => {
     expect((await clerk.holder('l'))?.value).to.equal('first');
     const requestCount = async () => (await collect(clerk.list({ prefix: 'l/' }))).length;
     const waiting = [1, 2, 3].map(async (number) => {
-      await until('the request before waits for the lock', 10_000, async () =>
+      await until('the request before waits for the lock', hangLimitMs, async () =>
         (await requestCount()) === number ? true : undefined,
       );
       const lock = await newClerk(number % 3).lock('l');
@@ -124,7 +126,7 @@ describe('a clerk', () => {
       fences.push(lock.fence);
       await lock.release();
     });
-    await until('all requests wait for the lock', 10_000, async () =>
+    await until('all requests wait for the lock', hangLimitMs, async () =>
       (await requestCount()) === 4 ? true : undefined,
     );
     const { kind } = await rejection(clerk.lock('l', { timeoutMs: 50 }), ClerkError);
@@ -145,13 +147,13 @@ describe('a clerk', () => {
     expect(await leader.update('two')).to.equal(true);
     expect((await newClerk(1).holder('e'))?.value).to.equal('two');
     await leader.release();
-    await until('the lock is lost', 1000, () => leader.lost.aborted || undefined);
+    await until('the lock is lost', hangLimitMs, () => leader.lost.aborted || undefined);
     expect(await leader.update('three')).to.equal(false);
   });
 
   /** Resolves with the last request for a lock, once there are two. */
   const secondRequest = (clerk: Clerk, name: string): Promise<Entry> =>
-    until('a second request', 5000, async () => {
+    until('a second request', hangLimitMs, async () => {
       const requests: Entry[] = [];
       for await (const entry of clerk.list({ prefix: `${name}/` })) requests.push(entry);
       requests.sort((one, other) => one.createRevision - other.createRevision);
@@ -176,7 +178,7 @@ describe('a clerk', () => {
     const channel = openChannel(parseAddress(cluster.endpoints[0]!));
     await unaryCall(channel, KVService.compact)(
       { revision: BigInt(revision), physical: false },
-      { timeoutMs: 5000 },
+      { timeoutMs: hangLimitMs },
     );
     channel.close();
     const waiting = waiter.lock('l');

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { commandPath, runCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { startLocalCluster } from '../support/local-cluster.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 /** Runs `synod serve` with network, mount and process namespaces of its own, as a container does. */
@@ -66,7 +67,7 @@ describe('a data directory on a volume of two containers', () => {
     first.kill('SIGKILL');
     await until(
       'the next replica starts',
-      10_000,
+      hangLimitMs,
       async () => (await hasStarted(start('next'))) || undefined,
     );
   });

@@ -5,10 +5,12 @@ import { join } from 'node:path';
 import { Clerk, ClerkError } from '../../src/index.js';
 import { ProcessCluster } from '../scenarios/durability/process-cluster.js';
 import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { timingOut } from '../support/timing-out.js';
 import { until } from '../support/until.js';
 import { run } from './run.js';
 
-const limits = { timeoutMs: 10_000 };
+const limits = { timeoutMs: hangLimitMs };
 const mebibyte = 1024 * 1024;
 
 /** Writes zeros until the disk is full. */
@@ -67,7 +69,7 @@ describe('a cluster on a full disk', () => {
     for (let count = 0; count < 400; count += 1) {
       const [key, value] = [`large ${count}`, String(count % 10).repeat(256 * 1024)];
       try {
-        await clerk.put(key, value, { timeoutMs: 4000 });
+        await timingOut(20, () => clerk.put(key, value, limits));
       } catch (error) {
         if (!(error instanceof ClerkError)) throw error;
         expect(error.message).to.include('disk of this replica is full');
@@ -81,7 +83,7 @@ describe('a cluster on a full disk', () => {
 
   /** The replicas that report a full disk; at least a majority. */
   const fullReplicas = (cluster: ProcessCluster): Promise<readonly number[]> =>
-    until('a majority reports a full disk', 10_000, async () => {
+    until('a majority reports a full disk', hangLimitMs, async () => {
       const full = await Promise.all(cluster.ids.map((id) => isFull(cluster, id)));
       const ids = cluster.ids.filter((_, index) => full[index]);
       return ids.length >= 2 ? ids : undefined;
@@ -89,7 +91,7 @@ describe('a cluster on a full disk', () => {
 
   /** Waits until all replicas run, and none reports that it serves, because no write could succeed. */
   const untilNoneServes = (cluster: ProcessCluster): Promise<true> =>
-    until('all replicas run, and none serves', 30_000, async () => {
+    until('all replicas run, and none serves', hangLimitMs, async () => {
       const statuses = await Promise.all(cluster.ids.map((id) => cluster.endpoint(id).status()));
       return statuses.every((status) => status?.serving === false) || undefined;
     });
@@ -98,7 +100,10 @@ describe('a cluster on a full disk', () => {
   async function expectRefusedBy(cluster: ProcessCluster, id: number): Promise<void> {
     const clerk = new Clerk({ endpoints: [cluster.address(id)] });
     try {
-      const error = await rejection(clerk.put('refused', 'always', { timeoutMs: 1500 }), ClerkError);
+      const error = await rejection(
+        timingOut(2, () => clerk.put('refused', 'always', limits)),
+        ClerkError,
+      );
       expect(error.message).to.include('disk of this replica is full');
       expect(error.outcome).to.equal('not-executed');
     } finally {
@@ -113,7 +118,7 @@ describe('a cluster on a full disk', () => {
   it('refuses writes, serves reads, can restart, and accepts writes again once there is space', () =>
     inCluster(async (cluster, clerk) => {
       await clerk.put('before', 'kept', limits);
-      await until('the reserve is claimed', 20_000, () =>
+      await until('the reserve is claimed', hangLimitMs, () =>
         cluster.ids.every((id) => readdirSync(cluster.dataDirectory(id)).includes('reserve-4'))
           ? true
           : undefined,
@@ -136,12 +141,7 @@ describe('a cluster on a full disk', () => {
       for (const id of await fullReplicas(cluster)) await expectRefusedBy(cluster, id);
 
       rmSync(filler);
-      await until('writes go on', 15_000, () =>
-        clerk.put('after', 'freed', { timeoutMs: 2000 }).then(
-          () => true as const,
-          () => undefined,
-        ),
-      );
+      await clerk.put('after', 'freed', limits);
       await cluster.waitUntilServing();
       await expectAll(clerk, written);
       expect(await clerk.get('refused', limits)).to.equal('');

@@ -7,6 +7,7 @@ import { openChannel, unaryCall } from '../../src/rpc/channel.js';
 import { Server } from '../../src/rpc/server.js';
 import { Health } from '../../src/server/services/health.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { RoutedHosts } from './network.js';
 import { run } from './run.js';
@@ -28,11 +29,11 @@ describe('a channel to a host name', () => {
     const answer = () =>
       unaryCall(channel, HealthService.check)({ service: '' }, { timeoutMs: 2000 }).catch(() => undefined);
     try {
-      await until('the old address answers', 25_000, answer);
+      await until('the old address answers', hangLimitMs, answer);
       run('ip', 'address', 'del', `${oldAddress}/32`, 'dev', 'lo');
       writeFileSync(hosts, '127.0.0.1 replica\n');
       expect(await answer()).to.equal(undefined);
-      await until('the new address answers', 25_000, answer);
+      await until('the new address answers', hangLimitMs, answer);
     } finally {
       channel.close();
       await server.close(0);

@@ -3,7 +3,8 @@ import { run } from './run.js';
 const ip = (line: string): void => run('ip', ...line.split(' '));
 
 /** Ephemeral ports before and after `dropNewConnections`. */
-const [usualPorts, newPorts] = ['20000 39999', '40000 59999'];
+const [usualPorts, newPorts] = ['20000 39999', '40000 49999'];
+const portsAfterStranding = '50000 59999';
 
 /**
  * Hosts in network namespaces of their own, and this process, connected by a router. The router drops packets silently, as a
@@ -56,6 +57,13 @@ export class RoutedHosts {
     const range = newPorts.replace(' ', '-');
     this.#drop(`ipproto tcp sport ${range}`);
     this.#drop(`ipproto tcp dport ${range}`);
+  }
+
+  /** Drops the packets of all connections that are open or being opened, also after `heal`. It works once, before `dropNewConnections`. */
+  strandConnections(): void {
+    const range = usualPorts.replace(' ', '-');
+    this.#usePorts(portsAfterStranding);
+    for (const end of ['sport', 'dport']) ip(`-n router rule add ipproto tcp ${end} ${range} blackhole`);
   }
 
   heal(): void {

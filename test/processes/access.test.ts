@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { hashToken } from '../../src/access/policy.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitFlags } from '../support/run-client.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
@@ -30,7 +31,7 @@ describe('synod serve --access', () => {
     const tokenHashes = [Buffer.from(hashToken('secret')).toString('hex')];
     const { address, serve } = await serveWith({ users: { operator: { roles: ['root'], tokenHashes } } });
     await serve.printed('stdout', /\n/);
-    const put = ['put', 'key', 'value', '--endpoints', address];
+    const put = ['put', 'key', 'value', '--endpoints', address, ...hangLimitFlags];
     const refused = await runCommand(put, { environment: { SYNOD_TOKEN: 'wrong-secret' } });
     expect([refused.exit, refused.stderr]).to.deep.equal([3, 'synod: the token is not valid\n']);
     expect((await runCommand(put, { environment: { SYNOD_TOKEN: 'secret' } })).exit).to.equal(0);

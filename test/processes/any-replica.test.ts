@@ -1,10 +1,13 @@
 import { expect } from 'chai';
 import type { AnyEngineName } from '../../src/replica/engine.js';
+import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
 import { getOf, writeOf } from '../support/pipeline-stream.js';
 import { callOptions, RawClient } from '../support/raw-client.js';
-import { killCommands, runCommand } from './command.js';
+import { runClient } from '../support/run-client.js';
+import { killCommands } from './command.js';
 import { devCluster, type DevCluster } from './dev-cluster.js';
+import { noDeadPings } from './primary-backup.js';
 
 const callCount = 100;
 
@@ -19,7 +22,7 @@ interface Status {
 
 /** The replica that leads, or replica 1 if the engine has no leader. */
 async function leaderOf({ addresses }: DevCluster): Promise<number> {
-  const { stdout } = await runCommand(['status', '--json', '--endpoints', addresses.join()]);
+  const { stdout } = await runClient(['status', '--json', '--endpoints', addresses.join()]);
   const { replicas } = JSON.parse(stdout) as Status;
   const primary = replicas.find(({ view }) => view?.role === 'primary');
   return primary?.id ?? replicas[0]?.leader?.id ?? 1;
@@ -58,11 +61,15 @@ async function append(client: RawClient, key: string): Promise<string> {
 describe('A gRPC client without retries at a single replica', () => {
   afterEach(killCommands);
 
-  for (const engine of ['paxos', 'omnipaxos', 'primary-backup'] satisfies AnyEngineName[]) {
+  for (const engine of partOf<AnyEngineName>('any replica', ['paxos', 'omnipaxos', 'primary-backup'])) {
     it(`is served by each replica, also while the leader is killed: ${engine}`, async () => {
       // `dev` uses the port before the first one for the view service.
       const [, ...ports] = await freePorts(4);
-      const cluster = await devCluster(ports, undefined, ['--engine', engine]);
+      const cluster = await devCluster(ports, undefined, [
+        '--engine',
+        engine,
+        ...(engine === 'primary-backup' ? noDeadPings : []),
+      ]);
       const clients = cluster.addresses.map((address) => new RawClient(address));
       try {
         const right = await Promise.all(clients.map((client, index) => callAll(client, `${index}`)));

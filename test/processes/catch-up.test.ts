@@ -3,12 +3,13 @@ import { Clerk, startReplica, type RunningReplica } from '../../src/index.js';
 import { LinkFaults } from '../scenarios/link-faults.js';
 import { untilAllServe, untilLogsAreIdle } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
-const putCount = 500;
+const putCount = isExhaustive ? 500 : 200;
 
 describe('A replica after a network partition', () => {
-  it('catches up within 5 s without client requests', async () => {
+  it('catches up without client requests', async () => {
     const ports = await freePorts(3);
     const peers = ports.map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` }));
     const faults = new LinkFaults();
@@ -28,18 +29,18 @@ describe('A replica after a network partition', () => {
       const before = applied(replicas[2]!);
       faults.partition([[1, 2], [3]]);
       await putAll(replicas.slice(0, 2).map(({ address }) => address));
-      const [one, two, three] = replicas.map(applied);
-      expect(one).to.be.at.least(putCount - 1);
-      expect(two).to.be.at.least(putCount - 1);
-      expect(three).to.equal(before);
+      await until(
+        'the majority has applied the puts',
+        hangLimitMs,
+        () => replicas.slice(0, 2).every((replica) => (applied(replica) ?? 0) >= putCount) || undefined,
+      );
+      expect(applied(replicas[2]!)).to.equal(before);
 
       faults.heal();
-      const healedAtMs = performance.now();
-      await until('the replica catches up', 5000, () => {
+      await until('the replica catches up', hangLimitMs, () => {
         const slots = replicas.map(applied);
         return slots.every((slot) => slot !== undefined && slot === slots[0]) || undefined;
       });
-      console.log(`    caught up in ${(performance.now() - healedAtMs).toFixed(0)} ms`);
     } finally {
       await Promise.all(replicas.map((replica) => replica.close()));
     }

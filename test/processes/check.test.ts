@@ -2,12 +2,15 @@ import { expect } from 'chai';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CheckReport } from '../../src/cli/check/report.js';
-import { StatusClient } from '../../src/status/client.js';
+import { Clerk } from '../../src/index.js';
 import { freePorts } from '../support/free-ports.js';
 import { lyingStore } from '../support/lying-store.js';
+import { hangLimitFlags } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, RunningCommand } from './command.js';
 import { devCluster } from './dev-cluster.js';
+import { noDeadPings } from './primary-backup.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
 describe('synod check', () => {
@@ -18,21 +21,29 @@ describe('synod check', () => {
     try {
       const { dev, addresses, replicas } = await devCluster(await freePorts(3), directory.path);
       const check = new RunningCommand([
-        ...['check', '--endpoints', addresses.join(','), '--duration', '4s', '--json'],
+        ...['check', '--endpoints', addresses.join(','), '--duration', '10m', '--json', ...hangLimitFlags],
       ]);
-      const status = new StatusClient(addresses[0]!);
-      await until('the first requests', 10_000, async () => {
-        const first = await status.getStatus({ timeoutMs: 1000 });
-        return (first.reachable && first.keys > 10) || undefined;
-      }).finally(() => status.close());
-      process.kill(replicas[1]!.pid, 'SIGKILL');
+      const clerk = new Clerk({ endpoints: addresses });
+      const revision = async (): Promise<number> => (await clerk.transaction({ then: [] })).revision;
+      const moreWrites = async (): Promise<void> => {
+        const target = (await revision()) + 100;
+        await until('100 writes', hangLimitMs, async () => (await revision()) > target || undefined);
+      };
+      try {
+        await moreWrites();
+        process.kill(replicas[1]!.pid, 'SIGKILL');
+        await dev.printed('stdout', /^replica 2 [^]*^replica 2 /m);
+        await moreWrites();
+      } finally {
+        await clerk.close();
+      }
+      check.pressCtrlC();
       const { exit, stdout, stderr } = await check.exited;
       expect([exit, stderr]).to.deep.equal([0, '']);
       const report = JSON.parse(stdout) as CheckReport;
       expect(report.verdict).to.equal('linearizable');
       expect(report.answered).to.be.above(100);
       expect(dev.stderr).to.contain('killed by SIGKILL');
-      await dev.printed('stdout', /^replica 2 [^]*^replica 2 /m);
     } finally {
       await killCommands();
       await directory.remove();
@@ -45,15 +56,23 @@ describe('synod check', () => {
     try {
       store.lie = { kind: 'dropped-append', every: 5 };
       const check = new RunningCommand(
-        ['check', '--endpoints', store.addresses.join(','), '--duration', '2s', '--keys', '8'],
+        [
+          'check',
+          '--endpoints',
+          store.addresses.join(','),
+          '--duration',
+          '10m',
+          '--keys',
+          '8',
+          ...hangLimitFlags,
+        ],
         {},
         directory.path,
       );
-      const { exit, stdout, stderr } = await check.exited;
+      await until('500 requests', hangLimitMs, () => store.counts[0]! > 500 || undefined);
+      check.pressCtrlC();
+      const { exit, stdout } = await check.exited;
       expect(exit).to.equal(4);
-      expect(stderr).to.equal(
-        'reading all keys once more\n' + `checking ${/^requests +(\d+)/m.exec(stdout)![1]} requests\n`,
-      );
       const [, key, run] = /^violated: key "(check-([0-9a-f]{8})\/k\d+)" is not linearizable\n/.exec(stdout)!;
       expect(await readdir(directory.path)).to.have.members([
         `synod-check-${run}.html`,
@@ -73,10 +92,9 @@ describe('synod check', () => {
         'check',
         '--endpoints',
         store.addresses.join(','),
-        '--timeout',
-        '1m',
+        ...hangLimitFlags,
       ]);
-      await until('the first requests', 10_000, () => store.counts[0]! > 50 || undefined);
+      await until('the first requests', hangLimitMs, () => store.counts[0]! > 50 || undefined);
       store.answers = 0;
       check.pressCtrlC();
       await check.printed('stderr', /^interrupted, checking the responses so far/m);
@@ -88,13 +106,16 @@ describe('synod check', () => {
   });
 
   it('accepts --view-service', async () => {
-    const [viewPort, ...ports] = await freePorts(3);
-    await devCluster(ports, undefined, ['--engine', 'primary-backup']);
+    const [viewPort, ...ports] = await freePorts(2);
+    await devCluster(ports, undefined, ['--engine', 'primary-backup', ...noDeadPings]);
     const check = new RunningCommand([
-      ...['check', '--view-service', `127.0.0.1:${viewPort}`, '--duration', '500ms'],
+      ...['check', '--view-service', `127.0.0.1:${viewPort}`, '--duration', '500ms', ...hangLimitFlags],
     ]);
-    const { exit, stdout } = await check.exited;
+    const { exit, stdout, stderr } = await check.exited;
     expect(exit).to.equal(0);
+    expect(stderr).to.equal(
+      'reading all keys once more\n' + `checking ${/^requests +(\d+)/m.exec(stdout)![1]} requests\n`,
+    );
     expect(stdout).to.match(/^linearizable: /);
   });
 });

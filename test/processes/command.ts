@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 /** Compiled entry point of the command. */
@@ -11,9 +12,6 @@ export interface ExitedCommand {
   readonly stdout: string;
   readonly stderr: string;
 }
-
-/** Ends the wait for a command that hangs. A busy machine can delay the start of a cluster by many seconds. */
-const outputLimitMs = 60_000;
 
 const started = new Set<RunningCommand>();
 
@@ -83,7 +81,7 @@ export class RunningCommand {
 
   /** Resolves once the output matches `pattern`. */
   async printed(stream: 'stdout' | 'stderr', pattern: RegExp): Promise<RegExpExecArray> {
-    return until(`${stream} has ${pattern}`, outputLimitMs, () => {
+    return until(`${stream} has ${pattern}`, hangLimitMs, () => {
       const match = pattern.exec(this[stream]);
       // Output can arrive after the exit; it is complete once the pipes are closed.
       if (match === null && !started.has(this)) throw new Error(`the command exited: ${this.stderr}`);

@@ -3,9 +3,12 @@ import { readdir, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nodeDisk } from '../../src/nodejs/disk.js';
 import { QuarantineMarker } from '../../src/replica/directory/quarantine.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import { killCommands, runCommand } from './command.js';
+import { killCommands } from './command.js';
 import { devCluster, isRunning, replicasIn, type DevCluster } from './dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
@@ -22,8 +25,8 @@ describe('synod dev with a damaged data directory', () => {
   });
 
   const expectServes = async ({ addresses }: DevCluster): Promise<void> => {
-    const put = await runCommand(['put', 'key', 'value', '--endpoints', addresses.join()]);
-    expect(put.exit, put.stderr).to.equal(0);
+    const put = await runClient(['put', 'key', 'value', '--endpoints', addresses.join()]);
+    expect(put.exitCode, put.stderr).to.equal(0);
   };
 
   it('does not restart a replica after exit code 74, and serves with the others, also after a restart of dev', async () => {
@@ -33,7 +36,7 @@ describe('synod dev with a damaged data directory', () => {
     // Paused, so that `dev` restarts the replica only after the damage.
     cluster.dev.kill('SIGSTOP');
     process.kill(pid, 'SIGKILL');
-    await until('replica 2 has exited', 2000, () => !isRunning(pid) || undefined);
+    await until('replica 2 has exited', hangLimitMs, () => !isRunning(pid) || undefined);
     await truncateSegment(join(data, 'replica-2'));
     cluster.dev.kill('SIGCONT');
     await cluster.dev.printed('stderr', /^replica 2 .* killed by SIGKILL; .* restart in 500ms$/m);
@@ -51,7 +54,7 @@ describe('synod dev with a damaged data directory', () => {
     await expectServes(next);
   });
 
-  it('skips a quarantined replica until it is rebuilt', async () => {
+  itWhenExhaustive('skips a quarantined replica until it is rebuilt', async () => {
     const ports = await freePorts(3);
     const first = await devCluster(ports, data);
     await expectServes(first);
@@ -65,28 +68,31 @@ describe('synod dev with a damaged data directory', () => {
     await second.dev.exited;
     const third = await devCluster(ports, data, ['--rebuild', '2']);
     expect(third.replicas.map(({ id }) => id)).to.deep.equal([1, 2, 3]);
-    await until('the quarantine marker is removed', 5000, async () => {
+    await until('the quarantine marker is removed', hangLimitMs, async () => {
       return (await readdir(join(data, 'replica-2'))).includes('suspect') ? undefined : true;
     });
     await expectServes(third);
   });
 
-  it('does not restart a replica after exit code 78 for a lost directory, and serves with the others', async () => {
-    const ports = await freePorts(3);
-    const first = await devCluster(ports, data);
-    await expectServes(first);
-    first.dev.pressCtrlC();
-    await first.dev.exited;
-    await rm(join(data, 'replica-3'), { recursive: true });
-    const { dev, ...cluster } = await devCluster(ports, data);
-    await dev.printed(
-      'stderr',
-      /^replica 3 \(pid \d+\) exited with code 78: [^\n]*has recorded another incarnation of replica 3 [^\n]*; not restarted, because/m,
-    );
-    await expectServes({ dev, ...cluster });
-    const running = cluster.replicas.filter(({ id }) => id !== 3);
-    expect(running.every(({ pid }) => isRunning(pid))).to.equal(true);
-  });
+  itWhenExhaustive(
+    'does not restart a replica after exit code 78 for a lost directory, and serves with the others',
+    async () => {
+      const ports = await freePorts(3);
+      const first = await devCluster(ports, data);
+      await expectServes(first);
+      first.dev.pressCtrlC();
+      await first.dev.exited;
+      await rm(join(data, 'replica-3'), { recursive: true });
+      const { dev, ...cluster } = await devCluster(ports, data);
+      await dev.printed(
+        'stderr',
+        /^replica 3 \(pid \d+\) exited with code 78: [^\n]*has recorded another incarnation of replica 3 [^\n]*; not restarted, because/m,
+      );
+      await expectServes({ dev, ...cluster });
+      const running = cluster.replicas.filter(({ id }) => id !== 3);
+      expect(running.every(({ pid }) => isRunning(pid))).to.equal(true);
+    },
+  );
 });
 
 /** Truncates a segment of the log. No crash has this effect, because segments are preallocated. */

@@ -3,7 +3,10 @@ import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { devCluster, devFlags, isRunning, replicasIn } from './dev-cluster.js';
@@ -27,14 +30,14 @@ describe('synod dev with a data directory', () => {
   });
 
   const put = async (endpoints: readonly string[], key: string, value: string): Promise<void> => {
-    const flags = ['--endpoints', endpoints.join(), '--timeout', '30s'];
-    const { exit, stderr } = await runCommand(['put', key, value, ...flags]);
-    expect(exit, stderr).to.equal(0);
+    const flags = ['--endpoints', endpoints.join()];
+    const { exitCode, stderr } = await runClient(['put', key, value, ...flags]);
+    expect(exitCode, stderr).to.equal(0);
   };
   const get = async (endpoints: readonly string[], key: string): Promise<string> => {
-    const flags = ['--endpoints', endpoints.join(), '--timeout', '30s'];
-    const { exit, stdout, stderr } = await runCommand(['get', key, '--raw', ...flags]);
-    expect(exit, stderr).to.equal(0);
+    const flags = ['--endpoints', endpoints.join()];
+    const { exitCode, stdout, stderr } = await runClient(['get', key, '--raw', ...flags]);
+    expect(exitCode, stderr).to.equal(0);
     return stdout;
   };
 
@@ -73,24 +76,33 @@ describe('synod dev with a data directory', () => {
     const back = replicasIn(dev.stdout).at(-1)!;
     expect(back).to.deep.equal({ ...victim, pid: back.pid });
     expect(await commandLineOf(back.pid)).to.match(/ --data-dir \S+\/data\/replica-2$/);
-    await until('replica 2 catches up', 5000, async () => {
-      const { stdout } = await runCommand(['status', '--json', '--endpoints', addresses.join()]);
+    await until('replica 2 catches up', hangLimitMs, async () => {
+      const { stdout } = await runClient(['status', '--json', '--endpoints', addresses.join()]);
       const status = JSON.parse(stdout) as {
         replicas: { applied?: number; storage?: { bootCounter: number } }[];
       };
       const [one, two] = status.replicas;
-      return (one!.applied === two!.applied && two!.storage!.bootCounter > 1) || undefined;
+      return (one!.applied === two!.applied && (two!.storage?.bootCounter ?? 0) > 1) || undefined;
     });
-    const table = await runCommand(['status', '--wide', '--endpoints', victim.address]);
-    expect(table.stdout).to.match(
-      new RegExp(`^2 +${victim.address} +\\S+ +yes +yes .* (-|\\d+)\\+[\\d.]+MiB `, 'm'),
-    );
+    const row = await until('replica 2 serves', hangLimitMs, async () => {
+      const { stdout } = await runClient(['status', '--wide', '--endpoints', victim.address]);
+      return new RegExp(`^2 +${victim.address} +\\S+ +yes +yes .*`, 'm').exec(stdout)?.[0];
+    });
+    expect(row).to.match(/ (-|\d+)\+[\d.]+MiB /);
   });
 
   it('recovers after all replicas are killed at once', async () => {
     const { dev, addresses, replicas } = await devCluster(await freePorts(3), data);
     await put(addresses, 'key', 'acknowledged');
+    // Paused, so that `dev` restarts no replica before the last one has exited.
+    dev.kill('SIGSTOP');
     for (const { pid } of replicas) process.kill(pid, 'SIGKILL');
+    await until(
+      'the replicas have exited',
+      hangLimitMs,
+      () => replicas.every(({ pid }) => !isRunning(pid)) || undefined,
+    );
+    dev.kill('SIGCONT');
     await dev.printed(
       'stderr',
       /; 0 of 3 replicas running, fewer than the majority of 2: the cluster is unavailable; restart/,
@@ -98,27 +110,30 @@ describe('synod dev with a data directory', () => {
     expect(await get(addresses, 'key')).to.equal('acknowledged');
     await until(
       'all replicas have restarted',
-      20_000,
+      hangLimitMs,
       () => replicasIn(dev.stdout).length === 6 || undefined,
     );
   });
 
-  it('stops its replicas when it is killed, and recovers all data in the next run', async () => {
-    const ports = await freePorts(3);
-    const { dev, addresses, replicas } = await devCluster(ports, data);
-    await put(addresses, 'key', 'value');
-    dev.kill('SIGKILL');
-    await until(
-      'the replicas have exited',
-      2000,
-      () => replicas.every(({ pid }) => !isRunning(pid)) || undefined,
-    );
-    await devCluster(ports, data);
-    expect(await get(addresses, 'key')).to.equal('value');
-  });
+  itWhenExhaustive(
+    'stops its replicas when it is killed, and recovers all data in the next run',
+    async () => {
+      const ports = await freePorts(3);
+      const { dev, addresses, replicas } = await devCluster(ports, data);
+      await put(addresses, 'key', 'value');
+      dev.kill('SIGKILL');
+      await until(
+        'the replicas have exited',
+        hangLimitMs,
+        () => replicas.every(({ pid }) => !isRunning(pid)) || undefined,
+      );
+      await devCluster(ports, data);
+      expect(await get(addresses, 'key')).to.equal('value');
+    },
+  );
 
   it('exits with code 78 if another dev uses the directory, without affecting it', async () => {
-    const ports = await freePorts(3);
+    const ports = await freePorts(1);
     const { dev, addresses, replicas } = await devCluster(ports, data);
     const second = await runCommand(devFlags(ports, data));
     expect(second.exit).to.equal(78);

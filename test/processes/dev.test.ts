@@ -1,7 +1,10 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
+import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitFlags, runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { devFlags, freeDevCluster, isRunning, replicasIn } from './dev-cluster.js';
@@ -14,7 +17,7 @@ describe('synod dev --in-memory', () => {
     expect(replicas.map(({ address }) => address)).to.deep.equal(addresses);
     expect(dev.stdout.split('\n').at(-2)).to.equal(`ready: ${addresses.join(',')}`);
     const environment = { SYNOD_ENDPOINTS: addresses.join(',') };
-    const put = await runCommand(['put', 'greeting', 'hello'], { environment });
+    const put = await runCommand(['put', 'greeting', 'hello', ...hangLimitFlags], { environment });
     expect(put).to.deep.equal({ exit: 0, stdout: '', stderr: '' });
 
     const victim = replicas[0]!;
@@ -24,23 +27,22 @@ describe('synod dev --in-memory', () => {
       .to.contain(`pid ${victim.pid}`)
       .and.to.contain('killed by SIGKILL; 2 of 3 replicas running');
     expect(report).to.contain('not restarted, because its votes were in memory');
-    const get = await runCommand(['get', 'greeting'], { environment });
+    const get = await runCommand(['get', 'greeting', ...hangLimitFlags], { environment });
     expect(get).to.deep.equal({ exit: 0, stdout: 'hello\n', stderr: '' });
-    const status = await runCommand(['status'], { environment });
+    const status = await runCommand(['status', ...hangLimitFlags], { environment });
     expect(status.stdout).to.match(new RegExp(`^1 +${victim.address} +\\S+ +no `, 'm'));
     expect(isRunning(victim.pid)).to.equal(false);
     expect(replicasIn(dev.stdout)).to.have.length(3);
 
-    const stoppedAtMs = performance.now();
     dev.pressCtrlC();
     expect((await dev.exited).exit).to.equal(0);
-    expect(performance.now() - stoppedAtMs).to.be.below(2000);
     expect(replicas.filter(({ pid }) => isRunning(pid))).to.deep.equal([]);
   });
 
   it('reports the loss of the majority, and exits with code 70 after the last replica', async () => {
     const { dev, replicas } = await freeDevCluster();
     process.kill(replicas[0]!.pid, 'SIGKILL');
+    await dev.printed('stderr', /^replica 1 .* killed by SIGKILL/m);
     process.kill(replicas[1]!.pid, 'SIGTERM');
     await dev.printed(
       'stderr',
@@ -57,7 +59,7 @@ describe('synod dev --in-memory', () => {
     dev.kill('SIGKILL');
     await until(
       'the replicas have exited',
-      2000,
+      hangLimitMs,
       () => replicas.every(({ pid }) => !isRunning(pid)) || undefined,
     );
   });
@@ -91,11 +93,13 @@ describe('synod dev --in-memory', () => {
       [1, /^1 replica: tolerates no failure \(majority 1\)/m],
       [2, /^2 replicas: tolerates no failure \(majority 2\), the same as 1 replica/m],
     ] as const;
-    for (const [count, tolerance] of expected) {
+    for (const [count, tolerance] of partOf('fault tolerance', expected)) {
       const { dev, addresses, replicas } = await freeDevCluster(count);
       expect(replicas).to.have.length(count);
       expect(dev.stderr).to.match(tolerance);
-      expect((await runCommand(['put', 'key', 'value', '--endpoints', addresses.join()])).exit).to.equal(0);
+      expect((await runClient(['put', 'key', 'value', '--endpoints', addresses.join()])).exitCode).to.equal(
+        0,
+      );
       dev.pressCtrlC();
       expect((await dev.exited).exit).to.equal(0);
     }

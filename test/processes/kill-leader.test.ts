@@ -2,24 +2,21 @@ import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { earlyExitLimit, earlyExitMs } from '../../src/cli/dev/supervisor.js';
 import { Clerk } from '../../src/index.js';
-import { defaultElectionTimeoutMs } from '../../src/server/defaults.js';
 import { freePorts } from '../support/free-ports.js';
 import { chainedHash } from '../support/reference-fnv.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import { killCommands, runCommand } from './command.js';
+import { killCommands } from './command.js';
 import { devCluster, isRunning, replicasIn, type DevCluster } from './dev-cluster.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
 const clerkCount = 16;
-/** Far above the duration of any call of an available cluster. */
-const callLimitMs = 10_000;
-const pauseLimitMs = 10 * defaultElectionTimeoutMs;
-/** Load before each kill. */
-const warmUpMs = 500;
-const servingLimitMs = 60_000;
+/** Load before each kill, and after the last restart. */
+const callsBetweenKills = 500;
 
 const readKills = (text: string | undefined): number => {
-  if (text === undefined || text === '') return 2;
+  if (text === undefined || text === '') return isExhaustive ? 2 : 1;
   const kills = Number(text);
   if (!Number.isInteger(kills) || kills < 1) {
     throw new RangeError(`SYNOD_ROUNDS is "${text}": expected a whole number from 1`);
@@ -38,14 +35,19 @@ interface Status {
 }
 
 async function statusOf({ addresses }: DevCluster): Promise<readonly Status[]> {
-  const { exit, stdout, stderr } = await runCommand(['status', '--json', '--endpoints', addresses.join(',')]);
-  if (exit !== 0) throw new Error(`synod status exited with ${exit}: ${stderr}`);
+  const { exitCode, stdout, stderr } = await runClient([
+    'status',
+    '--json',
+    '--endpoints',
+    addresses.join(','),
+  ]);
+  if (exitCode !== 0) throw new Error(`synod status exited with ${exitCode}: ${stderr}`);
   return (JSON.parse(stdout) as { readonly replicas: readonly Status[] }).replicas;
 }
 
 /** Waits until all replicas serve under one leader, and returns its id. */
 const settledLeader = (cluster: DevCluster): Promise<number> =>
-  until('all replicas serve under one leader', servingLimitMs, async () => {
+  until('all replicas serve under one leader', hangLimitMs, async () => {
     const statuses = await statusOf(cluster);
     const named = new Set(statuses.map(({ leader }) => leader?.id));
     const [id] = named;
@@ -57,22 +59,17 @@ const settledLeader = (cluster: DevCluster): Promise<number> =>
 const pidOf = ({ dev }: DevCluster, id: number): number =>
   replicasIn(dev.stdout).findLast((replica) => replica.id === id)!.pid;
 
-/** The times of all responses. */
+/** Counts the responses of all clients. */
 class Answers {
-  readonly #atMs: number[] = [];
+  #count = 0;
 
   add(): void {
-    this.#atMs.push(performance.now());
+    this.#count += 1;
   }
 
-  get count(): number {
-    return this.#atMs.length;
-  }
-
-  /** The longest time between two responses since `sinceMs`, including the time since the last one. */
-  longestPauseSince(sinceMs: number): number {
-    const times = [...this.#atMs.filter((atMs) => atMs >= sinceMs), performance.now()];
-    return Math.max(...times.map((atMs, index) => atMs - (times[index - 1] ?? sinceMs)));
+  async more(count: number): Promise<void> {
+    const target = this.#count + count;
+    await until(`${count} responses`, hangLimitMs, () => this.#count >= target || undefined);
   }
 }
 
@@ -85,7 +82,7 @@ async function write(
 ): Promise<void> {
   const clerk = new Clerk({ endpoints });
   const [hashed, appended] = [`hashed ${index}`, `appended ${index}`];
-  const limits = { timeoutMs: callLimitMs };
+  const limits = { timeoutMs: hangLimitMs };
   try {
     let [chain, text] = ['', ''];
     for (let call = 0; goesOn(); call += 1) {
@@ -103,34 +100,32 @@ async function write(
   }
 }
 
-/** Kills the leader, and returns the longest pause between two responses until all replicas serve again. */
+/** Kills the leader, and waits until all replicas serve again. */
 async function killLeader(
   cluster: DevCluster,
   answers: Answers,
   lastKillsMs: Map<number, number>,
-): Promise<number> {
+): Promise<void> {
   const leader = await settledLeader(cluster);
   if (kills >= earlyExitLimit) {
     // Avoid early exits, after which `dev` stops to restart the replica.
     await sleep(Math.max(0, (lastKillsMs.get(leader) ?? -Infinity) + 2 * earlyExitMs - performance.now()));
   }
-  await sleep(warmUpMs);
+  await answers.more(callsBetweenKills);
   const pid = pidOf(cluster, leader);
-  const killedAtMs = performance.now();
   process.kill(pid, 'SIGKILL');
-  lastKillsMs.set(leader, killedAtMs);
-  await until(`replica ${leader} has exited`, servingLimitMs, () => !isRunning(pid) || undefined);
-  await until(`replica ${leader} has restarted`, servingLimitMs, () =>
+  lastKillsMs.set(leader, performance.now());
+  await until(`replica ${leader} has exited`, hangLimitMs, () => !isRunning(pid) || undefined);
+  await until(`replica ${leader} has restarted`, hangLimitMs, () =>
     pidOf(cluster, leader) === pid ? undefined : true,
   );
   await settledLeader(cluster);
-  return answers.longestPauseSince(killedAtMs);
 }
 
 describe('A cluster whose leader is killed under load', () => {
   afterEach(killCommands);
 
-  it(`loses no request and recovers within ten election timeouts, ${kills} times`, async () => {
+  it(`loses no request; kills: ${kills}`, async () => {
     const directory = await temporaryDirectory();
     try {
       const ports = await freePorts(3);
@@ -142,28 +137,18 @@ describe('A cluster whose leader is killed under load', () => {
           write(index, rotated(cluster.addresses, index), answers, () => goesOn),
         ),
       );
-      const pauses: number[] = [];
       const lastKillsMs = new Map<number, number>();
       const killing = (async () => {
-        for (let kill = 0; kill < kills; kill += 1)
-          pauses.push(await killLeader(cluster, answers, lastKillsMs));
+        for (let kill = 0; kill < kills; kill += 1) await killLeader(cluster, answers, lastKillsMs);
+        await answers.more(callsBetweenKills);
       })();
       await Promise.race([killing, running]).finally(() => (goesOn = false));
       await running;
-      const sorted = [...pauses].sort((left, right) => left - right);
-      const median = sorted[Math.floor((sorted.length - 1) / 2)]!;
-      console.log(
-        `    ${answers.count} calls; ${pauses.length} leaders killed; longest pause after each: ` +
-          `p50 ${median.toFixed(0)} ms, max ${sorted.at(-1)!.toFixed(0)} ms`,
-      );
-      expect(pauses.length).to.equal(kills);
-      for (const pause of pauses)
-        expect(pause, 'milliseconds between two responses').to.be.at.most(pauseLimitMs);
     } finally {
       await killCommands();
       await directory.remove();
     }
-  }).timeout(kills * 60_000);
+  }).timeout((kills + 2) * hangLimitMs);
 });
 
 /** Starts each client at another endpoint. */

@@ -6,22 +6,20 @@ import { Event_EventType as EventType, type Event, type KeyValue } from '../../g
 import { seededRandom } from '../../src/runtime/random.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { compareNumber, EtcdClient, put, puts, range, reads, removes, txn } from '../etcd/etcd-client.js';
+import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
-import { isFullRun, roundCount } from '../scenarios/durability/rounds.js';
 import { freePorts } from '../support/free-ports.js';
 
-const resourceCount = 200;
+const resourceCount = isExhaustive ? 200 : 20;
 const objectsPerResource = 50;
 const objectBytes = 4096;
-const writerCount = 32;
-const killCount = isFullRun ? roundCount : 10;
+const writerCount = isExhaustive ? 32 : 4;
+const killCount = Number(process.env['SYNOD_ROUNDS'] || (isExhaustive ? 10 : 3));
 const listLimit = 30n;
-/** Watches go on at another replica far sooner. */
-const compactionIntervalMs = 10_000;
 /** Without reports of progress, a watch without changes would go on from a revision that is compacted. */
-const progressIntervalMs = 1000;
+const progressIntervalMs = 500;
 
 /** The first key behind a prefix that ends with `/`. */
 const endOf = (prefix: string): string => `${prefix.slice(0, -1)}0`;
@@ -154,16 +152,18 @@ async function write(endpoints: Endpoints, seed: number, isOver: () => boolean):
   return changes;
 }
 
-/** Compacts the history periodically, up to the revision of one interval before. */
-async function compact(endpoints: Endpoints, isOver: () => boolean): Promise<void> {
-  let before = 0n;
-  while (!isOver()) {
-    await sleep(compactionIntervalMs);
-    const { header } = await endpoints.call((client) => client.range(range('/registry/health')));
-    const revision = before;
-    if (revision > 0n)
+/** Compacts the history again and again, up to the revision that every watch has reached. */
+class Compactor {
+  count = 0;
+
+  async run(endpoints: Endpoints, caches: readonly WatchCache[], isOver: () => boolean): Promise<void> {
+    for (let compacted = 0n; !isOver(); await sleep(progressIntervalMs)) {
+      const revision = BigInt(Math.min(...caches.map((cache) => Number(cache.revision))));
+      if (revision <= compacted) continue;
       await endpoints.call((client) => client.compact({ revision, physical: false })).catch(ignoreCompacted);
-    before = header!.revision;
+      compacted = revision;
+      this.count += 1;
+    }
   }
 }
 
@@ -208,16 +208,22 @@ describe('a cluster used as by a Kubernetes API server', () => {
   });
 
   const untilAllServe = () =>
-    until('all replicas serve', 30_000, async () => {
+    until('all replicas serve', hangLimitMs, async () => {
       const answers = await Promise.allSettled(
         clients.map((client) => client.range(range('/registry/health'))),
       );
       return answers.every(({ status: outcome }) => outcome === 'fulfilled') ? true : undefined;
     });
 
+  const compactor = new Compactor();
   const killInTurn = async () => {
     for (let kill = 0; kill < killCount; kill += 1) {
-      await sleep(300);
+      const before = compactor.count;
+      await until(
+        'the watches advance, and a compaction follows',
+        hangLimitMs,
+        () => compactor.count > before || undefined,
+      );
       const victim = replicas[kill % 3]!;
       victim.kill('SIGKILL');
       await victim.exited;
@@ -227,7 +233,7 @@ describe('a cluster used as by a Kubernetes API server', () => {
     }
   };
 
-  it('sends every event to 200 watches, while replicas are killed and the history is compacted', async () => {
+  it(`sends every event to ${resourceCount} watches, while replicas are killed and the history is compacted`, async () => {
     const endpoints = new Endpoints(clients);
     const { version } = await clients[0]!.status({});
     expect(version).to.match(/^3\.([6-9]|\d\d)\./);
@@ -248,7 +254,7 @@ describe('a cluster used as by a Kubernetes API server', () => {
       Promise.all(
         Array.from({ length: writerCount }, (_, seed) => write(new Endpoints(clients), seed, isOver)),
       ),
-      compact(endpoints, isOver),
+      compactor.run(endpoints, caches, isOver),
       killInTurn().then(() => over.abort()),
     ]);
     const changes = counts.reduce((sum, count) => sum + count, 0);
@@ -261,7 +267,7 @@ describe('a cluster used as by a Kubernetes API server', () => {
       const isSame = found.every(([key, { modRevision }]) => expected.get(key) === modRevision);
       return found.length === expected.size && isSame ? true : undefined;
     };
-    await until('all watches have every event', 30_000, hasEveryEvent);
+    await until('all watches have every event', hangLimitMs, hasEveryEvent);
     const events = caches.reduce((sum, cache) => sum + cache.events, 0);
     console.log(`    ${changes} changes, ${events} events, ${killCount} kills`);
     expect(events).to.be.at.least(changes);

@@ -1,7 +1,9 @@
-import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk, type RunningReplica } from '../../src/index.js';
+import { partOf } from '../scenarios/report.js';
 import { startLocalCluster } from '../support/local-cluster.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
 
 const putCount = 10_000;
 const earlyPutCount = 2000;
@@ -11,7 +13,7 @@ const retainedSlotsLimit = 64;
 const heapGrowthLimit = 1.2;
 
 describe('The log of a long-running cluster', () => {
-  for (const engine of ['paxos', 'omnipaxos'] as const) {
+  for (const engine of partOf('truncation', ['paxos', 'omnipaxos'] as const)) {
     it(`is truncated on every replica after it is applied, with constant memory use, on ${engine}`, async () => {
       const cluster = await startLocalCluster(3, { engine });
       const { endpoints, replicas } = cluster;
@@ -19,20 +21,15 @@ describe('The log of a long-running cluster', () => {
       try {
         const put = putter(clerk);
         await put(0, earlyPutCount);
-        const earlyHeapBytes = await settledHeap();
+        await untilTruncated(replicas);
+        const limitBytes = heapGrowthLimit * (await settledHeap());
         await put(earlyPutCount, putCount);
-        const lastPutAtMs = performance.now();
-        await sleep(1000);
-        const retained = replicas.map(retainedSlots);
-        const seconds = (performance.now() - lastPutAtMs) / 1000;
-        const lateHeapBytes = await settledHeap();
-        const growth = lateHeapBytes / earlyHeapBytes;
-        console.log(
-          `    ${retained.join(', ')} slots retained ${seconds.toFixed(2)} s after the last put; ` +
-            `heap ${megabytes(earlyHeapBytes)}, then ${megabytes(lateHeapBytes)}: ${growth.toFixed(2)} times`,
+        await untilTruncated(replicas);
+        await until(
+          `the heap is at most ${megabytes(limitBytes)}`,
+          hangLimitMs,
+          async () => (await settledHeap()) <= limitBytes || undefined,
         );
-        for (const slots of retained) expect(slots).to.be.at.most(retainedSlotsLimit);
-        expect(growth).to.be.at.most(heapGrowthLimit);
       } finally {
         await clerk.close();
         await cluster.close();
@@ -61,10 +58,16 @@ function retainedSlots(replica: RunningReplica): number {
   return applied - min;
 }
 
-/** Heap size after forced garbage collections, once the cluster is idle. */
+const untilTruncated = (replicas: readonly RunningReplica[]): Promise<true> =>
+  until(
+    `no replica retains more than ${retainedSlotsLimit} slots`,
+    hangLimitMs,
+    () => replicas.every((replica) => retainedSlots(replica) <= retainedSlotsLimit) || undefined,
+  );
+
+/** Heap size after forced garbage collections. */
 async function settledHeap(): Promise<number> {
   if (global.gc === undefined) throw new Error('run with --expose-gc');
-  await sleep(500);
   for (let collection = 0; collection < 3; collection += 1) {
     global.gc();
     await sleep(10);

@@ -4,15 +4,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { MembersReport } from '../../src/cli/member/members.js';
 import { Clerk } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { runCommandLine, type CommandResult } from '../cli/fake-terminal.js';
+import { type CommandResult } from '../cli/fake-terminal.js';
+import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
 /** Replicas that were removed end with this code. */
 export const removedCode = 79;
-const callLimitMs = 20_000;
+
+/** The engines for a test of members. A short run takes one of them. */
+export const enginesFor = (test: string): readonly string[] => partOf(test, ['paxos', 'omnipaxos']);
 
 /** Appends numbers to a key until it is stopped. */
 class Writer {
@@ -32,7 +37,7 @@ class Writer {
 
   async #write(): Promise<void> {
     for (; !this.#isStopped; this.#written += 1) {
-      await this.#clerk.append(this.key, `${this.#written},`, { timeoutMs: callLimitMs });
+      await this.#clerk.append(this.key, `${this.#written},`, { timeoutMs: hangLimitMs });
       this.onAnswer();
       // Leaves the processor to the replicas.
       await sleep(10);
@@ -50,12 +55,12 @@ class Writer {
   async finish(endpoints: readonly string[]): Promise<void> {
     await Promise.race([
       this.#done,
-      until('writes are answered', 60_000, () => this.#written > 50 || undefined),
+      until('writes are answered', hangLimitMs, () => this.#written > 50 || undefined),
     ]);
     this.#isStopped = true;
     await this.#done;
     const clerk = new Clerk({ endpoints });
-    const value = await clerk.get(this.key, { timeoutMs: callLimitMs }).finally(() => clerk.close());
+    const value = await clerk.get(this.key, { timeoutMs: hangLimitMs }).finally(() => clerk.close());
     expect(value).to.equal(Array.from({ length: this.#written }, (_, number) => `${number},`).join(''));
   }
 }
@@ -64,8 +69,7 @@ class Writer {
 export class MemberCluster {
   readonly #processes = new Map<number, RunningCommand>();
   #writers: readonly Writer[] = [];
-  #lastAnswerMs: number | undefined;
-  #longestPauseMs = 0;
+  #isAnswered = false;
 
   private constructor(
     private readonly engine: string,
@@ -86,9 +90,10 @@ export class MemberCluster {
       await cluster.serves(...started);
       cluster.#writers = Array.from(
         { length: clerks },
-        (_, index) => new Writer(addresses.slice(0, founders), `numbers ${index}`, () => cluster.#onAnswer()),
+        (_, index) =>
+          new Writer(addresses.slice(0, founders), `numbers ${index}`, () => (cluster.#isAnswered = true)),
       );
-      await until('a write is answered', callLimitMs, () => cluster.#lastAnswerMs);
+      await until('a write is answered', hangLimitMs, () => cluster.#isAnswered || undefined);
       return cluster;
     } catch (error) {
       await cluster.close();
@@ -100,19 +105,6 @@ export class MemberCluster {
     await Promise.all(this.#writers.map((writer) => writer.close()));
     await killCommands();
     await this.directory.remove();
-  }
-
-  #onAnswer(): void {
-    const nowMs = performance.now();
-    this.#longestPauseMs = Math.max(this.#longestPauseMs, nowMs - (this.#lastAnswerMs ?? nowMs));
-    this.#lastAnswerMs = nowMs;
-  }
-
-  /** The longest time without an answer to any clerk, since the last call. */
-  takeLongestPauseMs(): number {
-    const pauseMs = Math.round(this.#longestPauseMs);
-    this.#longestPauseMs = 0;
-    return pauseMs;
   }
 
   processOf(id: number): RunningCommand {
@@ -169,7 +161,7 @@ export class MemberCluster {
 
   /** Runs `synod member`. */
   member(...words: string[]): Promise<CommandResult> {
-    return runCommandLine(['member', ...words, '--endpoints', this.addresses.join(',')]);
+    return runClient(['member', ...words, '--endpoints', this.addresses.join(',')]);
   }
 
   /** Runs a `synod member` that must succeed, and returns its output. */
@@ -192,8 +184,8 @@ export class MemberCluster {
   /** Waits until these replicas serve. */
   async serves(...ids: number[]): Promise<void> {
     const endpoints = ids.map((id) => this.addressOf(id)).join(',');
-    await until(`replicas ${ids.join(', ')} serve`, 60_000, async () => {
-      const { stdout } = await runCommandLine(['status', '--json', '--endpoints', endpoints]);
+    await until(`replicas ${ids.join(', ')} serve`, hangLimitMs, async () => {
+      const { stdout } = await runClient(['status', '--json', '--endpoints', endpoints]);
       const { replicas = [] } = JSON.parse(stdout) as { replicas?: { serving?: boolean }[] };
       return (replicas.length > 0 && replicas.every((replica) => replica.serving)) || undefined;
     });

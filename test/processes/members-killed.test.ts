@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { runCommandLine } from '../cli/fake-terminal.js';
+import { hangLimitFlags, runClient } from '../support/run-client.js';
 import { RunningCommand } from './command.js';
-import { MemberCluster, removedCode } from './member-cluster.js';
+import { enginesFor, MemberCluster, removedCode } from './member-cluster.js';
 
-for (const engine of ['paxos', 'omnipaxos']) {
+for (const engine of enginesFor('members-killed')) {
   describe(`A change of the members (${engine})`, () => {
     let cluster: MemberCluster;
     beforeEach(async () => {
@@ -13,7 +13,7 @@ for (const engine of ['paxos', 'omnipaxos']) {
 
     it('ends after the command, and the replica that it asked, were killed', async () => {
       await cluster.join(4, cluster.addressOf(1));
-      const { stdout: status } = await runCommandLine([
+      const { stdout: status } = await runClient([
         ...['status', '--json', '--endpoints', cluster.addressOf(1)],
       ]);
       const { replicas } = JSON.parse(status) as { replicas: [{ leader: { id: number } | null }] };
@@ -22,7 +22,7 @@ for (const engine of ['paxos', 'omnipaxos']) {
       const others = [1, 2, 3].filter((id) => id !== old);
       const asked = others[0]!;
       const command = new RunningCommand([
-        ...['member', 'replace', String(old), '--endpoints', cluster.addressOf(asked)],
+        ...['member', 'replace', String(old), '--endpoints', cluster.addressOf(asked), ...hangLimitFlags],
       ]);
       await command.printed('stdout', / decide from slot \d+ on/);
       command.kill('SIGKILL');

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { rename } from 'node:fs/promises';
 import { runCommandLine } from '../cli/fake-terminal.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import { MemberCluster } from './member-cluster.js';
+import { enginesFor, MemberCluster } from './member-cluster.js';
 
-for (const engine of ['paxos', 'omnipaxos']) {
+for (const engine of enginesFor('members-salvage')) {
   describe(`A cluster that has lost its majority (${engine})`, () => {
     let cluster: MemberCluster;
     afterEach(() => cluster.close());
@@ -15,7 +16,7 @@ for (const engine of ['paxos', 'omnipaxos']) {
       await cluster.kill(1);
       await cluster.checkWrites();
       await cluster.kill(2);
-      await until('both count as silent', 30_000, async () => {
+      await until('both count as silent', hangLimitMs, async () => {
         const { members } = await cluster.list();
         return members.filter(({ inContact }) => inContact).length === 1 || undefined;
       });

@@ -2,8 +2,9 @@ import { expect } from 'chai';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MembersReport } from '../../src/cli/member/members.js';
-import { runCommandLine } from '../cli/fake-terminal.js';
 import { freePorts } from '../support/free-ports.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands } from './command.js';
 import { devCluster } from './dev-cluster.js';
@@ -21,9 +22,9 @@ describe('synod dev --spares', () => {
     const ports = (await freePorts(4)).slice(0, 3);
     const { dev, replicas, addresses } = await devCluster(ports, directory.path, ['--spares', '1']);
     const synod = async (...words: string[]) =>
-      (await runCommandLine([...words, '--endpoints', addresses.join(), '--timeout', '20s'])).stdout;
+      (await runClient([...words, '--endpoints', addresses.join()])).stdout;
     const replaced = () =>
-      until('replica 4 votes', 60_000, async () => {
+      until('replica 4 votes', hangLimitMs, async () => {
         const { members } = JSON.parse(await synod('member', 'list', '--json')) as MembersReport;
         const serving = members.map(({ id, part, inContact }) => part === 'voter' && inContact && id);
         return serving.join() === '1,2,4' || undefined;

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { rm } from 'node:fs/promises';
 import { peerAddressOf } from '../../src/server/addresses.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import { MemberCluster, removedCode } from './member-cluster.js';
+import { enginesFor, MemberCluster, removedCode } from './member-cluster.js';
 
-for (const engine of ['paxos', 'omnipaxos']) {
+for (const engine of enginesFor('members')) {
   describe(`A replica that is lost (${engine})`, () => {
     let cluster: MemberCluster;
     beforeEach(async () => {
@@ -19,7 +20,7 @@ for (const engine of ['paxos', 'omnipaxos']) {
       expect(forgetful.exit).to.equal(78);
       expect(forgetful.stderr).to.match(/`synod serve --join` .* `synod member replace 3`\n$/);
 
-      await until('replica 3 counts as silent', 30_000, async () =>
+      await until('replica 3 counts as silent', hangLimitMs, async () =>
         (await cluster.list()).members.find(({ id, inContact }) => id === 3 && !inContact),
       );
       await cluster.refuses(/no learner .*`synod serve --join`/, 'replace', '3');

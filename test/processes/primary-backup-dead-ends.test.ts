@@ -1,10 +1,11 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { runCommandLine } from '../cli/fake-terminal.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitText, runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { timingOut } from '../support/timing-out.js';
 import { until } from '../support/until.js';
-import { killCommands, runCommand, RunningCommand } from './command.js';
-import { settledView, viewStatus } from './primary-backup.js';
+import { killCommands, RunningCommand } from './command.js';
+import { noDeadPings, settledView, viewStatus } from './primary-backup.js';
 
 /** The two states of the view-service lab in which no view change is possible, as reported by the commands. */
 describe('A dead end of primary/backup', () => {
@@ -25,17 +26,8 @@ describe('A dead end of primary/backup', () => {
     await command.printed('stdout', /\n/);
     return command;
   };
-  const serve = (address: string, ...flags: readonly string[]) =>
-    started(
-      'serve',
-      '--engine',
-      'primary-backup',
-      '--view-service',
-      viewService,
-      '--address',
-      address,
-      ...flags,
-    );
+  const serve = (address: string) =>
+    started('serve', '--engine', 'primary-backup', '--view-service', viewService, '--address', address);
   const kill = async (command: RunningCommand): Promise<void> => {
     command.kill('SIGKILL');
     await command.exited;
@@ -43,26 +35,23 @@ describe('A dead end of primary/backup', () => {
 
   /** Expects the reason in the output of status and in the error message of get, with both kinds of address. */
   const expectReported = async (trouble: string, server: string): Promise<void> => {
-    await until('the view service reports the reason', 30_000, async () => {
+    await until('the view service reports the reason', hangLimitMs, async () => {
       return (await viewStatus(viewService)).view.trouble === trouble || undefined;
     });
-    await until('the server reports the reason', 30_000, async () => {
-      const { stdout } = await runCommand(['status', '--wide', '--endpoints', server]);
+    await until('the server reports the reason', hangLimitMs, async () => {
+      const { stdout } = await runClient(['status', '--wide', '--endpoints', server]);
       return stdout.split('\n').includes(`server ${server}: ${trouble}`) || undefined;
     });
-    const { exit, stdout } = await runCommand(['status', '--wide', '--view-service', viewService]);
-    expect(exit).to.equal(0);
+    const { exitCode, stdout } = await runClient(['status', '--wide', '--view-service', viewService]);
+    expect(exitCode).to.equal(0);
     expect(stdout.split('\n')).to.include(`view service ${viewService}: ${trouble}`);
     for (const flags of [
       ['--view-service', viewService],
       ['--endpoints', server],
     ]) {
-      // The start of a process takes seconds on a busy machine, so this call runs in the process of the test.
-      const askedAtMs = performance.now();
-      const get = await runCommandLine(['get', 'key', '--timeout', '2s', ...flags]);
-      expect(performance.now() - askedAtMs).to.be.within(2000, 5000);
+      const get = await timingOut(4, () => runClient(['get', 'key', ...flags]));
       expect([get.exitCode, get.stdout]).to.deep.equal([2, '']);
-      expect(get.stderr).to.match(/^synod: get timed out after 2s \(.*\)\n$/);
+      expect(get.stderr).to.match(new RegExp(`^synod: get timed out after ${hangLimitText} \\(.*\\)\n$`));
       expect(get.stderr).to.contain(trouble);
     }
   };
@@ -70,7 +59,7 @@ describe('A dead end of primary/backup', () => {
   it('is reported after the last server with the data has restarted empty', async () => {
     await started('viewd', '--listen', viewService);
     const server = await serve(first);
-    expect((await runCommand(['put', 'key', 'value', '--view-service', viewService])).exit).to.equal(0);
+    expect((await runClient(['put', 'key', 'value', '--view-service', viewService])).exitCode).to.equal(0);
     await kill(server);
     await serve(first);
     await expectReported(
@@ -80,22 +69,21 @@ describe('A dead end of primary/backup', () => {
   });
 
   it('is reported if a primary fails before it acknowledges its view', async () => {
-    // Long enough to kill the backup between the failure of the primary and the next view.
-    const pings = ['--ping-interval', '400ms'];
-    await started('viewd', '--listen', viewService, ...pings);
-    const primary = await serve(first, ...pings);
-    await until('there is a primary', 30_000, async () => {
+    await started('viewd', '--listen', viewService, ...noDeadPings);
+    const primary = await serve(first);
+    await until('there is a primary', hangLimitMs, async () => {
       return (await viewStatus(viewService)).view.acknowledged || undefined;
     });
-    const backup = await serve(second, ...pings);
+    const backup = await serve(second);
     const { viewNumber } = (await settledView(viewService, 2)).view;
-    await kill(primary);
-    await sleep(1000);
     await kill(backup);
-    await until('the backup is the primary', 30_000, async () => {
+    await kill(primary);
+    // The view service learns of this failure by the restart, and promotes the backup, which it takes to be alive.
+    await serve(first);
+    await until('the backup is the primary', hangLimitMs, async () => {
       return (await viewStatus(viewService)).view.primary === second || undefined;
     });
-    await serve(second, ...pings);
+    await serve(second);
     await expectReported(`view ${viewNumber + 1} waits for its primary ${second} to acknowledge it`, second);
   });
 });

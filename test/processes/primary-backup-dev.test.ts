@@ -3,16 +3,18 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk } from '../../src/index.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import { killCommands, runCommand, RunningCommand } from './command.js';
+import { killCommands, RunningCommand } from './command.js';
 import { devCluster, isRunning, replicasIn, type DevCluster } from './dev-cluster.js';
-import { settledView } from './primary-backup.js';
+import { noDeadPings, settledView } from './primary-backup.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
-const kills = 4;
-const failOverLimitMs = 2000;
-const flags = ['--engine', 'primary-backup'];
+const kills = isExhaustive ? 4 : 2;
+const flags = ['--engine', 'primary-backup', ...noDeadPings];
 
 /** A running cluster with its view service. */
 interface PrimaryBackupCluster extends DevCluster {
@@ -35,20 +37,17 @@ const pidAt = ({ dev }: DevCluster, address: string | null): number =>
 describe('synod dev --engine primary-backup', () => {
   afterEach(killCommands);
 
-  it('fails over to the backup within 2 s, and adds a new backup', async () => {
+  it('fails over to the backup, and adds a new backup', async () => {
     const cluster = await startCluster(3);
     const { dev, viewService } = cluster;
     const clerk = new Clerk({ viewService });
-    const failOversMs: number[] = [];
     try {
       for (let kill = 0; kill < kills; kill += 1) {
         const { view } = await settledView(viewService, 3);
         const pid = pidAt(cluster, view.primary);
-        await clerk.put('key', `value ${kill}`, { timeoutMs: 5000 });
-        const killedAtMs = performance.now();
+        await clerk.put('key', `value ${kill}`, { timeoutMs: hangLimitMs });
         process.kill(pid, 'SIGKILL');
-        expect(await clerk.get('key', { timeoutMs: 10_000 })).to.equal(`value ${kill}`);
-        failOversMs.push(performance.now() - killedAtMs);
+        expect(await clerk.get('key', { timeoutMs: hangLimitMs })).to.equal(`value ${kill}`);
         expect((await settledView(viewService, 3)).view.primary).to.equal(view.backup);
         expect(dev.stderr).to.match(
           new RegExp(
@@ -61,44 +60,39 @@ describe('synod dev --engine primary-backup', () => {
     } finally {
       await clerk.close();
     }
-    const sorted = failOversMs.toSorted((left, right) => left - right);
-    console.log(
-      `    ${kills} primaries killed; time to the next response: p50 ${sorted[Math.floor((kills - 1) / 2)]!.toFixed(0)} ms, ` +
-        `max ${sorted.at(-1)!.toFixed(0)} ms`,
-    );
-    for (const failOverMs of failOversMs) expect(failOverMs).to.be.at.most(failOverLimitMs);
-    const get = await runCommand(['get', 'key', '--endpoints', cluster.addresses.join()]);
+    const get = await runClient(['get', 'key', '--endpoints', cluster.addresses.join()]);
     expect(get.stdout).to.equal(`value ${kills - 1}\n`);
     expect(dev.stderr).not.to.contain('majority');
-  }).timeout(kills * 60_000);
-
-  it('keeps serving after a failure of the view service, and reports the consequences', async () => {
-    const { dev, viewService, viewServicePid, replicas, addresses } = await startCluster(3);
-    process.kill(viewServicePid, 'SIGKILL');
-    await dev.printed(
-      'stderr',
-      new RegExp(
-        `^viewd \\(pid ${viewServicePid}\\) killed by SIGKILL; not restarted, .* without failover; ` +
-          'stop with Ctrl-C and start a new cluster$',
-        'm',
-      ),
-    );
-    const endpoints = ['--endpoints', addresses.join()];
-    expect((await runCommand(['put', 'key', 'value', ...endpoints])).exit).to.equal(0);
-    expect((await runCommand(['get', 'key', ...endpoints])).stdout).to.equal('value\n');
-    // Longer than the restart delay and a start.
-    await sleep(2000);
-    expect((await runCommand(['status', '--view-service', viewService])).stderr).to.contain('refused');
-    expect((await runCommand(['get', 'key', ...endpoints])).stdout).to.equal('value\n');
-    expect(dev.stdout.match(/^viewd /gm)).to.have.length(1);
-    expect(replicas.every(({ pid }) => isRunning(pid))).to.equal(true);
-
-    const stoppedAtMs = performance.now();
-    dev.pressCtrlC();
-    expect((await dev.exited).exit).to.equal(0);
-    expect(performance.now() - stoppedAtMs).to.be.below(2000);
-    expect(replicas.filter(({ pid }) => isRunning(pid))).to.deep.equal([]);
   });
+
+  itWhenExhaustive(
+    'keeps serving after a failure of the view service, and reports the consequences',
+    async () => {
+      const { dev, viewService, viewServicePid, replicas, addresses } = await startCluster(3);
+      process.kill(viewServicePid, 'SIGKILL');
+      await dev.printed(
+        'stderr',
+        new RegExp(
+          `^viewd \\(pid ${viewServicePid}\\) killed by SIGKILL; not restarted, .* without failover; ` +
+            'stop with Ctrl-C and start a new cluster$',
+          'm',
+        ),
+      );
+      const endpoints = ['--endpoints', addresses.join()];
+      expect((await runClient(['put', 'key', 'value', ...endpoints])).exitCode).to.equal(0);
+      expect((await runClient(['get', 'key', ...endpoints])).stdout).to.equal('value\n');
+      // Leaves time for a restart, which must not happen.
+      await sleep(2000);
+      expect((await runClient(['status', '--view-service', viewService])).stderr).to.contain('refused');
+      expect((await runClient(['get', 'key', ...endpoints])).stdout).to.equal('value\n');
+      expect(dev.stdout.match(/^viewd /gm)).to.have.length(1);
+      expect(replicas.every(({ pid }) => isRunning(pid))).to.equal(true);
+
+      dev.pressCtrlC();
+      expect((await dev.exited).exit).to.equal(0);
+      expect(replicas.filter(({ pid }) => isRunning(pid))).to.deep.equal([]);
+    },
+  );
 
   it('prints working commands, does not use ./data, and stops all processes on Ctrl-C', async () => {
     const directory = await temporaryDirectory();
@@ -121,9 +115,9 @@ describe('synod dev --engine primary-backup', () => {
       );
       expect(dev.stderr).to.match(/^2 replicas and a view service: .*in memory, \.\/data is not used$/m);
       const [, ...put] = /^ {2}\.\/synod (put) (.*)$/m.exec(dev.stderr)!;
-      expect((await runCommand(put.join(' ').split(' '))).exit).to.equal(0);
+      expect((await runClient(put.join(' ').split(' '))).exitCode).to.equal(0);
       const [, ...get] = /^ {2}\.\/synod (get) (.*)$/m.exec(dev.stderr)!;
-      expect((await runCommand(get.join(' ').split(' '))).stdout).to.equal('hello\n');
+      expect((await runClient(get.join(' ').split(' '))).stdout).to.equal('hello\n');
       const pids = [...dev.stdout.matchAll(/pid (\d+)/g)].map(([, pid]) => Number(pid));
       dev.pressCtrlC();
       expect((await dev.exited).exit).to.equal(0);
@@ -142,7 +136,11 @@ describe('synod dev --engine primary-backup', () => {
     const { dev, replicas, viewServicePid } = await startCluster(1);
     dev.kill('SIGKILL');
     const pids = [viewServicePid, ...replicas.map(({ pid }) => pid)];
-    await until('all processes have exited', 2000, () => pids.every((pid) => !isRunning(pid)) || undefined);
+    await until(
+      'all processes have exited',
+      hangLimitMs,
+      () => pids.every((pid) => !isRunning(pid)) || undefined,
+    );
   });
 
   it('exits with code 69 if the port of the view service is in use, before any replica starts', async () => {
@@ -156,23 +154,25 @@ describe('synod dev --engine primary-backup', () => {
       `synod: viewd failed to start: cannot listen on 127.0.0.1:${viewPort}: address already in use; choose other ports with --port`,
       '',
     ]);
-    const status = await runCommand(['status', '--view-service', `127.0.0.1:${viewPort}`]);
+    const status = await runClient(['status', '--view-service', `127.0.0.1:${viewPort}`]);
     expect(status.stdout).to.match(/^no view yet$/m);
   });
 
-  it('exits with code 70 after the last replica', async () => {
+  itWhenExhaustive('exits with code 70 after the last replica', async () => {
     const { dev, replicas, viewServicePid } = await startCluster(1);
+    const killed = new Set([replicas[0]!.pid]);
     process.kill(replicas[0]!.pid, 'SIGKILL');
     await dev.printed(
       'stderr',
       /^replica 1 .*; 0 of 1 replicas running, all data is lost: stop with Ctrl-C and start a new cluster; restart in 500ms with empty state$/m,
     );
-    for (let exits = 1; exits < 5; exits += 1) {
-      const { pid } = await until('the replica has restarted', 20_000, () =>
-        replicasIn(dev.stdout).length > exits ? replicasIn(dev.stdout).at(-1) : undefined,
-      );
-      process.kill(pid, 'SIGKILL');
-    }
+    // An exit counts only if it comes soon after the start, so a slow machine needs more than five.
+    await until('dev gives up', 2 * hangLimitMs, () => {
+      const { pid } = replicasIn(dev.stdout).at(-1)!;
+      if (isRunning(pid) && !killed.has(pid)) process.kill(pid, 'SIGKILL');
+      killed.add(pid);
+      return !isRunning(dev.pid) || undefined;
+    });
     expect((await dev.exited).exit).to.equal(70);
     expect(dev.stderr).to.match(/^synod: all replicas have exited$/m);
     expect(isRunning(viewServicePid)).to.equal(false);

@@ -1,5 +1,9 @@
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import { runCommand } from './command.js';
+
+/** The view service then notices a failure by the restart of the server, and a slow machine causes no view change. */
+export const noDeadPings = ['--dead-pings', '1000'] as const;
 
 /** The fields of `synod status --json --view-service` that tests use. */
 export interface ViewStatus {
@@ -20,14 +24,14 @@ export interface ViewStatus {
 }
 
 export async function viewStatus(viewService: string): Promise<ViewStatus> {
-  const { exit, stdout, stderr } = await runCommand(['status', '--json', '--view-service', viewService]);
-  if (exit !== 0) throw new Error(`synod status exited with ${exit}: ${stderr}`);
+  const { exitCode, stdout, stderr } = await runClient(['status', '--json', '--view-service', viewService]);
+  if (exitCode !== 0) throw new Error(`synod status exited with ${exitCode}: ${stderr}`);
   return JSON.parse(stdout) as ViewStatus;
 }
 
 /** Waits until the given number of servers serve in one acknowledged view, with a backup that has the state. */
 export const settledView = (viewService: string, serverCount: number): Promise<ViewStatus> =>
-  until(`${serverCount} servers serve, with a backup among them`, 20_000, async () => {
+  until(`${serverCount} servers serve, with a backup among them`, hangLimitMs, async () => {
     const status = await viewStatus(viewService);
     const { acknowledged, backup, viewNumber } = status.view;
     const serving = status.replicas.filter(

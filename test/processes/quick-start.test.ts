@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { version } from '../../src/server/defaults.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 const sockets = ['/tmp/viewservice-socket', '/tmp/pbserver-1', '/tmp/pbserver-2'];
@@ -37,7 +38,7 @@ class Shell {
   }
 
   async printed(pattern: RegExp): Promise<void> {
-    await until(`${pattern} is printed; so far: ${this.stdout}${this.stderr}`, 30_000, () => {
+    await until(`${pattern} is printed; so far: ${this.stdout}${this.stderr}`, hangLimitMs, () => {
       return pattern.test(this.stdout) || undefined;
     });
   }

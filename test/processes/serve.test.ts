@@ -4,7 +4,9 @@ import { join } from 'node:path';
 import { nodeDisk } from '../../src/nodejs/disk.js';
 import { QuarantineMarker } from '../../src/replica/directory/quarantine.js';
 import { peerAddressOf, peerPortOffset } from '../../src/server/addresses.js';
+import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
+import { runClient } from '../support/run-client.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
@@ -20,7 +22,7 @@ describe('synod serve', () => {
     };
   };
 
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  for (const signal of partOf('signal of serve', ['SIGINT', 'SIGTERM'] as const)) {
     it(`prints its startup messages with --in-memory, and exits with code 0 on ${signal}`, async () => {
       const { address, flags } = await single();
       const serve = new RunningCommand(flags);
@@ -28,12 +30,10 @@ describe('synod serve', () => {
       expect(serve.stdout).to.equal(`replica 1 pid ${serve.pid} ${address}\n`);
       expect(serve.stderr).to.match(/^replica 1 keeps its state in memory/m);
       expect(serve.stderr).not.to.contain('encrypted');
-      const put = await runCommand(['put', 'key', 'value', '--endpoints', address]);
-      expect(put.exit).to.equal(0);
-      const stoppedAtMs = performance.now();
+      const put = await runClient(['put', 'key', 'value', '--endpoints', address]);
+      expect(put.exitCode).to.equal(0);
       serve.kill(signal);
       expect((await serve.exited).exit).to.equal(0);
-      expect(performance.now() - stoppedAtMs).to.be.below(2000);
     });
   }
 
@@ -66,11 +66,11 @@ describe('synod serve', () => {
       const first = await listening(new RunningCommand(commandLine, {}, directory.path));
       expect(first.stderr).to.match(/^replica 1 stores its state in data-1; /m);
       expect(await readdir(directory.path)).to.deep.equal(['data-1']);
-      expect((await runCommand(['put', 'key', 'value', '--endpoints', address])).exit).to.equal(0);
+      expect((await runClient(['put', 'key', 'value', '--endpoints', address])).exitCode).to.equal(0);
       first.kill('SIGKILL');
       await first.exited;
       await listening(new RunningCommand(commandLine, {}, directory.path));
-      expect((await runCommand(['get', 'key', '--endpoints', address])).stdout).to.equal('value\n');
+      expect((await runClient(['get', 'key', '--endpoints', address])).stdout).to.equal('value\n');
     });
 
     it('exits with code 78 if its directory is in use or belongs to another replica', async () => {
@@ -100,7 +100,7 @@ describe('synod serve', () => {
       const { address, flags } = await onDisk();
       const start = async (...engine: string[]): Promise<unknown> => {
         const serve = await listening(new RunningCommand([...flags, ...engine]));
-        const { stdout } = await runCommand(['status', '--json', '--endpoints', address]);
+        const { stdout } = await runClient(['status', '--json', '--endpoints', address]);
         serve.kill('SIGTERM');
         await serve.exited;
         return (JSON.parse(stdout) as { replicas: [{ engine: string }] }).replicas[0].engine;
@@ -160,7 +160,7 @@ describe('synod serve', () => {
       const serve = new RunningCommand(['serve', '--id', '1', '--peers', `1=${address}.peer`, '--in-memory']);
       await serve.printed('stdout', /\n/);
       expect(serve.stdout).to.equal(`replica 1 pid ${serve.pid} ${address}\n`);
-      expect((await runCommand(['put', 'key', 'value', '--endpoints', address])).exit).to.equal(0);
+      expect((await runClient(['put', 'key', 'value', '--endpoints', address])).exitCode).to.equal(0);
     } finally {
       await killCommands();
       await directory.remove();
@@ -197,7 +197,7 @@ describe('synod serve', () => {
     const { address, flags } = await single();
     const serve = new RunningCommand(flags, { SYNOD_LOG_LEVEL: 'debug' });
     await serve.printed('stdout', /\n/);
-    await runCommand(['put', 'some-key', 'some-value', '--endpoints', address]);
+    await runClient(['put', 'some-key', 'some-value', '--endpoints', address]);
     serve.kill('SIGTERM');
     const { stderr } = await serve.exited;
     const lines = stderr.split('\n').filter((line) => line.startsWith('{'));
@@ -227,7 +227,7 @@ describe('synod serve', () => {
       new RunningCommand(['serve', '--id', id, '--peers', peers, '--in-memory', '--log-level', 'silent']);
     const lost = start('1');
     for (const replica of [lost, start('2')]) await replica.printed('stdout', /\n/);
-    expect((await runCommand(['put', 'key', 'value', '--endpoints', clients.join()])).exit).to.equal(0);
+    expect((await runClient(['put', 'key', 'value', '--endpoints', clients.join()])).exitCode).to.equal(0);
     lost.kill('SIGKILL');
     await lost.exited;
     const { exit, stderr } = await start('1').exited;

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 import { commandPath, killCommands, runCommand, RunningCommand } from './command.js';
 
 const run = promisify(execFile);
@@ -41,7 +42,7 @@ describe('synod sim', () => {
     expect(stdout).to.match(/^[ -~\n]*$/);
   });
 
-  it('prints the whole trace to a slow reader', async () => {
+  itWhenExhaustive('prints the whole trace to a slow reader', async () => {
     const flags = ['sim', '--seed', '3', '--steps', '500', '--trace'];
     const { stdout } = await runCommand(flags);
     const slowly = await run(

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { peerPortOffset } from '../../src/server/addresses.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitFlags, runClient } from '../support/run-client.js';
 import { killCommands, runCommand, RunningCommand, type ExitedCommand } from './command.js';
 import { devCluster } from './dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
@@ -24,9 +25,14 @@ describe('A cluster restored from a snapshot', () => {
     expect(ended.exit, ended.stderr).to.equal(0);
     return ended;
   };
+  const client = async (...commandLine: string[]): Promise<string> => {
+    const { exitCode, stdout, stderr } = await runClient(commandLine);
+    expect(exitCode, stderr).to.equal(0);
+    return stdout;
+  };
   const expectPairs = async (endpoints: string): Promise<void> => {
     for (const [key, value] of pairs.slice(-3)) {
-      const { stdout } = await succeeded(runCommand(['get', key, '--raw', '--endpoints', endpoints]));
+      const stdout = await client('get', key, '--raw', '--endpoints', endpoints);
       expect(stdout).to.equal(value);
     }
   };
@@ -36,11 +42,9 @@ describe('A cluster restored from a snapshot', () => {
     file = join(directory.path, 'backup');
     const { addresses, dev } = await devCluster(await freePorts(3), join(directory.path, 'first'));
     const endpoints = addresses.join();
-    await Promise.all(
-      pairs.map(([key, value]) => succeeded(runCommand(['put', key, value, '--endpoints', endpoints]))),
-    );
+    await Promise.all(pairs.map(([key, value]) => client('put', key, value, '--endpoints', endpoints)));
     const { stdout, stderr } = await succeeded(
-      runCommand(['snapshot', 'save', file, '--endpoints', endpoints]),
+      runCommand(['snapshot', 'save', file, '--endpoints', endpoints, ...hangLimitFlags]),
     );
     expect(stdout).to.match(/^keys +12$/m);
     // No progress, because standard error is not a terminal.
@@ -62,13 +66,13 @@ describe('A cluster restored from a snapshot', () => {
     const dev = new RunningCommand(nextCommand(stderr));
     const [, endpoints] = await dev.printed('stdout', /^ready: (.*)$/m);
     await expectPairs(endpoints!);
-    await succeeded(runCommand(['put', 'new', 'value', '--endpoints', endpoints!]));
+    await client('put', 'new', 'value', '--endpoints', endpoints!);
     dev.pressCtrlC();
     expect((await dev.exited).exit).to.equal(0);
     const again = await devCluster(ports, target);
     await expectPairs(again.addresses.join());
-    const get = await succeeded(runCommand(['get', 'new', '--endpoints', again.addresses.join()]));
-    expect(get.stdout).to.equal('value\n');
+    const get = await client('get', 'new', '--endpoints', again.addresses.join());
+    expect(get).to.equal('value\n');
   });
 
   it('starts with the suggested synod serve commands', async () => {

@@ -4,22 +4,28 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk, type ClientTls } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
+import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
 import { chainedHash } from '../support/reference-fnv.js';
+import { hangLimitFlags, hangLimitText, runClient } from '../support/run-client.js';
+import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
+import { timingOut } from '../support/timing-out.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { devCluster } from './dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
-/** Far above the usual duration of each step. */
-const limitMs = 60_000;
+const callsInEachStep = isExhaustive ? 200 : 50;
 
 let directory: TemporaryDirectory;
-beforeEach(async () => (directory = await temporaryDirectory()));
-afterEach(async () => {
-  await killCommands();
-  await directory.remove();
-});
+
+function useDirectory(): void {
+  beforeEach(async () => (directory = await temporaryDirectory()));
+  afterEach(async () => {
+    await killCommands();
+    await directory.remove();
+  });
+}
 
 const clientOf = (certificates: string, name: string): ClientTls => ({
   ca: join(certificates, 'ca.crt'),
@@ -28,34 +34,35 @@ const clientOf = (certificates: string, name: string): ClientTls => ({
 });
 
 describe('synod dev --tls', () => {
+  useDirectory();
   it('serves clients with the printed variables, and refuses all others', async () => {
     const data = join(directory.path, 'data');
     const { dev, addresses } = await devCluster(await freePorts(1), data, ['--tls']);
     const [, printed] = await dev.printed('stderr', /^ {2}export (SYNOD_CA=.*)$/m);
     const environment: Record<string, string> = {};
     for (const [, name, value] of printed!.matchAll(/(\w+)=(\S+)/g)) environment[name!] = value!;
-    const get = ['get', 'key', '--timeout', '2s', '--endpoints', addresses.join()];
+    const get = ['get', 'key', ...hangLimitFlags, '--endpoints', addresses.join()];
     expect((await runCommand(get, { environment })).exit).to.equal(1);
 
-    const plain = await runCommand(get);
-    expect([plain.exit, plain.stderr]).to.deep.equal([
+    const plain = await timingOut(1, () => runClient(get));
+    expect([plain.exitCode, plain.stderr]).to.deep.equal([
       2,
-      `synod: get timed out after 2s (${addresses[0]}: the server did not answer on the new connection; it may hang, or require TLS)\n`,
+      `synod: get timed out after ${hangLimitText} (${addresses[0]}: the server did not answer on the new connection; it may hang, or require TLS)\n`,
     ]);
-    const unnamed = await runCommand([...get, '--ca', join(data, 'tls/ca.crt')]);
-    expect(unnamed.exit).to.equal(2);
+    const unnamed = await timingOut(3, () => runClient([...get, '--ca', join(data, 'tls/ca.crt')]));
+    expect(unnamed.exitCode).to.equal(2);
     expect(unnamed.stderr).to.contain('no certificate was presented, and one is required');
     const foreign = join(directory.path, 'foreign');
     expect((await runCommand(['certs', foreign, '--for', 'client'])).exit).to.equal(0);
     const { cert, key } = clientOf(foreign, 'client');
     const flags = ['--ca', join(data, 'tls/ca.crt'), '--cert', cert!, '--key', key!];
-    const untrusted = await runCommand([...get, ...flags]);
-    expect(untrusted.exit).to.equal(2);
+    const untrusted = await timingOut(3, () => runClient([...get, ...flags]));
+    expect(untrusted.exitCode).to.equal(2);
     expect(untrusted.stderr).to.match(
       /"CN=client" was issued by "CN=Synod CA \w{8}", which is not trusted here/,
     );
     const atPeers = await runCommand(
-      ['status', '--timeout', '2s', '--endpoints', peerAddressOf(addresses[0]!)],
+      ['status', ...hangLimitFlags, '--endpoints', peerAddressOf(addresses[0]!)],
       { environment },
     );
     expect(atPeers.exit).to.equal(2);
@@ -64,6 +71,7 @@ describe('synod dev --tls', () => {
 });
 
 describe('synod serve without TLS', () => {
+  useDirectory();
   it('refuses to listen beyond loopback', async () => {
     const [port] = await freePorts(1);
     // A loopback address in a form that is not recognized as one.
@@ -79,13 +87,14 @@ describe('synod serve without TLS', () => {
 });
 
 describe('A cluster with TLS and roles under load', () => {
+  useDirectory();
   let certificates: string;
   const issue = async (...flags: string[]): Promise<void> => {
     const { exit, stderr } = await runCommand(['certs', certificates, ...flags]);
     expect({ exit, stderr }).to.deep.equal({ exit: 0, stderr: '' });
   };
 
-  it('loses no request while all certificates are renewed and each replica restarts', async () => {
+  it('loses no request while all certificates are renewed and replicas restart', async () => {
     certificates = join(directory.path, 'tls');
     await issue('--for', 'peer,server,shop');
     const access = join(directory.path, 'access.json');
@@ -117,19 +126,22 @@ describe('A cluster with TLS and roles under load', () => {
       let expected = '';
       while (!isStopped) {
         const value = `value-${calls}`;
-        const previous = await clerk.putHash(`shop/${index}`, value, { timeoutMs: 10_000 });
+        const previous = await clerk.putHash(`shop/${index}`, value, { timeoutMs: hangLimitMs });
         expect(previous).to.equal(expected);
         expected = chainedHash(previous, value);
         calls += 1;
         // Leaves time for the replicas to start.
-        await sleep(5);
+        await sleep(isExhaustive ? 5 : 50);
       }
       await clerk.close();
     });
     const load = Promise.all(chains);
     const moreCalls = async (): Promise<void> => {
-      const target = calls + 200;
-      await Promise.race([load, until('200 calls', limitMs, () => (calls >= target ? true : undefined))]);
+      const target = calls + callsInEachStep;
+      await Promise.race([
+        load,
+        until(`${callsInEachStep} calls`, hangLimitMs, () => (calls >= target ? true : undefined)),
+      ]);
     };
 
     await moreCalls();
@@ -138,7 +150,7 @@ describe('A cluster with TLS and roles under load', () => {
     const renewed = /("event":"certificates-renewed"[^]*){2}/;
     await Promise.all(replicas.map((replica) => replica.printed('stderr', renewed)));
     await moreCalls();
-    for (const [index, replica] of replicas.entries()) {
+    for (const [index, replica] of partOf('restart with TLS', [...replicas.entries()])) {
       replica.kill('SIGTERM');
       expect((await replica.exited).exit).to.equal(0);
       await isServing(await start(index + 1));
@@ -146,6 +158,5 @@ describe('A cluster with TLS and roles under load', () => {
     }
     isStopped = true;
     await load;
-    console.log(`    ${calls} calls`);
   });
 });

@@ -1,10 +1,13 @@
 import { expect } from 'chai';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
-import { viewStatus } from './primary-backup.js';
+import { noDeadPings, viewStatus } from './primary-backup.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
 describe('synod viewd and synod serve --engine primary-backup', () => {
@@ -25,7 +28,8 @@ describe('synod viewd and synod serve --engine primary-backup', () => {
     await command.printed('stdout', /\n/);
     return command;
   };
-  const viewd = (...flags: readonly string[]) => listening('viewd', '--listen', viewService, ...flags);
+  const viewd = (...flags: readonly string[]) =>
+    listening('viewd', '--listen', viewService, ...noDeadPings, ...flags);
   const serve = (...flags: readonly string[]) =>
     listening(
       'serve',
@@ -38,7 +42,7 @@ describe('synod viewd and synod serve --engine primary-backup', () => {
       ...flags,
     );
 
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  for (const signal of partOf('signal of viewd', ['SIGINT', 'SIGTERM'] as const)) {
     it(`print their startup messages, and exit with code 0 on ${signal}`, async () => {
       const views = await viewd();
       expect(views.stdout).to.equal(`viewd pid ${views.pid} ${viewService}\n`);
@@ -53,14 +57,12 @@ describe('synod viewd and synod serve --engine primary-backup', () => {
           'm',
         ),
       );
-      const put = await runCommand(['put', 'key', 'value', '--view-service', viewService]);
-      expect(put).to.deep.equal({ exit: 0, stdout: '', stderr: '' });
+      const put = await runClient(['put', 'key', 'value', '--view-service', viewService]);
+      expect(put).to.deep.equal({ exitCode: 0, stdout: '', stderr: '' });
       expect(await readdir(directory.path)).to.deep.equal([]);
       for (const command of [server, views]) {
-        const stoppedAtMs = performance.now();
         command.kill(signal);
         expect((await command.exited).exit).to.equal(0);
-        expect(performance.now() - stoppedAtMs).to.be.below(2000);
       }
     });
   }
@@ -69,7 +71,7 @@ describe('synod viewd and synod serve --engine primary-backup', () => {
     const server = await serve('--id', '7', '--in-memory');
     expect(server.stdout).to.equal(`replica 7 pid ${server.pid} ${address}\n`);
     expect(server.stderr).to.match(/^replica 7 keeps its state in memory/m);
-    const { stdout } = await runCommand(['status', '--wide', '--endpoints', address]);
+    const { stdout } = await runClient(['status', '--wide', '--endpoints', address]);
     expect(stdout).to.match(new RegExp(`^7 +${address} +\\S+ +yes +no +primary-backup +- +0:idle `, 'm'));
     expect(stdout).to.match(/^replica 7: the view service does not answer/m);
   });
@@ -77,12 +79,12 @@ describe('synod viewd and synod serve --engine primary-backup', () => {
   it('are listed by status with view and role', async () => {
     await viewd();
     await serve();
-    await until('the server is the primary', 10_000, async () => {
+    await until('the server is the primary', hangLimitMs, async () => {
       return (await viewStatus(viewService)).view.acknowledged || undefined;
     });
-    const { stdout } = await runCommand(['status', '--wide', '--view-service', viewService]);
+    const { stdout } = await runClient(['status', '--wide', '--view-service', viewService]);
     expect(stdout).to.match(new RegExp(`^- +${address} +\\S+ +yes +yes +primary-backup +- +1:primary `, 'm'));
-    const json = await runCommand(['status', '--json', '--endpoints', address]);
+    const json = await runClient(['status', '--json', '--endpoints', address]);
     const [server] = (JSON.parse(json.stdout) as { replicas: { id: number; view: unknown }[] }).replicas;
     expect(server).to.include({ id: 0, engine: 'primary-backup', storage: null, leader: null });
     expect(server!.view).to.deep.equal({

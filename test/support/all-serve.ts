@@ -1,13 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RunningReplica } from '../../src/index.js';
+import { hangLimitMs } from './run-settings.js';
 import { until } from './until.js';
 
 /**
  * Waits until every replica serves. A test that disconnects a replica earlier may prevent its admission: a new replica
  * votes only after a majority of the others has recorded it (R11).
  */
-export async function untilAllServe(replicas: readonly RunningReplica[], limitMs = 10_000): Promise<void> {
-  await until('all replicas serve', limitMs, () => replicas.every(({ serving }) => serving) || undefined);
+export async function untilAllServe(replicas: readonly RunningReplica[]): Promise<void> {
+  await until('all replicas serve', hangLimitMs, () => replicas.every(({ serving }) => serving) || undefined);
 }
 
 /**
@@ -17,7 +18,7 @@ export async function untilAllServe(replicas: readonly RunningReplica[], limitMs
 export async function untilLogsAreIdle(replicas: readonly RunningReplica[]): Promise<void> {
   const ends = () =>
     String(replicas.map((replica) => replica.status().log).map(({ max, applied }) => [max, applied]));
-  await until('the logs are idle', 30_000, async () => {
+  await until('the logs are idle', hangLimitMs, async () => {
     const before = ends();
     await sleep(1000);
     return ends() === before || undefined;

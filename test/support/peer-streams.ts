@@ -15,13 +15,12 @@ import { Server } from '../../src/rpc/server.js';
 import { ballotOf } from './paxos-values.js';
 import { rawMethod } from './raw-method.js';
 import { registryOf } from './registries.js';
+import { hangLimitMs } from './run-settings.js';
+import { until } from './until.js';
 
-/** Checks the condition every 10 ms, for at most 5 s. */
+/** Waits for a condition. */
 export const untilTrue = async (what: string, condition: () => boolean): Promise<void> => {
-  for (let waited = 0; waited < 500 && !condition(); waited += 1) {
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-  expect(condition(), `${what}: not within 5 s`).to.equal(true);
+  await until(what, hangLimitMs, () => condition() || undefined);
 };
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 

@@ -6,11 +6,11 @@ import {
   type PipelineRequest,
   type PipelineResponse,
 } from '../../gen/synod/kv/v1/kv.js';
+import { hangLimitMs } from './run-settings.js';
+import { until } from './until.js';
 
 /** One operation of a frame. Omitted fields have defaults. */
 export type FrameOperation = Partial<PipelineRequest['operations'][number]>;
-
-const endLimitMs = 10_000;
 
 type Outcome = OperationResult['result'];
 
@@ -26,7 +26,7 @@ export class PipelineStream {
   constructor(channel: Client) {
     const { path, requestSerialize, responseDeserialize } = definition.pipeline;
     this.#stream = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, {
-      deadline: Date.now() + endLimitMs,
+      deadline: Date.now() + hangLimitMs,
     });
     this.#stream.on('data', (frame: PipelineResponse) => {
       this.frames.push(frame);

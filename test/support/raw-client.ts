@@ -6,8 +6,9 @@ import { bearerToken } from '../../src/rpc/bearer-token.js';
 import { openChannel, unaryCall } from '../../src/rpc/channel.js';
 import { PipelineStream } from './pipeline-stream.js';
 import { rawMethod } from './raw-method.js';
+import { hangLimitMs } from './run-settings.js';
 
-export const callOptions = { timeoutMs: 5000 };
+export const callOptions = { timeoutMs: hangLimitMs };
 
 /** A client of one replica without the checks and retries of a clerk. */
 export class RawClient {

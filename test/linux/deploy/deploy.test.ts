@@ -9,6 +9,7 @@ import { version } from '../../../src/server/defaults.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';
 import { commandPath } from '../../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { linesIn } from '../docs/pages.js';
 import { RoutedHosts } from '../network.js';
@@ -54,7 +55,7 @@ describe('deploy/', function () {
         try {
           await client('append', 'starts', 'x');
           expect((await client('get', 'starts')).stdout, container.output).to.equal(value);
-          await until('it is healthy', 60_000, async () => (await health()) === 0 || undefined);
+          await until('it is healthy', hangLimitMs, async () => (await health()) === 0 || undefined);
         } finally {
           await container.stop();
         }
@@ -154,7 +155,7 @@ describe('deploy/', function () {
       await model.deletePods(['synod-1', 'synod-2']);
       await until(
         'it is not ready',
-        60_000,
+        hangLimitMs,
         async () => !(await model.passes('synod-3', 'readinessProbe')) || sleep(250, undefined),
       );
       expect(await model.passes('synod-3', 'livenessProbe')).to.equal(true);

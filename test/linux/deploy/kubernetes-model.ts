@@ -3,6 +3,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { splitWords } from '../../../src/cli/shell/words.js';
 import { probe } from '../../../src/rpc/connect.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import type { RoutedHosts } from '../network.js';
 import type { Container, ContainerOptions, Image } from './image.js';
@@ -76,7 +77,7 @@ export class KubernetesModel {
   async untilReady(names = this.#podNames): Promise<void> {
     for (const name of names) {
       const pod = this.#pods.get(name)!;
-      await until(`${name} is ready`, 120_000, async () => {
+      await until(`${name} is ready`, hangLimitMs, async () => {
         if (pod.container.hasExited) {
           if ((await pod.container.exitCode) !== 2) throw new Error(`${name} has exited`);
           pod.container = this.image.start(this.#container.command, pod.options);

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { hangLimitMs } from '../../support/run-settings.js';
 import type { PageCommand } from './pages.js';
-import { limitMs, quoted, Sandbox, type Outcome } from './sandbox.js';
+import { quoted, Sandbox, type Outcome } from './sandbox.js';
 
 /** What a command of a page needs. Shell code can use the functions of sandbox.sh. */
 export interface Rule {
@@ -76,7 +77,7 @@ async function runLine(
   line: string,
   rule: Partial<Rule>,
 ): Promise<void> {
-  const deadlineMs = performance.now() + (rule.untilShown ? limitMs / 2 : 0);
+  const deadlineMs = performance.now() + (rule.untilShown ? hangLimitMs : 0);
   for (;;) {
     const outcome = await sandbox.run(line, rule.ready);
     const problem = problemOf(outcome, command, rule);

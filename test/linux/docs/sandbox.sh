@@ -1,3 +1,4 @@
+import { until } from '../../support/until.js';
 # Prepares the shell that runs the commands of one page, and defines the functions for rules.ts. It has network, mount and process
 # namespaces of its own. Its working directory looks like a built clone, and is inside the writable folder $SANDBOX.
 set -e
@@ -6,7 +7,7 @@ ip link set lo up
 mount --bind "$SANDBOX" "$SANDBOX"
 mkdir -p "$SANDBOX"/{clone/{build,node_modules},etc/{synod,systemd/system},tmp}
 ln -s "$clone"/{Makefile,synod,*.json,.npmrc,.mocharc.json,src,gen,test,bench,proto,deploy,examples} "$SANDBOX/clone"
-ln -s "$clone"/build/{.built,bin,src,gen,test,bench,*.binpb} "$SANDBOX/clone/build"
+ln -s "$clone"/build/{.built,.tests-built,bin,src,gen,test,bench,*.binpb} "$SANDBOX/clone/build"
 ln -s "$clone"/node_modules/{*,.bin,.package-lock.json} "$clone"/build/linux/node/node_modules/etcd3 "$SANDBOX/clone/node_modules"
 for name in alternatives ld.so.cache; do [ ! -e /etc/$name ] || cp -R /etc/$name "$SANDBOX/etc"; done
 # A namespace of an unprivileged user has a single user id.
@@ -20,9 +21,9 @@ cd "$SANDBOX/clone"
 export HOME=$SANDBOX TMPDIR=$SANDBOX/tmp PATH=$clone/build/bin:$clone/build/interop:$PATH
 set +e -o pipefail -a
 
-# Repeats a command until it succeeds, for at most a minute.
+# Repeats a command until it succeeds, for at most 100 s, which is less than the limit of a whole line.
 eventually() {
-  local end=$((SECONDS + 60))
+  local end=$((SECONDS + 100))
   until eval "$*"; do ((SECONDS < end)) && sleep 0.2 || return; done
 }
 

@@ -4,9 +4,8 @@ import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
-
-export const limitMs = 120_000;
 
 export const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
 
@@ -39,7 +38,7 @@ export class Sandbox {
     const read = (path: string) => (existsSync(path) ? readFileSync(path, 'utf8') : '');
     const script = `eval ${quoted(command)} < /dev/null &> ${quoted(file)}; echo $? > ${quoted(file)}.exit`;
     this.#shell.stdin.write(`{ ${script}; }${ready === undefined ? '' : ' &'}\n`);
-    return until(command, limitMs, () => {
+    return until(command, hangLimitMs, () => {
       if (this.#shell.exitCode !== null) throw new Error(`the shell has exited: ${this.#errors}`);
       const [exit, output] = [read(`${file}.exit`), read(file)];
       if (exit !== '') return { exitCode: Number(exit), output };

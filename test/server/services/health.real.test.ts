@@ -11,7 +11,9 @@ import { FakeClock } from '../../support/fake-clock.js';
 import { startLocalCluster } from '../../support/local-cluster.js';
 import { untilTrue } from '../../support/peer-streams.js';
 import { callOptions } from '../../support/raw-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { serve, type Served } from '../../support/served.js';
+import { until } from '../../support/until.js';
 
 /** The status of a service, or the code of the error. */
 const healthOf = async (endpoint: string, service: string): Promise<string> => {
@@ -25,31 +27,27 @@ const healthOf = async (endpoint: string, service: string): Promise<string> => {
   }
 };
 
-const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+const untilHealth = (endpoint: string, service: string, status: string): Promise<true> =>
+  until(
+    `"${service}" is ${status}`,
+    hangLimitMs,
+    async () => (await healthOf(endpoint, service)) === status || undefined,
+  );
 
 describe('health', () => {
-  it('reports NOT_SERVING two Hello intervals after the loss of the majority', async () => {
-    const helloIntervalMs = 200;
-    const cluster = await startLocalCluster(3, { helloIntervalMs });
+  it('reports NOT_SERVING after the loss of the majority', async () => {
+    // test/sim/timing/lost-majority.test.ts has the times.
+    const cluster = await startLocalCluster(3, { helloIntervalMs: 200 });
     try {
       const [endpoint = ''] = cluster.endpoints;
-      await sleep(helloIntervalMs);
-      for (const service of ['', 'synod.kv.v1.KVService']) {
-        expect(await healthOf(endpoint, service)).to.equal('SERVING');
-      }
+      const services = ['', 'synod.kv.v1.KVService'];
+      for (const service of services) await untilHealth(endpoint, service, 'SERVING');
       expect(await healthOf(endpoint, 'no.such.Service')).to.equal('NOT_FOUND');
       const [, second, third] = cluster.replicas;
       await second?.close();
-      await sleep(3 * helloIntervalMs);
-      expect(await healthOf(endpoint, '')).to.equal('SERVING');
+      await untilHealth(endpoint, '', 'SERVING');
       await third?.close();
-      const silentSinceMs = performance.now();
-      while ((await healthOf(endpoint, 'synod.kv.v1.KVService')) === 'SERVING') {
-        // Two intervals, a quarter for the next poll, and some slack for a busy machine.
-        expect(performance.now() - silentSinceMs).to.be.lessThan(3.5 * helloIntervalMs);
-        await sleep(10);
-      }
-      expect(await healthOf(endpoint, '')).to.equal('NOT_SERVING');
+      for (const service of services) await untilHealth(endpoint, service, 'NOT_SERVING');
     } finally {
       await cluster.close();
     }
