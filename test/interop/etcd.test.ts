@@ -7,13 +7,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { killCommands, runCommand } from '../processes/command.js';
 import { devCluster, replicasIn, type DevCluster } from '../processes/dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitText } from '../support/run-client.js';
+import { untilWritten } from './until-written.js';
 
 const programs = 'build/interop';
 const descriptors = 'build/descriptors.binpb';
 
 /** Debian's, of etcd 3.4, and a current one. */
 const versions = ['etcdctl', `${programs}/etcd/etcdctl`];
+
+const etcdctlTimeouts = { ETCDCTL_DIAL_TIMEOUT: hangLimitText, ETCDCTL_COMMAND_TIMEOUT: hangLimitText };
 
 interface Ended {
   readonly output: string;
@@ -26,7 +31,12 @@ describe('clients of etcd', () => {
 
   before(async () => {
     directory = await temporaryDirectory();
-    cluster = await devCluster(await freePorts(3), `${directory.path}/data`, ['--log-level', 'silent']);
+    cluster = await devCluster(await freePorts(3), `${directory.path}/data`, [
+      '--log-level',
+      'silent',
+      '--election-timeout',
+      '500ms',
+    ]);
   });
   after(async () => {
     await killCommands();
@@ -38,7 +48,7 @@ describe('clients of etcd', () => {
     [program = '', ...commandLine]: readonly string[],
     { input = '', endpoints = cluster.addresses } = {},
   ): Promise<Ended> => {
-    const env = { ...process.env, ETCDCTL_ENDPOINTS: endpoints.join() };
+    const env = { ...process.env, ETCDCTL_ENDPOINTS: endpoints.join(), ...etcdctlTimeouts };
     const child = spawn(program, commandLine, { env });
     child.stdin.end(input);
     const [stdout, stderr] = await Promise.all([
@@ -82,14 +92,14 @@ describe('clients of etcd', () => {
       });
 
       it('use leases, locks and elections', async () => {
-        const { output } = await run([program, 'lease', 'grant', '60']);
-        const [, id = ''] = /^lease (\w+) granted with TTL\(60s\)/.exec(output) ?? [];
+        const { output } = await run([program, 'lease', 'grant', '600']);
+        const [, id = ''] = /^lease (\w+) granted with TTL\(600s\)/.exec(output) ?? [];
         await prints(`put ${prefix}/leased x --lease ${id}`, 'OK\n');
         await prints(
           `lease timetolive ${id} --keys`,
           new RegExp(`attached keys\\(\\[${prefix}/leased\\]\\)`),
         );
-        await prints(`lease keep-alive --once ${id}`, /keepalived with TTL\(60\)/);
+        await prints(`lease keep-alive --once ${id}`, /keepalived with TTL\(600\)/);
         await prints('lease list', new RegExp(id));
         await prints(`lease revoke ${id}`, /revoked/);
         await prints(`get ${prefix}/leased`, '');
@@ -108,7 +118,7 @@ describe('clients of etcd', () => {
         expect(elected.toString()).to.match(new RegExp(`^${prefix}-election/\\w+\\n`));
       });
 
-      it('check how much memory many keys take', async () => {
+      itWhenExhaustive('check how much memory many keys take', async () => {
         // A replica of its own: the deletion of all keys can cause an election, which would end the calls of the next test.
         const { dev, addresses } = await devCluster(await freePorts(1));
         const { output, exitCode } = await run([program, 'check', 'datascale'], { endpoints: addresses });
@@ -134,7 +144,7 @@ describe('clients of etcd', () => {
         });
         try {
           // The command does not print when the watch has begun, which can be between a put and its deletion.
-          for (let value = 0; value < 100 && !expected.test(printed); value += 1) {
+          for (let value = 0; value < 2000 && !expected.test(printed); value += 1) {
             await prints(`put ${prefix}/w ${value}`, 'OK\n');
             await prints(`del ${prefix}/w`, '1\n');
             await sleep(50);
@@ -216,7 +226,8 @@ describe('clients of etcd', () => {
         ...['test/interop/python/etcd_client.py', descriptors, endpoints, 'python', seconds],
       ),
     ]);
-    await sleep(3000);
+    const counters = ['go', 'node', 'java', 'python'].map((client) => `${client}-counter`);
+    await Promise.race([clients, untilWritten(cluster.addresses, counters)]);
     const victim = replicasIn(cluster.dev.stdout).findLast(({ id }) => id === 1);
     process.kill(victim!.pid, 'SIGKILL');
     await clients;

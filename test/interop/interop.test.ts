@@ -4,12 +4,15 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { peerPortOffset } from '../../src/server/addresses.js';
 import { killCommands, runCommand } from '../processes/command.js';
 import { devCluster, replicasIn, type DevCluster } from '../processes/dev-cluster.js';
+import { noDeadPings } from '../processes/primary-backup.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { untilWritten } from './until-written.js';
 
 const programs = 'build/interop';
 const descriptors = 'build/descriptors.binpb';
@@ -55,7 +58,14 @@ const python = ({ endpoints, key, pauseMs = 0 }: CallOptions): Promise<void> =>
   );
 
 async function grpcurl(endpoint: string, method: string, request: object): Promise<unknown> {
-  const call = ['-plaintext', '-max-time', '10', '-d', JSON.stringify(request), endpoint];
+  const call = [
+    '-plaintext',
+    '-max-time',
+    String(hangLimitMs / 1000),
+    '-d',
+    JSON.stringify(request),
+    endpoint,
+  ];
   const client = spawn(`${programs}/grpcurl`, [...call, `synod.kv.v1.KVService/${method}`]);
   const output = await Promise.all([text(client.stdout), text(client.stderr)]);
   return output[1] === '' ? JSON.parse(output[0]) : output[1];
@@ -128,7 +138,7 @@ describe('a cluster with TLS', () => {
   });
 });
 
-for (const engine of ['paxos', 'omnipaxos', 'primary-backup']) {
+for (const engine of partOf('interop', ['paxos', 'omnipaxos', 'primary-backup'])) {
   describe(`clients in other languages, on ${engine}`, () => {
     let directory: TemporaryDirectory;
     let cluster: DevCluster;
@@ -138,7 +148,13 @@ for (const engine of ['paxos', 'omnipaxos', 'primary-backup']) {
       // The port below the first one is for the view service.
       const [, ...ports] = await freePorts(4);
       const dataDirectory = engine === 'primary-backup' ? undefined : `${directory.path}/data`;
-      cluster = await devCluster(ports, dataDirectory, ['--engine', engine, '--log-level', 'silent']);
+      cluster = await devCluster(ports, dataDirectory, [
+        '--engine',
+        engine,
+        '--log-level',
+        'silent',
+        ...(engine === 'primary-backup' ? noDeadPings : []),
+      ]);
     });
     after(async () => {
       await killCommands();
@@ -184,7 +200,8 @@ for (const engine of ['paxos', 'omnipaxos', 'primary-backup']) {
         go('round_robin', 'calls', { endpoints: cluster.addresses, key: 'killed-3', pauseMs }),
         python({ endpoints: atLeader, key: 'killed-4', pauseMs }),
       ]);
-      await sleep(1000);
+      const firstKeys = [1, 2, 3, 4].map((client) => `killed-${client}-0`);
+      await Promise.race([clients, untilWritten(cluster.addresses, firstKeys)]);
       const victim = replicasIn(cluster.dev.stdout).findLast(({ id }) => id === leader + 1);
       process.kill(victim!.pid, 'SIGKILL');
       await clients;

@@ -2,6 +2,7 @@ import axe from 'axe-core';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import { hangLimitMs } from '../support/run-settings.js';
 
 function chromiumPath(): string {
   const installed = (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, 'chromium'));
@@ -27,7 +28,7 @@ export function useBrowser(): (url: string, options?: BrowserContextOptions) => 
 
   return async (url, options = {}) => {
     const context = await browser!.newContext({ viewport: { width: 1440, height: 900 }, ...options });
-    context.setDefaultTimeout(60_000);
+    context.setDefaultTimeout(hangLimitMs);
     const page = await context.newPage();
     const errors: string[] = [];
     page.on('pageerror', (error) => errors.push(error.stack ?? error.message));

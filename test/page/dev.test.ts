@@ -4,6 +4,7 @@ import { killCommands } from '../processes/command.js';
 import { devCluster, isRunning, replicasIn, type DevCluster } from '../processes/dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { useBrowser } from './browser.js';
 import { click, inspect, inspectHeld, shows } from './live-page.js';
@@ -93,7 +94,7 @@ describe('the page of synod dev', function () {
     expect(isRunning(pidOf(1))).to.equal(false);
     await until(
       'the title has the count',
-      60_000,
+      hangLimitMs,
       async () => (await page.title()) === '2/3 Synod' || undefined,
     );
     await inspectHeld(tab, 'killed');

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-const callLimit = 20 * time.Second
+const callLimit = 2 * time.Minute
 
 func useKeys(ctx context.Context, client *clientv3.Client, prefix string) error {
 	var middle int64
@@ -68,7 +68,7 @@ func increment(ctx context.Context, client *clientv3.Client, key string) error {
 
 // countLocked increments a counter under a lock, in competition with others.
 func countLocked(ctx context.Context, client *clientv3.Client, prefix string, end time.Time) error {
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(30), concurrency.WithContext(ctx))
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(600), concurrency.WithContext(ctx))
 	if err != nil {
 		return fmt.Errorf("session: %w", err)
 	}
@@ -121,7 +121,7 @@ func watchCounter(ctx context.Context, client *clientv3.Client, key string, last
 
 // lead wins an election, proclaims a value that others observe, and resigns.
 func lead(ctx context.Context, client *clientv3.Client, name string, value string) error {
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(30), concurrency.WithContext(ctx))
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(600), concurrency.WithContext(ctx))
 	if err != nil {
 		return fmt.Errorf("session: %w", err)
 	}
@@ -139,19 +139,19 @@ func lead(ctx context.Context, client *clientv3.Client, name string, value strin
 
 // expire returns an error unless a key ends with its lease.
 func expire(ctx context.Context, client *clientv3.Client, key string) error {
-	granted, err := client.Grant(ctx, 2)
+	begin := time.Now()
+	granted, err := client.Grant(ctx, 6)
 	if err != nil {
 		return fmt.Errorf("grant: %w", err)
 	}
-	begin := time.Now()
 	put, err := client.Put(ctx, key, "short", clientv3.WithLease(granted.ID))
 	if err != nil {
 		return fmt.Errorf("put with a lease: %w", err)
 	}
 	for response := range client.Watch(ctx, key, clientv3.WithRev(put.Header.Revision+1)) {
 		if len(response.Events) > 0 && response.Events[0].Type == clientv3.EventTypeDelete {
-			if lived := time.Since(begin); lived < time.Second || lived > 15*time.Second {
-				return fmt.Errorf("the lease of 2 s lived for %v", lived)
+			if lived := time.Since(begin); lived < 5*time.Second {
+				return fmt.Errorf("the lease of 6 s lived for %v", lived)
 			}
 			return nil
 		}

@@ -52,7 +52,7 @@ func (s store) call(method protoreflect.Name, field protoreflect.Name, request s
 	descriptor := s.methods.ByName(method)
 	input, output := dynamicpb.NewMessage(descriptor.Input()), dynamicpb.NewMessage(descriptor.Output())
 	must(protojson.Unmarshal(fmt.Appendf(nil, request, values...), input))
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	var header metadata.MD
 	path := "/synod.kv.v1.KVService/" + string(method)

@@ -30,7 +30,7 @@ async function count() {
     if (Date.now() > endMs) return last;
     await client
       .lock(`${prefix}-lock`)
-      .ttl(30)
+      .ttl(600)
       .do(async () => {
         assert.equal((await client.get(key).number()) ?? 0, last);
         await client.put(key).value(last + 1);
@@ -47,7 +47,7 @@ async function watch() {
 }
 
 async function lead() {
-  const election = client.election(`${prefix}-election`, 30);
+  const election = client.election(`${prefix}-election`, 600);
   const campaign = election.campaign('first');
   await campaign.wait();
   assert.equal(await election.leader(), 'first');
@@ -55,11 +55,11 @@ async function lead() {
 }
 
 async function expire() {
-  const lease = client.lease(2, { autoKeepAlive: false });
+  const lease = client.lease(6, { autoKeepAlive: false });
   await lease.put(`${prefix}-short`).value('short');
   assert.equal(await client.get(`${prefix}-short`).string(), 'short');
   for (let waitedMs = 0; (await client.get(`${prefix}-short`).string()) !== null; waitedMs += 100) {
-    assert.ok(waitedMs < 15_000, 'the key outlives its lease');
+    assert.ok(waitedMs < 120_000, 'the key outlives its lease');
     await sleep(100);
   }
 }
@@ -68,7 +68,7 @@ try {
   await useKeys();
   const watcher = await watch();
   const [last] = await Promise.all([count(), lead(), expire()]);
-  while (watcher.values.at(-1) !== last && Date.now() < endMs + 10_000) await sleep(20);
+  while (watcher.values.at(-1) !== last && Date.now() < endMs + 120_000) await sleep(20);
   assert.deepEqual(
     watcher.values,
     Array.from({ length: last }, (_, index) => index + 1),

@@ -33,12 +33,12 @@ def call(method, **fields):
     )
     request = messages[f"synod.kv.v1.{method}Request"](**fields)
     try:
-        return send(request, timeout=10)
+        return send(request, timeout=120)
     except grpc.RpcError as error:
         # A retry policy repeats no call whose reply has begun. A replica can be killed between the reply and its status.
         if not error.initial_metadata():
             raise
-        return send(request, timeout=10)
+        return send(request, timeout=120)
 
 
 for i in range(100):

@@ -36,21 +36,21 @@ public final class Client {
     int last = 0;
     for (long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds); System.nanoTime() < end; ) {
       last += 1;
-      store.put(key, bytes(String.valueOf(last))).get(20, TimeUnit.SECONDS);
-      KeyValue found = store.get(key).get(20, TimeUnit.SECONDS).getKvs().get(0);
+      store.put(key, bytes(String.valueOf(last))).get(120, TimeUnit.SECONDS);
+      KeyValue found = store.get(key).get(120, TimeUnit.SECONDS).getKvs().get(0);
       check(found.getVersion() == last, "version " + found.getVersion() + " after " + last + " writes");
     }
-    for (int waited = 0; waited < 100 && seen.size() < last; waited += 1) Thread.sleep(100);
+    for (int waited = 0; waited < 1200 && seen.size() < last; waited += 1) Thread.sleep(100);
     List<String> expected = IntStream.rangeClosed(1, last).mapToObj(String::valueOf).toList();
     check(seen.equals(expected), "events of " + last + " writes: " + seen);
 
-    long lease = client.getLeaseClient().grant(30).get().getID();
+    long lease = client.getLeaseClient().grant(600).get().getID();
     store.put(bytes(prefix + "/leased"), bytes("x"), PutOption.builder().withLeaseId(lease).build()).get();
     client.getLeaseClient().revoke(lease).get();
     var left = store.get(bytes(prefix + "/"), GetOption.builder().isPrefix(true).build()).get();
     check(left.getCount() == 0, "a key outlives its lease");
 
-    long session = client.getLeaseClient().grant(30).get().getID();
+    long session = client.getLeaseClient().grant(600).get().getID();
     var lock = client.getLockClient().lock(bytes(prefix + "-lock"), session).get(10, TimeUnit.SECONDS);
     client.getLockClient().unlock(lock.getKey()).get();
     var election = client.getElectionClient();
