@@ -13,6 +13,8 @@ import { unaryCall } from '../../src/rpc/channel.js';
 import { silentLogger } from '../../src/runtime/logger.js';
 import { rawMethod } from '../support/raw-method.js';
 import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
 
 const fixture = (name: string): Buffer => readFileSync(`test/fixtures/tls/${name}.pem`);
 const trusted = { cert: fixture('certificate'), key: fixture('key') };
@@ -59,7 +61,7 @@ describe('the certificate of a client', () => {
     );
   };
   const call = (client: Client) =>
-    unaryCall(client, rawMethod(path))(Buffer.alloc(0), { timeoutMs: 5000 }).then(String);
+    unaryCall(client, rawMethod(path))(Buffer.alloc(0), { timeoutMs: hangLimitMs }).then(String);
 
   it('names the user, until the user is removed', async () => {
     const client = connect(trusted);

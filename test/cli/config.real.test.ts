@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { serveParser, withConfigFile } from '../../src/cli/config/file.js';
 import { serveOptions } from '../../src/cli/serve/flags.js';
 import { expired, forLoopback, TestAuthority } from '../support/certificates.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { FakeTerminal, runCommandLine } from './fake-terminal.js';
 
@@ -79,7 +80,11 @@ describe('a configuration file', () => {
     const terminal = new FakeTerminal();
     const serving = runCommandLine(['serve', '--config', file], terminal);
     try {
-      await until('the replica listens', 60_000, () => terminal.stdout.includes('replica 4') || undefined);
+      await until(
+        'the replica listens',
+        hangLimitMs,
+        () => terminal.stdout.includes('replica 4') || undefined,
+      );
       expect(existsSync(data)).to.equal(true);
       expect((await check(text)).exitCode).to.equal(0);
     } finally {

@@ -15,7 +15,9 @@ import type { CheckVerdict } from '../../src/cli/check/verdict.js';
 import { serveUnary } from '../../src/rpc/handlers.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { runClient } from '../support/run-client.js';
 import { serve } from '../support/served.js';
+import { timingOut } from '../support/timing-out.js';
 import { runCommandLine } from './fake-terminal.js';
 import { documentedFields, quoted, table } from './interface-page.js';
 
@@ -57,7 +59,7 @@ const fieldsOf = (object: unknown): string[] => Object.keys(object as Fields);
 describe('The JSON fields in docs/interface.md', () => {
   let cluster: LocalCluster;
   const runJson = async (...commandLine: string[]) => {
-    const { stdout } = await runCommandLine([
+    const { stdout } = await runClient([
       ...commandLine,
       '--json',
       '--endpoints',
@@ -82,7 +84,7 @@ describe('The JSON fields in docs/interface.md', () => {
   it('match the output of status', async () => {
     const [port] = await freePorts(1);
     const endpoints = [...cluster.endpoints, `127.0.0.1:${port}`].join(',');
-    const { stdout } = await runCommandLine(['status', '--json', '--endpoints', endpoints]);
+    const { stdout } = await runClient(['status', '--json', '--endpoints', endpoints]);
     const status = JSON.parse(stdout) as Fields;
     expect(fieldsOf(status)).to.deep.equal(documentedFields('`status`'));
     expect(fieldsOf(status['summary'])).to.deep.equal(documentedFields('`summary`'));
@@ -96,7 +98,7 @@ describe('The JSON fields in docs/interface.md', () => {
 
   it('match the status of a replica with a data directory, and are null in memory', async () => {
     const reported = async (endpoint: string): Promise<Fields> => {
-      const { stdout } = await runCommandLine(['status', '--json', '--endpoints', endpoint]);
+      const { stdout } = await runClient(['status', '--json', '--endpoints', endpoint]);
       return (JSON.parse(stdout) as { replicas: [Fields] }).replicas[0];
     };
     const durable = await serve((server) =>
@@ -162,8 +164,10 @@ describe('The JSON fields in docs/interface.md', () => {
     await runJson('put', 'large', 'x'.repeat(1_000_000));
     const refused = await runJson('append', 'large', 'x'.repeat(100_000));
     const [port] = await freePorts(1);
-    const flags = ['--json', '--timeout', '2s', '--endpoints', `127.0.0.1:${port}`];
-    const timedOut = JSON.parse((await runCommandLine(['put', 'key', 'value', ...flags])).stdout) as Fields;
+    const flags = ['--json', '--endpoints', `127.0.0.1:${port}`];
+    const timedOut = JSON.parse(
+      (await timingOut(2, () => runClient(['put', 'key', 'value', ...flags]))).stdout,
+    ) as Fields;
     expect(fieldsOf(refused)).to.deep.equal(documentedFields('any failure'));
     const seen = [...fieldsOf(refused['error']), ...fieldsOf(timedOut['error'])];
     expect(new Set(seen)).to.deep.equal(new Set(documentedFields('`error`')));

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pinoLogger } from '../../src/cli/logger.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 /** A reader that takes a limited number of bytes. */
@@ -33,7 +34,7 @@ describe('the log', () => {
     await sleep(250);
     expect(reader.text).to.have.length(100);
     reader.room = Infinity;
-    const lines = await until('all lines', 5000, () =>
+    const lines = await until('all lines', hangLimitMs, () =>
       reader.text.includes('log-lines-dropped') ? reader.lines : undefined,
     );
     const last = lines.at(-1);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { splitWords } from '../../src/cli/shell/words.js';
 import { killCommands, runCommand, RunningCommand } from '../processes/command.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
-import { runCommandLine } from './fake-terminal.js';
+import { runClient } from '../support/run-client.js';
 
 describe('The words of a line in the shell', () => {
   it('are separated and quoted as in a POSIX shell', () => {
@@ -84,7 +84,7 @@ describe('The shell', () => {
   });
 
   it('completes words, keeps a history, and survives Ctrl-C on a terminal', async () => {
-    await runCommandLine(['put', 'some key', 'found', '--endpoints', cluster.endpoints.join(',')]);
+    await runClient(['put', 'some key', 'found', '--endpoints', cluster.endpoints.join(',')]);
     const shell = new RunningCommand(commandLine, { HOME: home, TERM: 'xterm' }, home, true);
     const type = async (keys: string, answer: RegExp) => {
       shell.stdout = '';
@@ -98,7 +98,7 @@ describe('The shell', () => {
     await type('get --raw some\\ key\r', /found\s+.*synod> /);
     await type('dropped\x03', /synod> /);
     await type('watch w --from-revision 1\r', /watch/);
-    await runCommandLine(['put', 'w', 'seen', '--endpoints', cluster.endpoints.join(',')]);
+    await runClient(['put', 'w', 'seen', '--endpoints', cluster.endpoints.join(',')]);
     await shell.printed('stdout', /put w\tseen/);
     await type('\x03', /synod> /);
     await type('get som\t', /some\\ key /);

@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { killCommands, runCommand, RunningCommand } from '../processes/command.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { hangLimitFlags } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { FakeTerminal, runCommandLine } from './fake-terminal.js';
 import { documentedFields } from './interface-page.js';
@@ -13,7 +15,10 @@ describe('The commands of the versioned store', () => {
   let directory: string;
   const run = (commandLine: readonly string[], terminal?: FakeTerminal) => {
     const [command = '', ...rest] = commandLine;
-    return runCommandLine([command, '--endpoints', cluster.endpoints.join(','), ...rest], terminal);
+    return runCommandLine(
+      [command, '--endpoints', cluster.endpoints.join(','), ...hangLimitFlags, ...rest],
+      terminal,
+    );
   };
   const prints = async (commandLine: readonly string[], stdout: string): Promise<void> => {
     expect(await run(commandLine)).to.deep.equal({ exitCode: 0, stdout, stderr: '' });
@@ -76,12 +81,12 @@ describe('The commands of the versioned store', () => {
   it('watch a key until they are interrupted', async () => {
     const terminal = new FakeTerminal();
     const watching = run(['watch', 'w', '--json'], terminal);
-    await until('a change is seen', 10_000, async () => {
+    await until('a change is seen', hangLimitMs, async () => {
       await run(['put', 'w', 'x']);
       return terminal.stdout === '' ? undefined : true;
     });
     await run(['del', 'w']);
-    await until('the deletion is seen', 5000, () => terminal.stdout.includes('"delete"') || undefined);
+    await until('the deletion is seen', hangLimitMs, () => terminal.stdout.includes('"delete"') || undefined);
     terminal.interrupt();
     expect((await watching).exitCode).to.equal(0);
     const changes = terminal.stdout

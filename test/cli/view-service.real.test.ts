@@ -4,7 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { hangLimitText, runClient } from '../support/run-client.js';
 import { serveView, type ServedView } from '../support/served-view.js';
+import { timingOut } from '../support/timing-out.js';
 import { FakeTerminal, nothingPrinted, runCommandLine } from './fake-terminal.js';
 import { quoted, table } from './interface-page.js';
 
@@ -20,7 +22,8 @@ describe('Commands with --view-service', () => {
   let gone: string;
 
   const run = (...commandLine: readonly string[]) =>
-    runCommandLine([...commandLine, '--view-service', view.address, '--timeout', '2s']);
+    runClient([...commandLine, '--view-service', view.address]);
+  const runToTimeout = (...commandLine: readonly string[]) => timingOut(4, () => run(...commandLine));
   const reportHealthy = () =>
     view.setAnswer({
       view: { viewNumber: 3, primary, backup: gone },
@@ -96,10 +99,10 @@ describe('Commands with --view-service', () => {
       },
       replicas: [],
     });
-    expect(await run('get', 'key')).to.deep.equal({
+    expect(await runToTimeout('get', 'key')).to.deep.equal({
       exitCode: 2,
       stdout: '',
-      stderr: `synod: get timed out after 2s (view service ${view.address}: there is no view yet)\n`,
+      stderr: `synod: get timed out after ${hangLimitText} (view service ${view.address}: there is no view yet)\n`,
     });
     expect((await run('snapshot', 'save', 'nowhere')).stderr).to.equal(
       `synod: no primary available (view service ${view.address}: no view yet); nothing was saved\n`,
@@ -116,22 +119,22 @@ describe('Commands with --view-service', () => {
 
   it('include the view service and its answer in error messages', async () => {
     view.setAnswer({ view: { viewNumber: 4, primary: gone, backup: '' }, trouble: 'some trouble' });
-    expect(await run('put', 'key', 'value')).to.deep.equal({
+    expect(await runToTimeout('put', 'key', 'value')).to.deep.equal({
       exitCode: 2,
       stdout: '',
       stderr:
-        `synod: put timed out after 2s (view service ${view.address}: some trouble; ` +
+        `synod: put timed out after ${hangLimitText} (view service ${view.address}: some trouble; ` +
         `${gone}: connection refused); nothing was written\n`,
     });
-    expect(JSON.parse((await run('get', 'key', '--json')).stdout))
+    expect(JSON.parse((await runToTimeout('get', 'key', '--json')).stdout))
       .to.have.nested.property('error.endpoints')
       .that.deep.equals([
         { endpoint: view.address, problem: 'some trouble' },
         { endpoint: gone, problem: 'connection refused' },
       ]);
     view.setAnswer({ view: { viewNumber: 4, primary: gone, backup: '' }, acknowledged: true });
-    expect((await run('get', 'key')).stderr).to.equal(
-      `synod: get timed out after 2s (view service ${view.address}: ok; ${gone}: connection refused)\n`,
+    expect((await runToTimeout('get', 'key')).stderr).to.equal(
+      `synod: get timed out after ${hangLimitText} (view service ${view.address}: ok; ${gone}: connection refused)\n`,
     );
     expect((await run('snapshot', 'save', 'nowhere')).stderr).to.equal(
       `synod: no replica sent a snapshot (tried ${gone}, the primary according to view service ${view.address}; ` +
@@ -146,10 +149,10 @@ describe('Commands with --view-service', () => {
       stdout: '',
       stderr: `synod: view service not reachable (${view.address}: connection refused)\n`,
     });
-    expect(await run('get', 'key')).to.deep.equal({
+    expect(await runToTimeout('get', 'key')).to.deep.equal({
       exitCode: 2,
       stdout: '',
-      stderr: `synod: get timed out after 2s (view service ${view.address}: connection refused)\n`,
+      stderr: `synod: get timed out after ${hangLimitText} (view service ${view.address}: connection refused)\n`,
     });
   });
 

@@ -3,9 +3,10 @@ import { Clerk, ClerkError } from '../../src/index.js';
 import { defaultSessionParameters } from '../../src/kv/limits.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
 
 /** Long enough that no call is retried on a slow machine. */
-const longTimeoutMs = 20_000;
+const longTimeoutMs = hangLimitMs;
 /** For tests in which a replica does not answer. */
 const shortTimeoutMs = 1000;
 

@@ -7,6 +7,7 @@ import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
 
 describe('a clerk that outlives its cluster', () => {
   const open = new Set<{ close(): Promise<void> }>();
@@ -76,7 +77,7 @@ describe('a clerk that outlives its cluster', () => {
     const replicas = await startAll('first');
     await newClerk(endpoints).append('k', 'a');
     const path = join(directory.path, 'backup');
-    await saveSnapshot({ endpoints, path, timeoutMs: 10_000, signal: new AbortController().signal });
+    await saveSnapshot({ endpoints, path, timeoutMs: hangLimitMs, signal: new AbortController().signal });
     const older = newClerk(endpoints);
     await older.append('k', 'lost');
     for (const replica of replicas) await stop(replica);

@@ -8,6 +8,7 @@ import { peerAddressOf } from '../../src/server/addresses.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 describe('a clerk whose replicas are all replaced', () => {
@@ -51,12 +52,12 @@ describe('a clerk whose replicas are all replaced', () => {
   const replace = async (remove: readonly number[], add: readonly number[], through: string) => {
     const channel = openChannel(parseAddress(through));
     const change = unaryCall(channel, membersService.change);
-    await until('the change is accepted', 15_000, () =>
+    await until('the change is accepted', hangLimitMs, () =>
       change({ add: [...add], remove: [...remove] }, { timeoutMs: 5000 }).catch(() => undefined),
     );
     channel.close();
     const added = add.map((id) => replicas.get(id)!);
-    await until('the change has ended', 15_000, () => {
+    await until('the change has ended', hangLimitMs, () => {
       const isOver = added.every((each) => each.serving && each.status().voters?.isSettled);
       return isOver || undefined;
     });
@@ -82,7 +83,7 @@ describe('a clerk whose replicas are all replaced', () => {
   };
 
   it('goes on without a failed call if that happens one after the other', async () => {
-    clerk = new Clerk({ endpoints: endpoints.slice(0, 3), timeoutMs: 15_000 });
+    clerk = new Clerk({ endpoints: endpoints.slice(0, 3), timeoutMs: hangLimitMs });
     await writeDuring(async () => {
       for (const id of [1, 2, 3])
         await replace([id], [await addLearner(id + 2)], endpoints[id === 3 ? 3 : 2]!);

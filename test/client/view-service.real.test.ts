@@ -4,27 +4,33 @@ import { serveKeyValue } from '../../src/server/services/kv.js';
 import { freePorts } from '../support/free-ports.js';
 import { withDecodedArguments } from '../support/received-request.js';
 import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { serve, type Served } from '../support/served.js';
 import { serveView, type ServedView } from '../support/served-view.js';
+import { timingOut } from '../support/timing-out.js';
+import { until } from '../support/until.js';
 import { callError, granted } from './fake-store.js';
 
-/** A server that answers after `delayMs` while it is the primary, and refuses calls otherwise. */
+/** A server that answers after `hold` while it is the primary, and refuses calls otherwise. */
 interface FakeServer extends Served {
   isPrimary: boolean;
-  delayMs: number;
+  /** Is called with the key of each operation, which waits for the result. */
+  hold: (key: string) => Promise<void> | undefined;
   readonly executed: string[];
 }
 
 async function fakeServer(isPrimary: boolean): Promise<FakeServer> {
-  const state = { isPrimary, delayMs: 0, executed: [] as string[] };
+  const state: Omit<FakeServer, keyof Served> = { isPrimary, hold: () => undefined, executed: [] };
   const served = await serve((server) =>
     serveKeyValue(
       server,
       () => async (received) => {
         const request = withDecodedArguments(received);
         if (!state.isPrimary) throw callError({ reason: 'NOT_PROPOSED', message: 'not the primary' });
-        await new Promise((resolve) => setTimeout(resolve, state.delayMs));
-        if (request.kind === 'operation') state.executed.push(request.operation.key);
+        if (request.kind === 'operation') {
+          await state.hold(request.operation.key);
+          state.executed.push(request.operation.key);
+        }
         return granted(request, () => 1);
       },
       {},
@@ -32,6 +38,9 @@ async function fakeServer(isPrimary: boolean): Promise<FakeServer> {
   );
   return Object.assign(state, served);
 }
+
+const timedOut = (call: () => Promise<unknown>): Promise<ClerkError> =>
+  rejection(timingOut(4, call), ClerkError);
 
 describe('a clerk with a view service over gRPC', () => {
   let view: ServedView;
@@ -49,7 +58,7 @@ describe('a clerk with a view service over gRPC', () => {
   beforeEach(async () => {
     [view, first, second] = await Promise.all([serveView(), fakeServer(true), fakeServer(false)]);
     setView(1, first);
-    clerk = new Clerk({ viewService: view.address });
+    clerk = new Clerk({ viewService: view.address, attemptTimeoutMs: hangLimitMs / 4 });
   });
   afterEach(async () => {
     await clerk.close();
@@ -63,9 +72,9 @@ describe('a clerk with a view service over gRPC', () => {
       await clerk.put(`${index}`, 'v');
     });
     await new Promise((resolve) => setTimeout(resolve, 50));
-    await first.close();
     second.isPrimary = true;
     setView(2, second);
+    await first.close();
     await Promise.all(writes);
     const executed = [...first.executed, ...second.executed];
     expect(new Set(executed)).to.deep.equal(new Set(['before', ...writes.map((_, index) => `${index}`)]));
@@ -75,14 +84,16 @@ describe('a clerk with a view service over gRPC', () => {
 
   it('completes a call that was sent to the primary of an earlier view', async () => {
     await clerk.put('before', 'v');
-    first.delayMs = 400;
+    const held: (() => void)[] = [];
+    first.hold = () => new Promise((resolve) => held.push(resolve));
     const slow = clerk.get('slow');
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    const release = await until('the call arrives', hangLimitMs, () => held[0]);
     first.isPrimary = false;
     second.isPrimary = true;
     setView(2, second);
     await clerk.get('quick');
     expect(first.executed).not.to.include('slow');
+    release();
     await slow;
     expect(first.executed).to.deep.equal(['before', 'slow']);
     expect(second.executed).to.deep.equal(['quick']);
@@ -97,7 +108,7 @@ describe('a clerk with a view service over gRPC', () => {
     first.isPrimary = true;
     await writing;
     first.isPrimary = false;
-    const error = await rejection(clerk.put('refused', 'v', { timeoutMs: 2000 }), ClerkError);
+    const error = await timedOut(() => clerk.put('refused', 'v', { timeoutMs: hangLimitMs }));
     expect(error).to.have.property('kind', 'timed-out');
     expect(error.failures.map(({ endpoint }) => endpoint)).to.have.members([first.address, view.address]);
     expect(first.executed).to.deep.equal(['before', 'refused at first']);
@@ -108,7 +119,7 @@ describe('a clerk with a view service over gRPC', () => {
     const gone = `127.0.0.1:${port}`;
     const trouble = `view 3 waits for its primary ${gone} to acknowledge it`;
     view.setAnswer({ view: { viewNumber: 3, primary: gone, backup: '' }, trouble });
-    const error = await rejection(clerk.put('k', 'v', { timeoutMs: 2000 }), ClerkError);
+    const error = await timedOut(() => clerk.put('k', 'v', { timeoutMs: hangLimitMs }));
     expect(error).to.include({ kind: 'timed-out', outcome: 'not-executed' });
     expect(error.message).to.include(`(${view.address}: ${trouble}; ${gone}: `);
     expect(error.failures[0]).to.deep.equal({ endpoint: view.address, problem: trouble });
@@ -116,7 +127,7 @@ describe('a clerk with a view service over gRPC', () => {
 
   it('waits for the first view', async () => {
     view.setAnswer({});
-    const error = await rejection(clerk.put('k', 'v', { timeoutMs: 2000 }), ClerkError);
+    const error = await timedOut(() => clerk.put('k', 'v', { timeoutMs: hangLimitMs }));
     expect(error.failures).to.deep.equal([{ endpoint: view.address, problem: 'there is no view yet' }]);
     const waiting = clerk.put('k', 'v');
     setView(1, first);
@@ -126,7 +137,7 @@ describe('a clerk with a view service over gRPC', () => {
 
   it('reports an invalid address in a view', async () => {
     view.setAnswer({ view: { viewNumber: 1, primary: 'nowhere', backup: '' } });
-    const error = await rejection(clerk.get('k', { timeoutMs: 2000 }), ClerkError);
+    const error = await timedOut(() => clerk.get('k', { timeoutMs: hangLimitMs }));
     expect(error.message).to.include(view.address).and.to.include('"nowhere" is not an address');
   });
 

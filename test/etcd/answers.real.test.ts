@@ -10,6 +10,7 @@ import {
 } from '../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import {
   compareNumber,
@@ -362,7 +363,7 @@ describe('the KV service of etcd answers as specified', () => {
       ['a short one', () => writes('short', 'x'), '@4'],
     ]);
     // A busy machine can lose its leader for a moment. Clients of etcd repeat reads then.
-    const { kvs } = await until('the store answers', 10_000, () =>
+    const { kvs } = await until('the store answers', hangLimitMs, () =>
       api()
         .range(range('long'))
         .catch(() => undefined),

@@ -6,6 +6,7 @@ import { CallError } from '../../src/rpc/call-error.js';
 import { openChannel } from '../../src/rpc/channel.js';
 import { freePorts } from '../support/free-ports.js';
 import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { EtcdClient } from './etcd-client.js';
 
 describe('the members of a cluster without a majority', () => {
@@ -34,7 +35,7 @@ describe('the members of a cluster without a majority', () => {
     expect(await rejection(list(undefined, { timeoutMs: 500 }), CallError))
       .to.have.property('code')
       .that.matches(/^(UNAVAILABLE|DEADLINE_EXCEEDED)$/);
-    const elsewhere = list(undefined, { timeoutMs: 5000, clusterId: 'blue' });
+    const elsewhere = list(undefined, { timeoutMs: hangLimitMs, clusterId: 'blue' });
     expect(await rejection(elsewhere, CallError)).to.include({ reason: 'WRONG_CLUSTER', clusterId: 'red' });
     channel.close();
   });

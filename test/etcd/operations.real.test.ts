@@ -13,6 +13,7 @@ import { hashToken } from '../../src/access/policy.js';
 import { startReplica } from '../../src/server/start-replica.js';
 import { restoreSnapshot } from '../../src/server/snapshot-save-restore.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { EtcdClient, failure, put, puts, range, remove, removes, txn } from './etcd-client.js';
 
@@ -38,7 +39,7 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
     it('with the status of each replica and one leader', async () => {
       await client.put(put('a', '1'));
       const members = (await client.memberList({ linearizable: true })).members.map(({ ID }) => ID);
-      await until('all replicas name one leader', 10_000, async () => {
+      await until('all replicas name one leader', hangLimitMs, async () => {
         const leaders = await Promise.all(clients.map(async (each) => (await each.status({})).leader));
         return new Set(leaders).size === 1 && members.includes(leaders[0]!) ? true : undefined;
       });
@@ -162,7 +163,7 @@ describe('a snapshot for clients of etcd', () => {
       const replica = await startReplica({ id: 1, peers, dataDirectory });
       const restored = new EtcdClient(replica.address);
       try {
-        await until('the replica serves', 10_000, () => replica.serving || undefined);
+        await until('the replica serves', hangLimitMs, () => replica.serving || undefined);
         const { kvs } = await restored.range(range('\0', '\0'));
         expect(kvs.map(({ key, value }) => [key.toString(), value.length])).to.deep.equal([
           ['kept', 1],

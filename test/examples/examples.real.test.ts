@@ -3,10 +3,11 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { hangLimitMs } from '../support/run-settings.js';
 
 const run = async (example: string, ...args: string[]): Promise<string> => {
   const { stdout } = await promisify(execFile)(process.execPath, [`examples/${example}.mjs`, ...args], {
-    timeout: 30_000,
+    timeout: hangLimitMs,
   });
   return stdout;
 };

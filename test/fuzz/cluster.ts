@@ -12,6 +12,7 @@ import { openChannel, unaryCall } from '../../src/rpc/channel.js';
 import { devCluster, isRunning, type DevCluster } from '../processes/dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitMs } from '../support/run-settings.js';
 
 export const knownKey = 'known to the fuzzer';
 
@@ -23,9 +24,7 @@ export interface Target {
   readonly peerChannel: Client;
 }
 
-/** Long enough for a busy machine. A replica that takes longer hangs. */
-const sameStateLimitMs = 30_000;
-const callLimits = { timeoutMs: 30_000 };
+const callLimits = { timeoutMs: hangLimitMs };
 
 /** Three replica processes with data directories, started by `synod dev`. */
 export class FuzzedCluster {
@@ -91,7 +90,7 @@ export class FuzzedCluster {
   }
 
   async #checkSameState(): Promise<void> {
-    const endMs = performance.now() + sameStateLimitMs;
+    const endMs = performance.now() + hangLimitMs;
     for (;;) {
       const statuses = await Promise.all(this.targets.map((target) => this.status(target)));
       // An idle server of primary/backup has no state.

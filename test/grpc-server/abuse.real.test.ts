@@ -3,6 +3,7 @@ import { constants, gzipSync } from 'node:zlib';
 import { frameFlag, frameType, setting } from '../../src/grpc-server/frames.js';
 import { encodeFields } from '../../src/grpc-server/hpack.js';
 import type { GrpcServerOptions } from '../../src/grpc-server/server.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import {
   dataFrames,
@@ -167,7 +168,7 @@ describe('a client that abuses a connection', () => {
     // A call that ends without its reply makes room for another one.
     client.send(frame(frameType.rstStream, 0, 1, uint32(8)));
     client.send(frame(frameType.rstStream, 0, 199, uint32(8)));
-    await until('another reply', 10_000, () => encoded === 6 || undefined);
+    await until('another reply', hangLimitMs, () => encoded === 6 || undefined);
     client.send(
       settings(setting.initialWindowSize, 2_000_000),
       frame(frameType.windowUpdate, 0, 0, uint32(200_000_000)),
@@ -242,7 +243,7 @@ describe('a client that abuses a connection', () => {
     client.socket.pause();
     await flood(client, () => frame(frameType.ping, 0, 0, Buffer.alloc(8)), 100_000);
     expect(errors).to.deep.equal(['the client does not take its replies']);
-    await until('the end of the connection', 10_000, () => client.isClosed || undefined);
+    await until('the end of the connection', hangLimitMs, () => client.isClosed || undefined);
   });
 
   const timeouts: readonly (readonly [
@@ -284,7 +285,7 @@ describe('a client that abuses a connection', () => {
         client.send(frame(frameType.ping, frameFlag.ack, 0, payload));
       answered = pings.length;
     }, 10);
-    await until('five pings', 10_000, () => answered >= 5 || undefined);
+    await until('five pings', hangLimitMs, () => answered >= 5 || undefined);
     clearInterval(answers);
     expect(client.isClosed).to.equal(false);
   });

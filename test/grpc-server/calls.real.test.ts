@@ -10,6 +10,7 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import type { ServerCall } from '../../src/grpc-server/call.js';
 import type { GrpcServer } from '../../src/grpc-server/server.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { echoServer } from './frame-client.js';
 import { listeners, type Listener } from './listeners.js';
@@ -30,6 +31,7 @@ for (const [kind, listen] of Object.entries(listeners)) {
     let listener: Listener;
     let client: Client;
     let lastCall: ServerCall;
+    let waiting = 0;
     let cancelled: number;
 
     before(async () => {
@@ -72,6 +74,7 @@ for (const [kind, listen] of Object.entries(listeners)) {
       server.add('/echo/wait', {
         request: 'single',
         handle: (_message, call) => {
+          waiting += 1;
           call.onCancel = () => (cancelled += 1);
         },
       });
@@ -203,13 +206,23 @@ for (const [kind, listen] of Object.entries(listeners)) {
     });
 
     it('cancels a call at its deadline, or when the client does', async () => {
-      const before = cancelled;
-      const late = await unary('/echo/wait', Buffer.alloc(0), new Metadata(), { deadline: Date.now() + 50 });
-      expect(late.code).to.equal(status.DEADLINE_EXCEEDED);
-      await until('the first call is cancelled', 5000, () => cancelled === before + 1 || undefined);
+      const before = waiting;
+      // A call whose deadline passes before it is sent reaches no handler.
+      for (let timeoutMs = 50; waiting === before && timeoutMs < hangLimitMs; timeoutMs *= 2) {
+        const late = await unary('/echo/wait', Buffer.alloc(0), new Metadata(), {
+          deadline: Date.now() + timeoutMs,
+        });
+        expect(late.code).to.equal(status.DEADLINE_EXCEEDED);
+      }
+      await until(
+        'the late call is cancelled',
+        hangLimitMs,
+        () => (waiting > before && cancelled === waiting) || undefined,
+      );
       const call = client.makeUnaryRequest('/echo/wait', bytes, bytes, Buffer.alloc(0), () => undefined);
-      setTimeout(() => call.cancel(), 50);
-      await until('the second call is cancelled', 5000, () => cancelled === before + 2 || undefined);
+      await until('the next call arrives', hangLimitMs, () => waiting > cancelled || undefined);
+      call.cancel();
+      await until('it is cancelled', hangLimitMs, () => cancelled === waiting || undefined);
     });
 
     it('decompresses messages', async () => {

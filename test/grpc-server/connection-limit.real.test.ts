@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { hangLimitMs } from '../support/run-settings.js';
 import { frame, FrameClient, echoServer, preface, requestHeaders, unaryRequest } from './frame-client.js';
 import { frameType } from '../../src/grpc-server/frames.js';
 import { until } from '../support/until.js';
@@ -12,7 +13,7 @@ describe('the limit of connections', () => {
   };
   const settings = frame(frameType.settings, 0, 0);
   const closed = (client: FrameClient) =>
-    until('the end of the connection', 5000, () => client.isClosed || undefined);
+    until('the end of the connection', hangLimitMs, () => client.isClosed || undefined);
 
   it('closes the oldest connection that never made a call, then the oldest without a running one', async () => {
     const { counts, connect } = start(4);
@@ -37,7 +38,7 @@ describe('the limit of connections', () => {
     let accepted = 0;
     server.passHttp1To(() => (accepted += 1));
     const [first, second] = [connect(Buffer.from('G')), connect(Buffer.from('G'))];
-    await until('both requests', 5000, () => accepted === 2 || undefined);
+    await until('both requests', hangLimitMs, () => accepted === 2 || undefined);
     const last = connect(preface, settings);
     await closed(first);
     expect([unused, second, last].map(({ isClosed }) => isClosed)).to.deep.equal([false, false, false]);
@@ -52,9 +53,13 @@ describe('the limit of connections', () => {
     for (const client of clients) await client.frame(frameType.ping);
     await closed(connect(preface, settings));
     clients[0]?.socket.end();
-    await until('a new connection', 5000, async () => {
+    await until('a new connection', hangLimitMs, async () => {
       const next = connect(preface, settings, unaryRequest(1, '/echo/unary'));
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await until(
+        'a response or a refusal',
+        hangLimitMs,
+        () => next.isClosed || next.frames.some(({ streamId }) => streamId === 1) || undefined,
+      );
       return next.isClosed ? undefined : (await next.statusOf(1))['grpc-status'];
     });
   });

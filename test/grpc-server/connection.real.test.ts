@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ServerCall } from '../../src/grpc-server/call.js';
 import { errorCode, frameFlag, frameType, setting } from '../../src/grpc-server/frames.js';
 import { encodeFields } from '../../src/grpc-server/hpack.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import {
   dataFrames,
@@ -83,12 +84,12 @@ describe('a connection of the gRPC server', () => {
       unaryRequest(1, '/echo/unary', Buffer.alloc(100)),
       unaryRequest(3, '/echo/unary', Buffer.alloc(100_000)),
     ]);
-    await until('both windows are used', 5000, () => client.dataOf(3).length === 10 || undefined);
+    await until('both windows are used', hangLimitMs, () => client.dataOf(3).length === 10 || undefined);
     expect(client.dataOf(1)).to.have.length(10);
     client.send(frame(frameType.windowUpdate, 0, 3, uint32(200_000)));
     await until(
       'the window of the connection is used',
-      5000,
+      hangLimitMs,
       () => client.dataOf(3).length === 65_525 || undefined,
     );
     client.send(
@@ -105,13 +106,13 @@ describe('a connection of the gRPC server', () => {
     server.add('/keep', { request: 'single', handle: (_message, kept) => (call = kept) });
     const client = new FrameClient(server);
     client.send(unaryRequest(1, '/keep'), settings(setting.initialWindowSize, 0));
-    await until('the call', 5000, () => call);
+    await until('the call', hangLimitMs, () => call);
     await client.frame(frameType.settings);
     expect(call?.send(Buffer.alloc(10))).to.equal(false);
     await sleep(50);
     expect(client.dataOf(1)).to.have.length(0);
     client.send(settings(setting.initialWindowSize, 15));
-    await until('the message', 5000, () => client.dataOf(1).length === 15 || undefined);
+    await until('the message', hangLimitMs, () => client.dataOf(1).length === 15 || undefined);
   });
 
   it('calls onSent when flow control lets the message pass', async () => {
@@ -130,9 +131,9 @@ describe('a connection of the gRPC server', () => {
       settings(setting.initialWindowSize, 20),
       unaryRequest(1, '/two'),
     ]);
-    await until('the first message', 5000, () => sent.length === 1 || undefined);
+    await until('the first message', hangLimitMs, () => sent.length === 1 || undefined);
     client.send(frame(frameType.windowUpdate, 0, 1, uint32(50_000)));
-    await until('the second message', 5000, () => sent.length === 2 || undefined);
+    await until('the second message', hangLimitMs, () => sent.length === 2 || undefined);
     expect(sent).to.deep.equal(['small', 'large']);
   });
 
@@ -149,7 +150,7 @@ describe('a connection of the gRPC server', () => {
       },
     });
     new FrameClient(server).send(unaryRequest(1, '/send'));
-    await until('both messages', 5000, () => events.length === 4 || undefined);
+    await until('both messages', hangLimitMs, () => events.length === 4 || undefined);
     expect(events).to.deep.equal(['returned', 'returned', 'sent', 'sent']);
   });
 
@@ -163,7 +164,7 @@ describe('a connection of the gRPC server', () => {
     ]);
     await until(
       'the window of the connection is used',
-      5000,
+      hangLimitMs,
       () => client.dataOf(1).length > 60_000 || undefined,
     );
     client.send(frame(frameType.windowUpdate, 0, 0, uint32(2 ** 30)));
@@ -191,7 +192,7 @@ describe('a connection of the gRPC server', () => {
     const size = 40 * 1024 * 1024;
     client.send(requestHeaders(1, '/echo/unary'), dataFrames(1, grpcMessage(Buffer.alloc(size)), false));
     for (const streamId of [0, 1]) {
-      await until(`the windows of ${streamId}`, 30_000, () => {
+      await until(`the windows of ${streamId}`, hangLimitMs, () => {
         const updates = client.frames.filter(
           (update) => update.type === frameType.windowUpdate && update.streamId === streamId,
         );
@@ -211,9 +212,9 @@ describe('a connection of the gRPC server', () => {
     const client = new FrameClient(server);
     client.send(...[1, 3, 5].map((streamId) => unaryRequest(streamId, '/wait')));
     client.send(frame(frameType.rstStream, 0, 3, uint32(errorCode.cancel)));
-    await until('one call is cancelled', 5000, () => cancelled === 1 || undefined);
+    await until('one call is cancelled', hangLimitMs, () => cancelled === 1 || undefined);
     client.socket.end();
-    await until('all calls are cancelled', 5000, () => cancelled === 3 || undefined);
+    await until('all calls are cancelled', hangLimitMs, () => cancelled === 3 || undefined);
   });
 
   it('answers a client that has ended its side', async () => {
@@ -225,7 +226,7 @@ describe('a connection of the gRPC server', () => {
     });
     const client = new FrameClient(server);
     client.send(requestHeaders(1, '/watch'), frame(frameType.data, frameFlag.endStream, 1));
-    const open = await until('the end of the request', 5000, () => call);
+    const open = await until('the end of the request', hangLimitMs, () => call);
     open.send(Buffer.from('later'));
     open.end({ code: 0 });
     expect(await client.statusOf(1)).to.include({ 'grpc-status': '0' });
@@ -238,7 +239,7 @@ describe('a connection of the gRPC server', () => {
     server.add('/keep', { request: 'single', handle: (_message, kept) => (call = kept) });
     const client = new FrameClient(server);
     client.send(unaryRequest(1, '/keep'));
-    const kept = await until('the call', 5000, () => call);
+    const kept = await until('the call', hangLimitMs, () => call);
     const closed = server.close(60_000);
     const ping = await client.frame(frameType.ping);
     expect((await client.frame(frameType.goaway)).payload.readUInt32BE(0)).to.equal(2 ** 31 - 1);
@@ -246,7 +247,7 @@ describe('a connection of the gRPC server', () => {
     client.send(unaryRequest(3, '/echo/unary'), frame(frameType.ping, frameFlag.ack, 0, ping.payload));
     client.send(unaryRequest(5, '/echo/unary'));
     await client.statusOf(3);
-    const last = await until('the last GOAWAY', 5000, () =>
+    const last = await until('the last GOAWAY', hangLimitMs, () =>
       client.frames.filter(({ type }) => type === frameType.goaway).at(1),
     );
     expect(last.payload.readUInt32BE(0)).to.equal(3);

@@ -9,6 +9,7 @@ import {
 } from '../../src/grpc-server/frames.js';
 import { encodeFields, HeaderDecoder } from '../../src/grpc-server/hpack.js';
 import { GrpcServer, type GrpcServerOptions } from '../../src/grpc-server/server.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 export interface Frame {
@@ -109,14 +110,14 @@ export class FrameClient {
 
   /** The first frame of a type, of any stream or of one. */
   frame(type: number, streamId?: number): Promise<Frame> {
-    return until(`a frame of type ${type}`, 10_000, () =>
+    return until(`a frame of type ${type}`, hangLimitMs, () =>
       this.frames.find((frame) => frame.type === type && (streamId ?? frame.streamId) === frame.streamId),
     );
   }
 
   /** The code of the GOAWAY that ends the connection. */
   async endedWith(): Promise<string | undefined> {
-    await until('the end of the connection', 10_000, () => this.isClosed || undefined);
+    await until('the end of the connection', hangLimitMs, () => this.isClosed || undefined);
     const goaway = this.frames.findLast(({ type }) => type === frameType.goaway);
     if (goaway === undefined) return undefined;
     return Object.entries(errorCode).find(([, code]) => code === goaway.payload.readUInt32BE(4))?.[0];
@@ -135,7 +136,7 @@ export class FrameClient {
 
   /** The trailers of a call that has ended. */
   async statusOf(streamId: number): Promise<Readonly<Record<string, string>>> {
-    await until(`the end of stream ${streamId}`, 10_000, () =>
+    await until(`the end of stream ${streamId}`, hangLimitMs, () =>
       this.frames.find(({ flags, type, streamId: id }) => type <= 1 && id === streamId && (flags & 1) !== 0),
     );
     return this.fieldsOf(streamId);

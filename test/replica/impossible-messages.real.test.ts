@@ -27,9 +27,10 @@ import { startViewService } from '../../src/server/start-view-service.js';
 import { untilAllServe, untilLogsAreIdle } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { Impostor } from '../support/impostor.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
-const callLimits = { timeoutMs: 8000 };
+const callLimits = { timeoutMs: hangLimitMs };
 
 const anyBatch = (): Buffer =>
   Buffer.from(
@@ -118,7 +119,7 @@ class Cluster {
       expect(await clerk.get('key', callLimits)).to.equal(String(this.#writes));
       await clerk.close();
     }
-    await until('all replicas have the same state', 5000, () => {
+    await until('all replicas have the same state', hangLimitMs, () => {
       const states = this.replicas.map((replica) => replica.status().digest);
       return new Set(states).size === 1 || undefined;
     });
@@ -221,7 +222,7 @@ describe('replicas that receive impossible messages', () => {
     await cluster.expectServesAlsoAfterRestart();
   });
 
-  /** Opens a stream to `to` in the name of `from`, and sends frames. Resolves when the stream has ended. */
+  /** Opens a stream to `to` in the name of `from`, and sends frames. Resolves when the stream has ended, which one without frames does by a cancellation. */
   const exchange = (
     from: number,
     to: number,
@@ -237,7 +238,7 @@ describe('replicas that receive impossible messages', () => {
     const header = impostor.header(cluster.replica(from));
     for (const messages of [[], ...frames]) stream.write({ header, messages: [...messages] });
     return new Promise((resolve) => {
-      const end = setTimeout(() => stream.cancel(), 1000);
+      const end = setTimeout(() => stream.cancel(), frames.length === 0 ? 1000 : hangLimitMs);
       stream.on('data', () => undefined);
       stream.on('error', () => undefined);
       stream.on('status', ({ details }: StatusObject) => {
@@ -312,7 +313,7 @@ describe('primary/backup servers that receive impossible messages', () => {
     );
     const clerk = new Clerk({ endpoints: addresses });
     try {
-      const { viewNumber, primary } = await until('the backup has the state', 10_000, () => {
+      const { viewNumber, primary } = await until('the backup has the state', hangLimitMs, () => {
         const view = views.view();
         return view.isAcknowledged && view.isBackupReady ? view : undefined;
       });

@@ -5,6 +5,7 @@ import { KvpaxosCluster } from '../scenarios/kvpaxos/cluster.js';
 import { ownStream } from '../scenarios/random-choices.js';
 import { seed } from '../scenarios/report.js';
 import { RawClient } from '../support/raw-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 
 const serverCount = 3;
 const writersPerServer = 4;
@@ -72,7 +73,7 @@ describe('writes without a session', () => {
       { serverCount, random: seededRandom(1), replicaOptions: { sessionParameters } },
       async (cluster) => {
         const client = new RawClient(cluster.endpoint(0));
-        const options = { timeoutMs: patientMs };
+        const options = { timeoutMs: hangLimitMs };
         let expected = '';
         const { clientId: firstId } = await client.openSession({}, options);
         await client.closeSession({ clientId: firstId }, options);

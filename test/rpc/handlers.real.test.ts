@@ -16,9 +16,10 @@ import { turns } from '../support/fake-clock.js';
 import { untilTrue } from '../support/peer-streams.js';
 import { rawMethod } from '../support/raw-method.js';
 import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { serve, type Served } from '../support/served.js';
 
-const timeoutMs = 5000;
+const timeoutMs = hangLimitMs;
 
 type Get = (request: GetRequest, context: CallContext) => Promise<GetResponse>;
 type Open = (send: (reply: PipelineResponse) => void, context: CallContext) => StreamHandler<PipelineRequest>;
@@ -149,17 +150,17 @@ describe('gRPC handlers', () => {
     });
 
     it('abort the handler when the deadline passes', async () => {
-      let aborted = false;
-      handleGet = (_request, { signal }) =>
-        new Promise((resolve) => {
-          signal.addEventListener('abort', () => {
-            aborted = true;
-            resolve({ value: '', found: false });
-          });
-        });
-      const call = unaryCall(served.channel, definition.get)({ key: 'key' }, { timeoutMs: 2000 });
-      expect((await rejection(call, CallError)).code).to.equal('DEADLINE_EXCEEDED');
-      await untilTrue('the expected state', () => aborted);
+      const signals: CancelSignal[] = [];
+      handleGet = (_request, { signal }) => {
+        signals.push(signal);
+        return new Promise(() => undefined);
+      };
+      // A call whose deadline passes before it is sent reaches no handler.
+      for (let limitMs = 50; signals.length === 0 && limitMs < hangLimitMs; limitMs *= 2) {
+        const call = unaryCall(served.channel, definition.get)({ key: 'key' }, { timeoutMs: limitMs });
+        expect((await rejection(call, CallError)).code).to.equal('DEADLINE_EXCEEDED');
+      }
+      await untilTrue('the handler is aborted', () => signals[0]?.aborted === true);
     });
 
     it('receive no request whose signal has already aborted', async () => {

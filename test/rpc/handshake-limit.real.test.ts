@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { connect, type AddressInfo, type Socket } from 'node:net';
 import { connect as connectTls, createServer } from 'node:tls';
 import { limitHandshakes } from '../../src/rpc/handshake-limit.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 describe('connections in the handshake of TLS', () => {
@@ -32,7 +33,7 @@ describe('connections in the handshake of TLS', () => {
     }
     await until(
       'the end of the oldest',
-      5000,
+      hangLimitMs,
       () => silent.filter(({ closed }) => closed).length === 7 || undefined,
     );
     expect(silent.map(({ closed }) => closed)).to.deep.equal([

@@ -6,7 +6,9 @@ import { exchangeCodec } from '../../src/engines/omnipaxos/wire.js';
 import { replicaId } from '../../src/replicated-log/ids.js';
 import { PeerRefusal, type RefusalCause } from '../../src/replicated-log/peer-registry.js';
 import { connectionLimits } from '../../src/rpc/connect.js';
+import { freePorts } from '../support/free-ports.js';
 import { numbered, PeerStreams, sleep, statusOf, untilTrue, Wire } from '../support/peer-streams.js';
+import { hangLimitMs } from '../support/run-settings.js';
 
 const { silenceMs } = connectionLimits;
 
@@ -128,12 +130,18 @@ describe('peerDuplex and servePeerDuplex', () => {
 
     it('keep the stream open during the grace period of a shutdown', async () => {
       const { near, far } = await streams.connected();
-      const closing = streams.server.close(400);
+      const closing = streams.server.close(hangLimitMs);
       await sleep(30);
       far.send(numbered(1));
       await untilTrue('the stream still delivers messages', () => near.numbers.includes(1));
       expect(near.ends).to.deep.equal([]);
+      near.stream.end();
       await closing;
+    });
+
+    it('end both sides after the grace period of a shutdown', async () => {
+      const { near, far } = await streams.connected();
+      await streams.server.close(50);
       await untilTrue('both sides have ended', () => near.ends.length + far.ends.length === 2);
       expect(near.end.code).to.be.oneOf(['UNAVAILABLE', 'CANCELLED']);
     });
@@ -153,9 +161,15 @@ describe('peerDuplex and servePeerDuplex', () => {
       const { near } = await streams.connected(channel);
       wire.dropAll();
       const droppedAtMs = performance.now();
+      // The product counts runs of a timer, so a timer of the same period measures it on any machine.
+      let checkCount = 0;
+      const checks = setInterval(() => (checkCount += near.ends.length === 0 ? 1 : 0), silenceMs / 5);
       near.send(numbered(1));
-      await untilTrue('the client side has ended', () => near.ends.length === 1);
-      expect(performance.now() - droppedAtMs).to.be.within(silenceMs / 2, 3 * silenceMs);
+      await untilTrue('the client side has ended', () => near.ends.length === 1).finally(() =>
+        clearInterval(checks),
+      );
+      expect(performance.now() - droppedAtMs).to.be.at.least(silenceMs / 2);
+      expect(checkCount, 'fifths of the limit for silence').to.be.at.most(15);
       expect(near.end.code).to.equal('UNAVAILABLE');
       wire.deliverAgain();
       const next = await streams.connected(channel);
@@ -164,7 +178,8 @@ describe('peerDuplex and servePeerDuplex', () => {
     });
 
     it('end the client side with UNAVAILABLE if the server is down', async () => {
-      const near = streams.dial(streams.channelTo(1));
+      const [closedPort = 0] = await freePorts(1);
+      const near = streams.dial(streams.channelTo(closedPort));
       near.send(numbered(1));
       expect(near.ends).to.deep.equal([]);
       await untilTrue('the stream has ended', () => near.ends.length > 0);

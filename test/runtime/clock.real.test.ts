@@ -1,8 +1,12 @@
 import { expect } from 'chai';
+import { setImmediate } from 'node:timers/promises';
 import { realClock } from '../../src/nodejs/clock.js';
 
 /** Node.js may fire a timer up to 1 ms early. */
 const earlyMs = 1;
+
+const isOverInThisTurn = (sleep: Promise<void>): Promise<boolean> =>
+  Promise.race([sleep.then(() => true), setImmediate(false)]);
 
 describe('realClock', () => {
   it('never decreases', () => {
@@ -15,10 +19,15 @@ describe('realClock', () => {
   });
 
   it('counts milliseconds', async () => {
-    const [clockBefore, wallBefore] = [realClock.now(), Date.now()];
+    // Readings of the wall clock enclose each reading of the clock, so no delay can matter.
+    const [wallBefore, clockBefore, innerBefore] = [Date.now(), realClock.now(), Date.now()];
     await realClock.sleep(200);
-    const difference = realClock.now() - clockBefore - (Date.now() - wallBefore);
-    expect(Math.abs(difference)).to.be.below(150);
+    const [innerAfter, clockAfter, wallAfter] = [Date.now(), realClock.now(), Date.now()];
+    const toleranceMs = 20;
+    expect(clockAfter - clockBefore).to.be.within(
+      innerAfter - innerBefore - toleranceMs,
+      wallAfter - wallBefore + toleranceMs,
+    );
   });
 
   it('sleeps for the given time', async () => {
@@ -29,17 +38,13 @@ describe('realClock', () => {
 
   it('wakes without an error when the signal aborts', async () => {
     const abort = new AbortController();
-    const before = realClock.now();
     const slept = realClock.sleep(60_000, abort.signal);
     abort.abort();
-    await slept;
-    expect(realClock.now() - before).to.be.below(5000);
+    expect(await isOverInThisTurn(slept)).to.equal(true);
   });
 
   it('does not sleep if the signal has already aborted', async () => {
-    const before = realClock.now();
-    await realClock.sleep(60_000, AbortSignal.abort());
-    expect(realClock.now() - before).to.be.below(5000);
+    expect(await isOverInThisTurn(realClock.sleep(60_000, AbortSignal.abort()))).to.equal(true);
   });
 
   it('removes its abort listener after a sleep', async () => {

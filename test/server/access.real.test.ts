@@ -22,6 +22,7 @@ import { errorOf, getOf, writeOf } from '../support/pipeline-stream.js';
 import { callOptions, RawClient } from '../support/raw-client.js';
 import { rawMethod } from '../support/raw-method.js';
 import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 const tokenHashes = (name: string) => [Buffer.from(hashToken(`${name}-token`)).toString('hex')];
@@ -105,7 +106,7 @@ function firstAnswer(channel: Client, path: string, token: string | undefined): 
   const metadata = new Metadata();
   if (token !== undefined) metadata.set('authorization', `Bearer ${token}`);
   // Works for methods of every kind, which differ only in the number of messages.
-  const options = { deadline: Date.now() + 5000 };
+  const options = { deadline: Date.now() + hangLimitMs };
   const call = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata, options);
   call.on('error', () => undefined);
   return new Promise((resolve) => {
@@ -270,7 +271,7 @@ describe('a replica with an access file', () => {
     let count = 0;
     /** Repeats a Get on the stream until it has this result. */
     const untilAnsweredWith = (expected: 'get' | 'error') =>
-      until(`the stream answers with ${expected}`, 8000, async () => {
+      until(`the stream answers with ${expected}`, hangLimitMs, async () => {
         count += 1;
         stream.send([getOf(count, 'shop/1')]);
         const outcome = (await stream.byTag(count)).get(count);

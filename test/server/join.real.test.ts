@@ -1,14 +1,16 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
+import type { MembersReport } from '../../src/cli/member/members.js';
 import { Clerk, JoinError, startReplica, type RunningReplica } from '../../src/index.js';
 import { DirectoryMismatch } from '../../src/replica/directory/identity.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { runCommandLine } from '../cli/fake-terminal.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { EtcdClient } from '../etcd/etcd-client.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { rejection } from '../support/rejection.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 describe('A replica that joins a cluster', () => {
@@ -50,7 +52,7 @@ describe('A replica that joins a cluster', () => {
     const first = await joining(peersOf(founders), data);
     expect(first.id).to.equal(2);
     const endpoints = ['--endpoints', founders.endpoints.join(',')];
-    const { exitCode, stdout } = await runCommandLine(['member', 'add', '2', '--json', ...endpoints]);
+    const { exitCode, stdout } = await runClient(['member', 'add', '2', '--json', ...endpoints]);
     expect(exitCode).to.equal(0);
     const steps = stdout
       .trim()
@@ -71,7 +73,7 @@ describe('A replica that joins a cluster', () => {
       const { members } = await client.memberList({ linearizable: true });
       expect(members.map(({ isLearner }) => isLearner)).to.deep.equal([false, true]);
       const { ID } = members[1]!;
-      const promoted = await until('the replica has caught up', 10_000, () =>
+      const promoted = await until('the replica has caught up', hangLimitMs, () =>
         client.memberPromote({ ID }).catch(() => undefined),
       );
       expect(promoted.members.map(({ isLearner }) => isLearner)).to.deep.equal([false, false]);
@@ -90,7 +92,7 @@ describe('A replica that joins a cluster', () => {
       await client.memberUpdate({ ID: member!.ID, peerURLs: [`http://${peerAddressOf(address)}`] });
       expect((await joining(peersOf(founders))).id, 'at another address').to.equal(3);
       const replica = await joining(peersOf(founders), undefined, address);
-      await until('it votes', 30_000, () => replica.status().voters?.ids.join() === '1,2' || undefined);
+      await until('it votes', hangLimitMs, () => replica.status().voters?.ids.join() === '1,2' || undefined);
     } finally {
       client.close();
     }
@@ -117,15 +119,19 @@ describe('A replica that joins a cluster', () => {
     const learner = await joining(peersOf(founders));
     await learner.close();
     const endpoints = ['--endpoints', founders.endpoints.join(',')];
-    // The cluster notices after a while that the learner is gone.
-    await new Promise((resolve) => setTimeout(resolve, 1500));
-    const { exitCode, stderr } = await runCommandLine(['member', 'add', '2', '--no-wait', ...endpoints]);
+    await until('the cluster notices that the learner is gone', hangLimitMs, async () => {
+      const { stdout } = await runClient(['member', 'list', '--json', ...endpoints]);
+      return (JSON.parse(stdout) as MembersReport).members.find(
+        ({ id, inContact }) => id === 2 && !inContact,
+      );
+    });
+    const { exitCode, stderr } = await runClient(['member', 'add', '2', '--no-wait', ...endpoints]);
     expect([exitCode, stderr]).to.deep.equal([
       3,
       'synod: replica 2 has not caught up yet; it can become a voter as soon as it has\n',
     ]);
-    expect((await runCommandLine(['member', 'remove', '2', ...endpoints])).exitCode).to.equal(0);
-    const { stdout } = await runCommandLine(['member', 'list', ...endpoints]);
+    expect((await runClient(['member', 'remove', '2', ...endpoints])).exitCode).to.equal(0);
+    const { stdout } = await runClient(['member', 'list', ...endpoints]);
     expect(stdout).to.match(/^1 +voter .* serves .*\nepoch 0; 1 voter: no failure is survived\n$/m);
   });
 });

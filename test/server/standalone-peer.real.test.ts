@@ -6,8 +6,7 @@ import { makeOmnipaxosPeer, makePaxosPeer } from '../../src/index.js';
 import type { Disk } from '../../src/storage/disk.js';
 import { StorageFailure } from '../../src/storage/errors.js';
 import { waitUntil } from '../scenarios/wait-until.js';
-
-const limitMs = 10_000;
+import { hangLimitMs } from '../support/run-settings.js';
 
 /** A disk whose syncs of preallocated segments wait, and fail once the disk is broken. */
 class FailingDisk {
@@ -66,7 +65,7 @@ describe('a standalone peer', () => {
       });
       expect(failures).to.deep.equal([]);
       disk.break();
-      await waitUntil('onFailure is called', limitMs, () => failures.length > 0);
+      await waitUntil('onFailure is called', hangLimitMs, () => failures.length > 0);
       expect(failures).to.have.length(1);
       expect(failures[0]).to.be.instanceOf(StorageFailure);
       await running.close();

@@ -4,6 +4,7 @@ import { Clerk, startPrimaryBackup, startViewService } from '../../src/index.js'
 import { parseAddress } from '../../src/rpc/address.js';
 import { openChannel, unaryCall } from '../../src/rpc/channel.js';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
 describe('a server of primary/backup', () => {
@@ -29,8 +30,12 @@ describe('a server of primary/backup', () => {
           serverIncarnation: 'stranger',
           viewServiceIncarnation: '',
         };
-        await ping(stranger, { timeoutMs: 1000 });
-        await until('the stranger is the backup', 2000, () => views.view().backup === name || undefined);
+        await ping(stranger, { timeoutMs: hangLimitMs });
+        await until(
+          'the stranger is the backup',
+          hangLimitMs,
+          () => views.view().backup === name || undefined,
+        );
         await clerk.put('key', 'after');
         expect(await clerk.get('key')).to.equal('after');
         expect(failures).to.deep.equal([]);

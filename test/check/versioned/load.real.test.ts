@@ -1,11 +1,12 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { StoreLoad, type StoreLoadOptions, type StoreLoadResult } from '../../../src/check/versioned/load.js';
 import type { Change } from '../../../src/client/store.js';
 import { Clerk } from '../../../src/index.js';
 import { realClock } from '../../../src/nodejs/clock.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 
 type LoadClerk = StoreLoadOptions['clerks'][number];
 
@@ -31,15 +32,24 @@ describe('transactions and watches on a running cluster', () => {
   });
 
   const run = async (loadClerks: readonly LoadClerk[], during: () => unknown): Promise<StoreLoadResult> => {
+    let responseCount = 0;
+    const counted = (clerk: LoadClerk): LoadClerk => ({
+      transaction: (...call) => clerk.transaction(...call).finally(() => (responseCount += 1)),
+      watch: (...call) => clerk.watch(...call),
+    });
+    const moreResponses = async (): Promise<void> => {
+      const target = responseCount + 100;
+      await until('100 responses', hangLimitMs, () => responseCount >= target || undefined);
+    };
     const load = new StoreLoad({
-      ...{ clerks: loadClerks, keyPrefix: 'check/', ratePerSecond: 200, timeoutMs: 5000 },
+      ...{ clerks: loadClerks.map(counted), keyPrefix: 'check/', ratePerSecond: 200, timeoutMs: hangLimitMs },
       ...{ newRandom: () => seededRandom(1), clock: realClock },
     });
     const ended = new AbortController();
     const result = load.run(ended.signal);
-    await sleep(700);
+    await moreResponses();
     await during();
-    await sleep(700);
+    await moreResponses();
     ended.abort();
     return (await result)!;
   };
@@ -47,9 +57,8 @@ describe('transactions and watches on a running cluster', () => {
   it('are correct while a replica stops, and leave no keys', async () => {
     const { transactions, changes, ...verdict } = await run(clerks, () => cluster.replicas[0]!.close());
     expect(verdict).to.deep.equal({ violation: undefined, isComplete: true });
-    // Few on a busy machine.
-    expect(transactions).to.be.above(3);
-    expect(changes).to.be.above(3);
+    expect(transactions).to.be.above(100);
+    expect(changes).to.be.above(20);
     const left = clerks[1]!.list({ prefix: 'check/' });
     expect((await left.next()).done).to.equal(true);
   });

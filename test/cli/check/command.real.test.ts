@@ -7,6 +7,9 @@ import type { CheckReport } from '../../../src/cli/check/report.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { freePorts } from '../../support/free-ports.js';
 import { lyingStore, type Lie, type LyingStore } from '../../support/lying-store.js';
+import { hangLimitText, runClient } from '../../support/run-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { timingOut } from '../../support/timing-out.js';
 import { until } from '../../support/until.js';
 import { FakeTerminal, runCommandLine, type CommandResult } from '../fake-terminal.js';
 
@@ -16,9 +19,15 @@ describe('synod check', () => {
   const inDirectory = (name: string): string => join(directory.path, name);
   const files = () => ['--picture', inDirectory('picture.html'), '--history', inDirectory('history.jsonl')];
   const checking = (flags: readonly string[], terminal?: FakeTerminal): Promise<CommandResult> =>
-    runCommandLine(['check', '--endpoints', store.addresses.join(','), ...flags], terminal);
+    runClient(['check', '--endpoints', store.addresses.join(','), ...flags], terminal);
   const report = async (...flags: readonly string[]): Promise<CheckReport> =>
     JSON.parse((await checking([...flags, '--json'])).stdout) as CheckReport;
+  const untilEachEndpointHas = (count: number): Promise<true> =>
+    until(
+      `${count} requests at each endpoint`,
+      hangLimitMs,
+      () => Math.min(...store.counts) > count || undefined,
+    );
 
   beforeEach(async () => {
     store = await lyingStore(3);
@@ -29,7 +38,7 @@ describe('synod check', () => {
     await directory.remove();
   });
 
-  it('prints the verdict first, then statistics, and sends requests to every endpoint', async () => {
+  it('prints the verdict first, then statistics', async () => {
     const terminal = new FakeTerminal();
     const { exitCode, stdout, stderr } = await checking(['--duration', '1200ms', '--keys', '7'], terminal);
     expect([exitCode, stderr]).to.deep.equal([0, '']);
@@ -40,7 +49,6 @@ describe('synod check', () => {
     expect(stdout).to.match(/^left in store +7 keys under "check-[0-9a-f]{8}\/"$/m);
     expect(terminal.shown[0]).to.match(/^\ds of 1\.2s: \d+ answered \(\d+\/s\), longest pause \d+ms$/);
     expect(terminal.shown.at(-1)).to.equal('');
-    expect(Math.min(...store.counts)).to.be.above(0);
   });
 
   it('uses new keys in each run with the same prefix and seed, and respects --rate', async () => {
@@ -51,7 +59,8 @@ describe('synod check', () => {
       .to.match(/^mine\/[0-9a-f]{8}\/$/)
       .and.not.to.equal(other.keyPrefix);
     expect([one.seed, one.clients, one.keys, one.interrupted]).to.deep.equal([5, 4, 64, false]);
-    expect(one.answered).to.be.within(64 + 50, 64 + 104);
+    // Each key is read once more at the end. test/check/load has the lower limit of the rate, in virtual time.
+    expect(one.answered).to.be.within(64, 64 + 104);
     expect(one.violation).to.equal(null);
     expect(await readdir(directory.path)).to.deep.equal([]);
   });
@@ -64,7 +73,11 @@ describe('synod check', () => {
   for (const lie of lies) {
     it(`detects a violation: ${lie.kind}`, async () => {
       store.lie = lie;
-      const { exitCode, stdout } = await checking(['--duration', '2s', '--keys', '8', ...files()]);
+      const terminal = new FakeTerminal();
+      const running = checking(['--duration', '10m', '--keys', '8', ...files()], terminal);
+      await untilEachEndpointHas(300);
+      terminal.interrupt();
+      const { exitCode, stdout } = await running;
       expect(exitCode).to.equal(4);
       const [, key] = /^violated: key "([^"]*)" is not linearizable\nClient \d+ called /.exec(stdout)!;
       expect(stdout).to.contain(`picture       ${inDirectory('picture.html')}\n`);
@@ -82,11 +95,11 @@ describe('synod check', () => {
     expect(await readdir(directory.path)).to.deep.equal(['history.jsonl']);
   });
 
-  it('checks the responses so far after Ctrl-C', async () => {
+  it('sends requests to every endpoint, and checks the responses so far after Ctrl-C', async () => {
     const terminal = new FakeTerminal();
     terminal.isInteractive = false;
     const running = checking(['--duration', '10m'], terminal);
-    await until('some calls', 30_000, () => store.counts[0]! > 100 || undefined);
+    await untilEachEndpointHas(100);
     terminal.interrupt();
     const { exitCode, stdout, stderr } = await running;
     expect(exitCode).to.equal(0);
@@ -99,11 +112,11 @@ describe('synod check', () => {
   it('does not report an unreachable store as linearizable', async () => {
     const [port] = await freePorts(1);
     const closedPort = ['--endpoints', `127.0.0.1:${port}`];
-    const unreachable = await runCommandLine(['check', ...closedPort, '--timeout', '2s', '--duration', '1s']);
+    const unreachable = await timingOut(2, () => runClient(['check', ...closedPort, '--duration', '1s']));
     expect(unreachable).to.deep.equal({
       exitCode: 2,
       stdout: '',
-      stderr: `synod: check timed out after 2s (127.0.0.1:${port}: connection refused)\n`,
+      stderr: `synod: check timed out after ${hangLimitText} (127.0.0.1:${port}: connection refused)\n`,
     });
     const terminal = new FakeTerminal();
     const waiting = runCommandLine(['check', ...closedPort], terminal);

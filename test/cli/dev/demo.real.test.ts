@@ -5,6 +5,7 @@ import { Load } from '../../../src/cli/dev/page/load.js';
 import { EventLog } from '../../../src/page/events.js';
 import type { MemberView, ProcessState } from '../../../src/page/protocol.js';
 import { FakeClock, turns } from '../../support/fake-clock.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 
 class FakeProcess implements ControlledProcess {
@@ -65,7 +66,7 @@ describe('the scripted minute', () => {
     load.setRate(400);
     await until(
       'a loss is found',
-      30_000,
+      hangLimitMs,
       async () => (await load.verify()).outdated > 0 || undefined,
     ).finally(() => load.close());
   });

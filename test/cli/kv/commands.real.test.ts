@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { chainedHash } from '../../support/reference-fnv.js';
-import { FakeTerminal, nothingPrinted, runCommandLine } from '../fake-terminal.js';
+import { runClient } from '../../support/run-client.js';
+import { FakeTerminal, nothingPrinted } from '../fake-terminal.js';
 
 describe('The key/value commands', () => {
   let cluster: LocalCluster;
   const run = (commandLine: readonly string[], terminal?: FakeTerminal) =>
-    runCommandLine([...commandLine, '--endpoints', cluster.endpoints.join(',')], terminal);
+    runClient([...commandLine, '--endpoints', cluster.endpoints.join(',')], terminal);
 
   before(async () => {
     cluster = await startLocalCluster(1);
@@ -90,7 +91,7 @@ describe('The key/value commands', () => {
 
   it('exit with code 0 for status if one endpoint answers, and list the others', async () => {
     const endpoints = [...cluster.endpoints, 'unix:/nonexistent/socket'].join(',');
-    const { exitCode, stdout, stderr } = await runCommandLine(['status', '--wide', '--endpoints', endpoints]);
+    const { exitCode, stdout, stderr } = await runClient(['status', '--wide', '--endpoints', endpoints]);
     expect([exitCode, stderr]).to.deep.equal([0, '']);
     expect(stdout).to.match(/^1 +127\.0\.0\.1:\d+ +127\.0\.0\.1:\d+ +yes +yes +omnipaxos /m);
     expect(stdout).to.match(/^- +unix:\/nonexistent\/socket +- +no /m);

@@ -3,14 +3,19 @@ import { InspectServiceService as inspection } from '../../../gen/synod/inspect/
 import { KVServiceService as definition } from '../../../gen/synod/kv/v1/kv.js';
 import { serveUnary } from '../../../src/rpc/handlers.js';
 import { freePorts } from '../../support/free-ports.js';
-import { serve, serveSilence, type Served } from '../../support/served.js';
+import { hangLimitText, runClient } from '../../support/run-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { serve, type Served } from '../../support/served.js';
+import { timingOut } from '../../support/timing-out.js';
+import { until } from '../../support/until.js';
 import { FakeTerminal, runCommandLine } from '../fake-terminal.js';
 
 /** A store that answers only requests to open and close sessions. */
-const silentStore = (): Promise<Served> =>
+const silentStore = (onRequest = (): unknown => undefined): Promise<Served> =>
   serve((server) => {
     const { pipeline, openSession, closeSession } = definition;
-    for (const method of [inspection.getStatus, pipeline]) serveSilence(server, method);
+    for (const { path } of [inspection.getStatus, pipeline])
+      server.add(path, { request: 'single', handle: () => void onRequest() });
     serveUnary(server, openSession, () => Promise.resolve({ clientId: 1 }));
     serveUnary(server, closeSession, () => Promise.resolve({}));
   });
@@ -22,14 +27,14 @@ describe('Commands on an unreachable cluster', () => {
     const tried =
       `(127.0.0.1:${first}: connection refused; 127.0.0.1:${second}: connection refused; ` +
       'unix:/nonexistent/socket: no such socket)';
-    const flags = ['--endpoints', endpoints.join(','), '--timeout', '2s'];
+    const flags = ['--endpoints', endpoints.join(',')];
     const expected = [
-      [['get', 'key'], `get timed out after 2s ${tried}`],
-      [['put', 'key', 'value'], `put timed out after 2s ${tried}; nothing was written`],
+      [['get', 'key'], `get timed out after ${hangLimitText} ${tried}`],
+      [['put', 'key', 'value'], `put timed out after ${hangLimitText} ${tried}; nothing was written`],
       [['status'], `no replica reachable ${tried}`],
     ] as const;
     for (const [commandLine, message] of expected) {
-      const { exitCode, stdout, stderr } = await runCommandLine([...commandLine, ...flags]);
+      const { exitCode, stdout, stderr } = await timingOut(6, () => runClient([...commandLine, ...flags]));
       expect({ exitCode, stdout, stderr }).to.deep.equal({
         exitCode: 2,
         stdout: '',
@@ -42,8 +47,8 @@ describe('Commands on an unreachable cluster', () => {
     const [port] = await freePorts(1);
     const endpoint = `127.0.0.1:${port}`;
     for (const command of [['get', 'key'], ['status']]) {
-      const flags = ['--endpoints', endpoint, '--timeout', '2s', '--json'];
-      const { exitCode, stdout, stderr } = await runCommandLine([...command, ...flags]);
+      const flags = ['--endpoints', endpoint, '--json'];
+      const { exitCode, stdout, stderr } = await timingOut(2, () => runClient([...command, ...flags]));
       expect([exitCode, stderr]).to.deep.equal([2, '']);
       expect(JSON.parse(stdout))
         .to.have.nested.property('error.endpoints')
@@ -54,26 +59,29 @@ describe('Commands on an unreachable cluster', () => {
   it('report an unknown outcome after a write has timed out', async () => {
     const store = await silentStore();
     try {
-      const flags = ['--endpoints', store.address, '--timeout', '2s'];
-      const write = await runCommandLine(['put', 'key', 'value', ...flags]);
+      const flags = ['--endpoints', store.address];
+      const write = await timingOut(1, () => runClient(['put', 'key', 'value', ...flags]));
       expect(write.exitCode).to.equal(2);
       expect(write.stderr).to.match(
-        /^synod: put timed out after 2s .*; outcome unknown: .*read the key before.*\n$/,
+        /^synod: put timed out after 2m .*; outcome unknown: .*read the key before.*\n$/,
       );
-      const json = await runCommandLine(['append', 'key', 'value', ...flags, '--json']);
+      const json = await timingOut(1, () => runClient(['append', 'key', 'value', ...flags, '--json']));
       expect(JSON.parse(json.stdout)).to.have.property('error').that.includes({
         kind: 'timed-out',
         outcome: 'unknown',
       });
-      const read = await runCommandLine(['get', 'key', ...flags]);
-      expect(read.stderr).to.equal(`synod: get timed out after 2s (${store.address}: no answer in time)\n`);
+      const read = await timingOut(1, () => runClient(['get', 'key', ...flags]));
+      expect(read.stderr).to.equal(
+        `synod: get timed out after ${hangLimitText} (${store.address}: no answer in time)\n`,
+      );
     } finally {
       await store.close();
     }
   });
 
   it('exit with code 0 on Ctrl-C, and report an unknown outcome for a write in flight', async () => {
-    const store = await silentStore();
+    let requestCount = 0;
+    const store = await silentStore(() => (requestCount += 1));
     try {
       const expected = [
         [['put', 'key', 'value'], /^synod: interrupted; outcome unknown: .*\n$/],
@@ -81,12 +89,16 @@ describe('Commands on an unreachable cluster', () => {
         [['status'], /^synod: interrupted\n$/],
       ] as const;
       for (const [commandLine, pattern] of expected) {
+        const before = requestCount;
         const terminal = new FakeTerminal();
-        const running = runCommandLine([...commandLine, '--endpoints', store.address], terminal);
-        setTimeout(() => terminal.interrupt(), 200);
-        const startedAtMs = performance.now();
+        // Only the interrupt can end the command before the test times out.
+        const running = runCommandLine(
+          [...commandLine, '--endpoints', store.address, '--timeout', '60m'],
+          terminal,
+        );
+        await until('the request arrives', hangLimitMs, () => requestCount > before || undefined);
+        terminal.interrupt();
         const { exitCode, stdout, stderr } = await running;
-        expect(performance.now() - startedAtMs).to.be.below(2000);
         expect([exitCode, stdout]).to.deep.equal([0, '']);
         expect(stderr).to.match(pattern);
       }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { SnapshotServiceService as definition } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { hangLimitText } from '../../support/run-client.js';
 import { serve, serveSilence } from '../../support/served.js';
 import { FakeTerminal, runCommandLine } from '../fake-terminal.js';
 
@@ -107,15 +108,23 @@ describe('synod snapshot', () => {
       const [port] = await freePorts(1);
       const silent = await serve((server) => serveSilence(server, definition.save));
       try {
-        const saveFrom = (endpoint: string) =>
-          runCommandLine(['snapshot', 'save', inDirectory('x'), '--timeout', '2s', '--endpoints', endpoint]);
+        const saveFrom = (endpoint: string, timeout: string) =>
+          runCommandLine([
+            'snapshot',
+            'save',
+            inDirectory('x'),
+            '--timeout',
+            timeout,
+            '--endpoints',
+            endpoint,
+          ]);
         await expectFailure(
-          saveFrom(`127.0.0.1:${port}`),
+          saveFrom(`127.0.0.1:${port}`, hangLimitText),
           failed(2, /tried 127\.0\.0\.1:\d+; last error: connection refused\); nothing was saved$/m),
         );
         await expectFailure(
-          saveFrom(silent.address),
-          failed(2, /tried .*; last error: no answer within 2s\); nothing was saved$/m),
+          saveFrom(silent.address, '200ms'),
+          failed(2, /tried .*; last error: no answer within 200ms\); nothing was saved$/m),
         );
       } finally {
         await silent.close();

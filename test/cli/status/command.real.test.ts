@@ -2,19 +2,21 @@ import { expect } from 'chai';
 import { overviewLines } from '../../../src/cli/status/overview.js';
 import type { Survey } from '../../../src/status/survey.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { runClient } from '../../support/run-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
-import { FakeTerminal, runCommandLine } from '../fake-terminal.js';
+import { FakeTerminal } from '../fake-terminal.js';
 import { replicaReport } from '../replica-report.js';
 
 const printed = (terminal: FakeTerminal, text: string) =>
-  until(text, 20_000, () => terminal.stdout.includes(text) || undefined);
+  until(text, hangLimitMs, () => terminal.stdout.includes(text) || undefined);
 
 describe('synod status', () => {
   let cluster: LocalCluster;
   const status = (flags: string[], terminal?: FakeTerminal) =>
-    runCommandLine(['status', '--endpoints', cluster.endpoints[0]!, ...flags], terminal);
+    runClient(['status', '--endpoints', cluster.endpoints[0]!, ...flags], terminal);
   const healthy = () =>
-    until('all serve', 20_000, async () => {
+    until('all serve', hangLimitMs, async () => {
       const { stdout } = await status([]);
       return stdout.startsWith('3 of 3 replicas serve. One may fail.\nNothing to do.\n') ? stdout : undefined;
     });

@@ -13,8 +13,8 @@ import {
 import { DirectoryMismatch } from '../../../src/replica/directory/identity.js';
 import { waitUntil } from '../../scenarios/wait-until.js';
 import { rejection } from '../../support/rejection.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 
-const limitMs = 10_000;
 /** Long enough to keep one leader for a whole test on a busy machine. */
 const electionTimeoutMs = 500;
 
@@ -58,7 +58,7 @@ describe('the OmniPaxos library over gRPC', () => {
   const leaderOf = async (peers: readonly RunningOmnipaxosPeer[]): Promise<RunningOmnipaxosPeer> => {
     let lasting: RunningOmnipaxosPeer | undefined;
     // If two replicas claim ballots at once, the first leader is deposed and may lose its proposals.
-    await waitUntil('all peers follow one leader', limitMs, () => {
+    await waitUntil('all peers follow one leader', hangLimitMs, () => {
       lasting = peers.find((leader) => {
         const follows = ({ peer: { leadership } }: RunningOmnipaxosPeer) =>
           leadership.kind === 'following' && leadership.leader === leader.peer.registry.me;
@@ -74,7 +74,7 @@ describe('the OmniPaxos library over gRPC', () => {
   /** Reads the first decisions of a peer. */
   const take = async (peer: RunningOmnipaxosPeer, count: number): Promise<string[]> => {
     const decisions: string[] = [];
-    for await (const decision of peer.decisions({ signal: AbortSignal.timeout(limitMs) })) {
+    for await (const decision of peer.decisions({ signal: AbortSignal.timeout(hangLimitMs) })) {
       decisions.push(textOf(decision));
       if (decisions.length === count) break;
     }

@@ -23,8 +23,10 @@ import { makePaxosPeer, type RunningPaxosPeer } from '../../../src/server/paxos-
 import { textOf, valueOf } from '../../support/paxos-values.js';
 import { rawMethod } from '../../support/raw-method.js';
 import { rejection } from '../../support/rejection.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 
-const timeoutMs = 5000;
+const timeoutMs = hangLimitMs;
 const paths = Object.values(definition).map(({ path }) => path);
 
 describe('a Paxos peer that receives malformed messages over gRPC', () => {
@@ -68,9 +70,7 @@ describe('a Paxos peer that receives malformed messages over gRPC', () => {
     const [proposer] = peers;
     proposer!.peer.start(slot, valueOf(`value of ${slot}`));
     for (const { peer } of peers) {
-      for (let waited = 0; waited < 500 && peer.status(slot).kind === 'pending'; waited += 1) {
-        await new Promise((resolve) => setTimeout(resolve, 10));
-      }
+      await until('a decision', hangLimitMs, () => peer.status(slot).kind !== 'pending' || undefined);
       const status = peer.status(slot);
       expect(status.kind === 'decided' && textOf(status.value)).to.equal(`value of ${slot}`);
     }

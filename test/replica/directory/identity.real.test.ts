@@ -14,13 +14,14 @@ import { UnknownIncarnation } from '../../../src/replica/membership/admission.js
 import type { RefusalCause } from '../../../src/replicated-log/peer-registry.js';
 import { silentLogger, type Logger } from '../../../src/runtime/logger.js';
 import { rejection } from '../../support/rejection.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 
 const helloIntervalMs = 50;
 
 /** Waits until `condition` holds. */
 const eventually = (what: string, condition: () => boolean): Promise<true> =>
-  until(what, 10_000, () => condition() || undefined);
+  until(what, hangLimitMs, () => condition() || undefined);
 
 const refusals = (replica: RunningReplica, cause: RefusalCause): number =>
   replica.status().refusals.get(cause) ?? 0;
@@ -123,7 +124,7 @@ describe('replicas with different configurations', () => {
   it('continue with their data at other addresses', async () => {
     const dataDirectory = (id: number) => join(directory, `data-${id}`);
     const before = await Promise.all([1, 2, 3].map((id) => start(id, { dataDirectory: dataDirectory(id) })));
-    await write(before[0]!, 5000);
+    await write(before[0]!, hangLimitMs);
     await Promise.all(before.map((replica) => replica.close()));
     const peers = [1, 2, 3].map((id) => ({ id, address: `unix:${join(directory, `moved-${id}`)}` }));
     // Replica 3 still has the earlier addresses of the others. They connect to it.
@@ -131,7 +132,7 @@ describe('replicas with different configurations', () => {
     const after = await Promise.all(
       lists.map((list, index) => start(index + 1, { peers: list, dataDirectory: dataDirectory(index + 1) })),
     );
-    await write(after[0]!, 5000);
+    await write(after[0]!, hangLimitMs);
     await eventually('replica 3 has the write', () => {
       return after[2]!.status().log.applied === after[0]!.status().log.applied;
     });
@@ -151,18 +152,18 @@ describe('replicas with different configurations', () => {
         warnings.join().includes(`message for replica ${other.id} arrived at`),
       );
     }
-    await write(one, 20_000);
+    await write(one, hangLimitMs);
   });
 
   it('accept each other if only the order of the members differs', async () => {
     const all = [await start(1), await start(2, { peers: members(3, 2, 1) }), await start(3)] as const;
-    await write(all[1], 5000);
+    await write(all[1], hangLimitMs);
     for (const replica of all) expect(replica.status().refusals.size).to.equal(0);
   });
 
   it('refuse a replica that returns with its id but without its state', async () => {
     const [one, two, three] = [await start(1), await start(2), await start(3)];
-    await write(three, 5000);
+    await write(three, hangLimitMs);
     const { incarnation } = three.status();
     await three.close();
     const failures: unknown[] = [];
@@ -181,7 +182,7 @@ describe('replicas with different configurations', () => {
       throw new Error(`it stopped for another reason: ${String(failure)}`);
     expect(failure.message).to.include(incarnation).and.include(after).and.include('synod member replace 3');
     // The other two continue. The refused replica can neither write nor learn.
-    await write(one, 5000);
+    await write(one, hangLimitMs);
     await rejection(write(returned, 400), ClerkError);
     expect(returned.status().log.applied).to.equal(undefined);
     expect(returned.serving, 'no peer accepts its votes').to.equal(false);

@@ -9,6 +9,7 @@ import { untilAllServe } from '../../support/all-serve.js';
 import { forPeer, TestAuthority } from '../../support/certificates.js';
 import { freePorts } from '../../support/free-ports.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 
 const namesIn = (text: string): string[] => [
@@ -31,7 +32,7 @@ describe('the metrics of a replica', () => {
   const reaches = (series: string, value: number) =>
     until(
       `${series} is ${value}`,
-      20_000,
+      hangLimitMs,
       async () => valueIn(await scrape(), series) === value || undefined,
     );
 
@@ -51,10 +52,10 @@ describe('the metrics of a replica', () => {
         startReplica({ id, peers, peerTls, dataDirectory: join(authority.directory, String(id)) }),
       ),
     );
-    await untilAllServe(replicas, 30_000);
+    await untilAllServe(replicas);
     clerk = new Clerk({ endpoints: [replicas[0]!.address] });
     const client = new RawClient(replicas[0]!.address);
-    await until('a write succeeds', 20_000, () =>
+    await until('a write succeeds', hangLimitMs, () =>
       client.put({ key: 'a', value: 'b', session: undefined }, callOptions).catch(() => undefined),
     );
     await client.get({ key: '' }, callOptions).catch(() => undefined);
@@ -101,10 +102,10 @@ describe('the metrics of a replica', () => {
     };
     const stop = new AbortController();
     const next = (await clerk.watch('none', { signal: stop.signal })).next();
-    await until('one watch', 20_000, async () => (await watches()) === 1 || undefined);
+    await until('one watch', hangLimitMs, async () => (await watches()) === 1 || undefined);
     stop.abort();
     await next;
-    await until('no watch', 20_000, async () => (await watches()) === 0 || undefined);
+    await until('no watch', hangLimitMs, async () => (await watches()) === 0 || undefined);
     await clerk.leases.grant(600);
     await reaches('synod_leases', 1);
   });

@@ -9,6 +9,7 @@ import { EtcdClient } from '../../etcd/etcd-client.js';
 import { temporaryDirectory } from '../../processes/temporary-directory.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster } from '../../support/local-cluster.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { startOtlpReceiver, type ReceivedSpan } from './otlp-receiver.js';
 
@@ -47,7 +48,7 @@ describe('traces', () => {
 
   /** @param digit of the trace id; undefined for a trace that a replica has begun */
   const received = (tree: string, digit?: string) =>
-    until(tree, 20_000, () =>
+    until(tree, hangLimitMs, () =>
       receiver.spans
         .filter(({ traceId, parentId }) =>
           digit === undefined ? parentId === '' : parentId === callerId && traceId === digit.repeat(32),
@@ -103,7 +104,7 @@ describe('traces', () => {
     );
     const clerk = clerkOf(cluster.endpoints);
     await clerk.put('a', 'b');
-    await until('a warning', 20_000, () => events.includes('traces-dropped') || undefined);
+    await until('a warning', hangLimitMs, () => events.includes('traces-dropped') || undefined);
     expect(await clerk.get('a')).to.equal('b');
   });
 

@@ -10,6 +10,7 @@ import type { ServiceBackend } from '../../../src/replica/service-backend.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { writeUsers } from '../../support/page-users.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 
 describe('the calls of the live page', () => {
@@ -23,7 +24,7 @@ describe('the calls of the live page', () => {
     const query = { prefix: '', openFolders: [], changesAfter: 0 };
     await until(
       'the store has versions',
-      60_000,
+      hangLimitMs,
       async () => (await statusOf('read', query)) === 200 || undefined,
     );
     const keys = ['config/public/a', 'config/secret', 'secret', 'shop/', 'shop/a', 'shop/b/c', 'shop0secret'];

@@ -20,6 +20,7 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { loadDescriptors, serveReflection } from '../../../src/server/services/reflection.js';
 import { memoryJournal } from '../../../src/storage/journal.js';
 import { headerOf, registryOf } from '../../support/registries.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { serve, type Served } from '../../support/served.js';
 
 const paxosService = 'synod.paxos.v1.PaxosPeerService';
@@ -61,7 +62,7 @@ describe('server reflection', () => {
     new Promise<ServerReflectionResponse[]>((resolve, reject) => {
       const client = new Client(address, credentials.createInsecure());
       const responses: ServerReflectionResponse[] = [];
-      const stream = client.serverReflectionInfo({ deadline: Date.now() + 5000 });
+      const stream = client.serverReflectionInfo({ deadline: Date.now() + hangLimitMs });
       stream.on('data', (response: ServerReflectionResponse) => responses.push(response));
       stream.on('error', (error) => {
         client.close();
@@ -96,7 +97,7 @@ describe('server reflection', () => {
         `--reflect-protocol=${protocol}`,
         ...rest,
       ],
-      { timeout: 30000, env: { PATH: process.env['PATH'], HOME: '/nonexistent', NO_PROXY: '*' } },
+      { timeout: hangLimitMs, env: { PATH: process.env['PATH'], HOME: '/nonexistent', NO_PROXY: '*' } },
     );
     return stdout;
   };

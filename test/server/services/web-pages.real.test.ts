@@ -7,6 +7,7 @@ import { formatAddress } from '../../../src/rpc/address.js';
 import { Server } from '../../../src/rpc/server.js';
 import { serveWebPages } from '../../../src/server/services/web-pages.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 
 describe('a page that fails', () => {
@@ -42,7 +43,7 @@ describe('the pages on the port for clients', () => {
   const get = (path: string) => fetch(`http://${cluster.endpoints[0]}${path}`);
 
   it('show health and version as etcd does', async () => {
-    await until('the replica serves', 10_000, async () => (await get('/health')).ok || undefined);
+    await until('the replica serves', hangLimitMs, async () => (await get('/health')).ok || undefined);
     expect(await (await get('/health')).json()).to.deep.equal({ health: 'true', reason: '' });
     expect(await (await get('/version')).json()).to.have.keys('etcdserver', 'etcdcluster');
   });
