@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitFlags, runClient } from '../support/run-client.js';
-import { hangLimitMs } from '../support/run-settings.js';
+import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { devFlags, freeDevCluster, isRunning, replicasIn } from './dev-cluster.js';
@@ -55,7 +55,7 @@ describe('synod dev --in-memory', () => {
   });
 
   it('stops its replicas when it is killed', async () => {
-    const { dev, replicas } = await freeDevCluster();
+    const { dev, replicas } = await freeDevCluster(isExhaustive ? 3 : 1);
     dev.kill('SIGKILL');
     await until(
       'the replicas have exited',

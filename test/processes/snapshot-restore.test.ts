@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
 import { peerPortOffset } from '../../src/server/addresses.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitFlags, runClient } from '../support/run-client.js';
+import { isExhaustive } from '../support/run-settings.js';
 import { killCommands, runCommand, RunningCommand, type ExitedCommand } from './command.js';
 import { devCluster } from './dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
@@ -40,7 +42,10 @@ describe('A cluster restored from a snapshot', () => {
   before(async () => {
     directory = await temporaryDirectory();
     file = join(directory.path, 'backup');
-    const { addresses, dev } = await devCluster(await freePorts(3), join(directory.path, 'first'));
+    const { addresses, dev } = await devCluster(
+      await freePorts(isExhaustive ? 3 : 1),
+      join(directory.path, 'first'),
+    );
     const endpoints = addresses.join();
     await Promise.all(pairs.map(([key, value]) => client('put', key, value, '--endpoints', endpoints)));
     const { stdout, stderr } = await succeeded(
@@ -75,7 +80,7 @@ describe('A cluster restored from a snapshot', () => {
     expect(get).to.equal('value\n');
   });
 
-  it('starts with the suggested synod serve commands', async () => {
+  itWhenExhaustive('starts with the suggested synod serve commands', async () => {
     const ports = await freePorts(2);
     const peers = ports.map((port, index) => `${index + 1}=127.0.0.1:${port + peerPortOffset}`).join();
     for (const id of ['1', '2']) {

@@ -1,17 +1,16 @@
 import { expect } from 'chai';
 import { rm } from 'node:fs/promises';
-import { itWhenExhaustive } from '../support/exhaustive.js';
-import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import { enginesFor, MemberCluster, removedCode } from './member-cluster.js';
+import { MemberCluster, removedCode } from './member-cluster.js';
 
-for (const engine of enginesFor('members-changed')) {
+for (const engine of ['paxos', 'omnipaxos']) {
   describe(`A cluster under load (${engine})`, () => {
     let cluster: MemberCluster;
     afterEach(() => cluster.close());
 
     it('replaces a lost replica, and then all three, without a failed call', async () => {
-      cluster = await MemberCluster.start(engine, { clerks: isExhaustive ? 16 : 4 });
+      cluster = await MemberCluster.start(engine, { clerks: 16 });
       await cluster.kill(3);
       await rm(cluster.dataOf(3), { recursive: true });
       for (const [old, successor] of [
@@ -28,7 +27,7 @@ for (const engine of enginesFor('members-changed')) {
       await cluster.checkWrites();
     });
 
-    itWhenExhaustive('grows from one voter to five, and shrinks to three', async () => {
+    it('grows from one voter to five, and shrinks to three', async () => {
       cluster = await MemberCluster.start(engine, { founders: 1 });
       await cluster.refuses(/no voter would be left; add another one first\n$/, 'remove', '1');
       const endings = [];
@@ -42,13 +41,13 @@ for (const engine of enginesFor('members-changed')) {
       await cluster.checkWrites();
     });
 
-    itWhenExhaustive('removes two founders that have never started, in one step', async () => {
+    it('removes two founders that have never started, in one step', async () => {
       cluster = await MemberCluster.start(engine, { founders: 7, absent: 2 });
       expect(await cluster.changes('remove', '6', '7')).to.match(/6 is out.* 7 is out.* 5 voters: /);
       await cluster.checkWrites();
     });
 
-    itWhenExhaustive('finds itself after all replicas have moved', async () => {
+    it('finds itself after all replicas have moved', async () => {
       cluster = await MemberCluster.start(engine);
       await cluster.checkWrites();
       await cluster.kill(1, 2, 3);
@@ -59,31 +58,28 @@ for (const engine of enginesFor('members-changed')) {
       await cluster.checkWrites();
     });
 
-    itWhenExhaustive(
-      'replaces a lost voter by itself, which stops when it returns after two changes',
-      async () => {
-        cluster = await MemberCluster.start(engine);
-        await cluster.refuses(
-          /after a silence of 2000 ms at the earliest\n$/,
-          'policy',
-          '--replace-after',
-          '1s',
-        );
-        await cluster.kill(3);
-        await cluster.join(4, cluster.addressOf(1));
-        const { stdout } = await cluster.member('policy', '--replace-after', '3s');
-        expect(stdout).to.equal('a learner replaces a voter that is silent for 3s\n');
-        await until('replica 4 has taken the place', hangLimitMs, async () => {
-          const { ids, settled } = await cluster.list();
-          return (settled && ids.join() === '1,2,4') || undefined;
-        });
-        expect((await cluster.member('policy', '--json')).stdout).to.equal('{"replaceAfterMs":3000}\n');
-        await cluster.changes('policy', '--replace-after', 'off');
-        await cluster.join(5, cluster.addressOf(1));
-        await cluster.changes('replace', '2');
-        expect((await cluster.startFounder(3).exited).exit).to.equal(removedCode);
-        await cluster.checkWrites();
-      },
-    );
+    it('replaces a lost voter by itself, which stops when it returns after two changes', async () => {
+      cluster = await MemberCluster.start(engine);
+      await cluster.refuses(
+        /after a silence of 2000 ms at the earliest\n$/,
+        'policy',
+        '--replace-after',
+        '1s',
+      );
+      await cluster.kill(3);
+      await cluster.join(4, cluster.addressOf(1));
+      const { stdout } = await cluster.member('policy', '--replace-after', '3s');
+      expect(stdout).to.equal('a learner replaces a voter that is silent for 3s\n');
+      await until('replica 4 has taken the place', hangLimitMs, async () => {
+        const { ids, settled } = await cluster.list();
+        return (settled && ids.join() === '1,2,4') || undefined;
+      });
+      expect((await cluster.member('policy', '--json')).stdout).to.equal('{"replaceAfterMs":3000}\n');
+      await cluster.changes('policy', '--replace-after', 'off');
+      await cluster.join(5, cluster.addressOf(1));
+      await cluster.changes('replace', '2');
+      expect((await cluster.startFounder(3).exited).exit).to.equal(removedCode);
+      await cluster.checkWrites();
+    });
   });
 }

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { hangLimitFlags, runClient } from '../support/run-client.js';
 import { RunningCommand } from './command.js';
-import { enginesFor, MemberCluster, removedCode } from './member-cluster.js';
+import { MemberCluster, removedCode } from './member-cluster.js';
 
-for (const engine of enginesFor('members-killed')) {
+for (const engine of ['paxos', 'omnipaxos']) {
   describe(`A change of the members (${engine})`, () => {
     let cluster: MemberCluster;
     beforeEach(async () => {

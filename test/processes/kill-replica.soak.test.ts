@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import { Clerk } from '../../src/index.js';
-import { partOf } from '../scenarios/report.js';
 import { chainedHash } from '../support/reference-fnv.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -17,8 +16,7 @@ interface Progress {
 describe('A cluster with a replica killed under load', () => {
   afterEach(killCommands);
 
-  // All replicas are equal, so only an exhaustive run kills each of them.
-  for (const victim of partOf('victim', [1, 2, 3])) {
+  for (const victim of [1, 2, 3]) {
     it(`loses no request: replica ${victim}`, async () => {
       const { addresses, replicas } = await freeDevCluster();
       const progress = Array.from({ length: clerkCount }, () => ({ callCount: 0 }));
