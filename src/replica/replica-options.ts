@@ -35,10 +35,14 @@ export interface ReplicaSettings {
   readonly sessionParameters: SessionParameters;
   /** For a replica in memory that has joined: the state version before slot 0. Default: that of the directory, else the latest. */
   readonly initialStateVersion?: number;
+  /** Keeps the cluster at its current state version, so that older software can still run it. Default false. */
+  readonly holdStateVersion?: boolean;
   /** For tests: the latest state version that earlier software applies. */
   readonly maximumStateVersion?: number;
   /** For tests: smaller limits of the store's history. */
   readonly historyLimits?: HistoryLimits;
+  /** For tests: fewer fragments in each chunk of a snapshot. */
+  readonly chunkLimitFragments?: number | undefined;
   /** For tests: a shorter distance from a change of the members to its first slot. */
   readonly changeDistanceSlots?: number;
   /** Undefined if the replica runs in memory. */

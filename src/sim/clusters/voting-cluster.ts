@@ -27,6 +27,7 @@ import { transportFrom } from './peer-transport.js';
 import { Replacement } from './replacement.js';
 import { isExcused, isFinal } from './server-errors.js';
 import type { OpenTransport, SimulatedReplica } from './simulated-engine.js';
+import { InstalledSoftware } from './software.js';
 import { StoreServer } from './store-service.js';
 import { differenceBetween, hostLogger, replicaOf, runningAt, staysDown, type Host } from './voting-host.js';
 import { VotingPeriod } from './voting-period.js';
@@ -67,6 +68,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   readonly machines: readonly Machine[];
   readonly auxiliaryHosts: readonly string[] = [];
   readonly operator: Operator = this;
+  readonly software: InstalledSoftware;
   readonly #simulation: Simulation;
   readonly #options: VotingClusterOptions;
   readonly #hosts: readonly Host[];
@@ -75,8 +77,6 @@ export class VotingCluster implements SimulatedCluster, Operator {
   #period: VotingPeriod;
   /** The period that a restore ends, until the next cluster serves. */
   #restoredPeriod: VotingPeriod | undefined;
-  /** Machines with earlier software, and the latest state version that it applies. */
-  readonly #earlierSoftware: Map<Machine, number>;
   /** Processes that have reported a fatal error. */
   readonly #stopping = new WeakSet<SimulatedProcess>();
 
@@ -96,8 +96,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       checksUntilStateCheck: 0,
     }));
     this.machines = this.#hosts.map(({ machine }) => machine);
-    const { earlierStateVersion = stateVersions.maximum } = options;
-    this.#earlierSoftware = new Map(this.machines.map((machine) => [machine, earlierStateVersion]));
+    this.software = new InstalledSoftware(options.earlierStateVersion);
     this.#period = this.#beginPeriod([]);
   }
 
@@ -141,7 +140,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   upgrade(machine: Machine): void {
-    this.#earlierSoftware.delete(machine);
+    this.software.install(machine);
   }
 
   replace(machine: Machine): boolean {
@@ -193,7 +192,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
 
   restore(backup: readonly Uint8Array[]): void {
     this.#restoredPeriod = this.#period;
-    this.#earlierSoftware.clear();
+    for (const machine of this.machines) this.upgrade(machine);
     const directories = this.#hosts.map(({ machine }, index) =>
       this.#directoryOptions({ id: replicaId(index + 1), machine, joined: undefined }, this.#nextClusterId),
     );
@@ -335,7 +334,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
       clusterId: directory.clusterId,
       incarnation: directory.directoryId,
       sessionParameters: this.#options.sessionParameters,
-      maximumStateVersion: this.#earlierSoftware.get(host.machine) ?? stateVersions.maximum,
+      ...this.software.on(host.machine),
+      chunkLimitFragments: this.software.chunkLimitFragments,
       historyLimits,
       changeDistanceSlots,
       directory,
@@ -387,7 +387,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       newClusterId: clusterId,
       ...(joined && { newDirectoryId: joined.directory }),
       initialStateVersion:
-        joined?.cluster.initialStateVersion ?? this.#earlierSoftware.get(machine) ?? stateVersions.maximum,
+        joined?.cluster.initialStateVersion ?? this.software.on(machine).maximumStateVersion,
       segmentBytes: this.#options.segmentBytes,
     };
   }
