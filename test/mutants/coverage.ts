@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { Session, type Profiler } from 'node:inspector/promises';
-import { applyEdits, positionOf, type Edit } from './mutant.js';
+import { applyEdits, placeOf, type Edit } from './mutant.js';
 
 /** Detects whether the mutated code was executed. */
 export class Coverage {
@@ -35,7 +35,7 @@ export class Coverage {
     const text = applyEdits(readFileSync(new URL(url), 'utf8'), before);
     let same = 0;
     while (same < edit.find.length && edit.find[same] === edit.replace[same]) same += 1;
-    return positionOf(text, edit) + same;
+    return placeOf(text, edit).start + same;
   }
 }
 

@@ -5,7 +5,7 @@ import type { memberScenarios } from '../sim/member-scenarios.js';
 export interface Edit {
   /** For instance `engines/paxos/acceptor.js`. */
   readonly file: string;
-  /** Must occur exactly once. */
+  /** Must occur exactly once. Any white space matches any other. */
   readonly find: string;
   readonly replace: string;
 }
@@ -26,6 +26,8 @@ export interface Mutant {
   readonly changesMembers?: boolean;
   /** Runs in place of random faults. */
   readonly scenario?: keyof typeof memberScenarios;
+  /** A deterministic test file that runs in place of the simulation, for instance `kv/sessions`. */
+  readonly detectedBy?: string;
   /** Further changes that are correct but make the bug visible more often. */
   readonly setting?: readonly Edit[];
   readonly edits: readonly Edit[];
@@ -45,16 +47,18 @@ export class CodeHasChanged extends Error {
 }
 
 /** Returns the position of an edit. @throws CodeHasChanged unless the text occurs exactly once */
-export function positionOf(source: string, edit: Edit): number {
-  const count = edit.find === '' ? 0 : source.split(edit.find).length - 1;
-  if (count !== 1) throw new CodeHasChanged(edit, count);
-  return source.indexOf(edit.find);
+export function placeOf(source: string, edit: Edit): { readonly start: number; readonly end: number } {
+  const words = edit.find.split(/\s+/).map((word) => word.replace(/[^\w]/g, '\\$&'));
+  const matches = edit.find === '' ? [] : [...source.matchAll(new RegExp(words.join('\\s+'), 'g'))];
+  const [match] = matches;
+  if (match === undefined || matches.length > 1) throw new CodeHasChanged(edit, matches.length);
+  return { start: match.index, end: match.index + match[0].length };
 }
 
 /** Applies the edits in order. @throws CodeHasChanged */
 export function applyEdits(source: string, edits: readonly Edit[]): string {
   return edits.reduce((text, edit) => {
-    const place = positionOf(text, edit);
-    return text.slice(0, place) + edit.replace + text.slice(place + edit.find.length);
+    const { start, end } = placeOf(text, edit);
+    return text.slice(0, start) + edit.replace + text.slice(end);
   }, source);
 }

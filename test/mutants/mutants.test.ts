@@ -55,6 +55,11 @@ describe('mutants', () => {
     expect(() => applyEdits('one', [{ ...edit, find: '' }])).to.throw(CodeHasChanged);
   });
 
+  it('match regardless of indentation and line breaks', () => {
+    const edit = { file: 'a.js', find: 'if (a)\n  b($1);', replace: 'c();' };
+    expect(applyEdits('x; if (a) \n\t\tb($1); y;', [edit])).to.equal('x; c(); y;');
+  });
+
   for (const [find, count] of [
     ['this text is nowhere', 0],
     ['return', 'many'],

@@ -78,7 +78,7 @@ async function checkUnchanged(mutant: Mutant, seed: number): Promise<void> {
 async function runMutant(mutant: Mutant, { limit, json }: Settings): Promise<boolean> {
   const { name, rule, engine } = mutant;
   const isControl = mutant.edits.length === 0;
-  const seedLimit = isControl ? Math.min(limit, controlSeeds) : limit;
+  const seedLimit = mutant.detectedBy === undefined ? Math.min(limit, isControl ? controlSeeds : limit) : 1;
   try {
     const trial = await runTrial({ mutant, firstSeed: 1, seedLimit });
     if (trial.caught && !isControl) await checkUnchanged(mutant, trial.seeds);

@@ -1,3 +1,4 @@
+import Mocha from 'mocha';
 import { register } from 'node:module';
 import { Coverage } from './coverage.js';
 import { allEditsOf, type Mutant } from './mutant.js';
@@ -21,8 +22,22 @@ process.on('uncaughtException', (error) => {
   process.disconnect();
 });
 
+/** Returns the first failure of a test file. */
+async function runTestFile(name: string) {
+  const mocha = new Mocha({ bail: true, timeout: 0, reporter: Mocha.reporters.Base });
+  // Mocha would load the file with `require`, which bypasses the substitutions.
+  mocha.suite.emit('pre-require', globalThis, name, mocha);
+  await import(`../${name}.test.js`);
+  return await new Promise<{ check: string; message: string } | undefined>((resolve) => {
+    mocha
+      .run(() => resolve(undefined))
+      .on('fail', (test, error) => resolve({ check: test.fullTitle(), message: String(error) }));
+  });
+}
+
 async function runSeed(mutant: Mutant, seed: number) {
-  const { engine, replicas, hasImpostor, changesMembers = false, scenario } = mutant;
+  const { engine, replicas, hasImpostor, changesMembers = false, scenario, detectedBy } = mutant;
+  if (detectedBy !== undefined) return await runTestFile(detectedBy);
   if (scenario !== undefined && engine !== 'primary-backup') {
     const { memberScenarios } = await import('../sim/member-scenarios.js');
     return await memberScenarios[scenario](engine, seed).then(
