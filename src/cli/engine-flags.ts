@@ -48,6 +48,10 @@ const votingOnly = new Map<string, UnsupportedFlag>([
       explanation: 'it has no data directory to rebuild; omit the flag',
     },
   ],
+  [
+    'holdStateVersion',
+    { flag: '--hold-state-version', explanation: 'it never raises its state version; omit the flag' },
+  ],
   ['logLimitSlots', { flag: '--log-limit-slots', explanation: 'it keeps no log; omit the flag' }],
   ['logLimitBytes', { flag: '--log-limit-bytes', explanation: 'it keeps no log; omit the flag' }],
   ['reads', { flag: '--reads', explanation: 'it has a single read path, through the backup; omit the flag' }],

@@ -79,7 +79,8 @@ const refusals: Record<StoreRefusal, CallErrorDetails> = {
   'not-available': {
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
-    message: 'the cluster has no versioned store until all replicas run software with it',
+    message:
+      'the cluster has no versioned store until all replicas are upgraded and run without --hold-state-version',
   },
 };
 

@@ -280,8 +280,10 @@ export class Replica<Opened extends Engine = Engine> {
     return directory?.initialStateVersion ?? initialStateVersion;
   }
 
+  /** The latest state version that this replica agrees to. While it holds, it still applies a raise that the log contains. */
   get #maximumStateVersion(): number {
-    return this.#settings.maximumStateVersion ?? stateVersions.maximum;
+    const { holdStateVersion, maximumStateVersion = stateVersions.maximum } = this.#settings;
+    return holdStateVersion ? this.#state.stateVersion : maximumStateVersion;
   }
 
   /** Serves snapshots to peers and to clients that save them. */

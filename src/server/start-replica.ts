@@ -91,6 +91,11 @@ interface ReplicaProcessOptions extends TlsOptions, IncomingCallOptions {
   readonly dataDirectory?: string;
   /** Keep the votes, discard the state and fetch it from a peer; needed if the state has diverged. Default false. */
   readonly rebuild?: boolean;
+  /**
+   * Keeps the cluster at its current state version while this replica is a member, so that an upgrade can be undone. Features of later state
+   * versions stay unavailable. Default false.
+   */
+  readonly holdStateVersion?: boolean;
   /** A log larger than either limit is truncated even if a peer is down; default 16,384 slots and 16 MiB of values. */
   readonly logLimitSlots?: number;
   readonly logLimitBytes?: number;
@@ -291,6 +296,7 @@ const settingsFrom = (options: ReplicaProcessOptions) => ({
     options.electionTimeoutMs ?? defaultElectionTimeoutMs,
   ),
   rebuild: options.rebuild ?? false,
+  holdStateVersion: options.holdStateVersion ?? false,
   reads: options.reads ?? 'barrier',
   logLimits: {
     slots: checkPositive('logLimitSlots', options.logLimitSlots ?? defaultLogLimits.slots),

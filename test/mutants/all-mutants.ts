@@ -7,6 +7,7 @@ import { omnipaxosMutants } from './omnipaxos.js';
 import { peerMessageMutants } from './peer-messages.js';
 import { primaryBackupMutants } from './primary-backup.js';
 import { readMutants } from './reads.js';
+import { upgradeMutants } from './upgrades.js';
 import { versionedStoreMutants } from './versioned-store.js';
 
 /** All mutants, the simplest ones first. */
@@ -19,5 +20,6 @@ export const mutants: readonly Mutant[] = [
   ...peerMessageMutants,
   ...primaryBackupMutants,
   ...versionedStoreMutants,
+  ...upgradeMutants,
   ...membershipMutants,
 ];

@@ -46,6 +46,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly dataDir?: string;
   readonly inMemory?: boolean;
   readonly rebuild?: boolean;
+  readonly holdStateVersion?: boolean;
   readonly logLimitSlots: number;
   readonly logLimitBytes: number;
   readonly reads: ReadPath;
@@ -143,6 +144,7 @@ const replicaOptions = (flags: ServeFlags, { parentProcess }: Terminal) => ({
   electionTimeoutMs: flags.electionTimeout,
   ...(flags.advertise === undefined ? {} : { advertise: flags.advertise }),
   rebuild: flags.rebuild ?? false,
+  holdStateVersion: flags.holdStateVersion ?? false,
   logLimitSlots: flags.logLimitSlots,
   logLimitBytes: flags.logLimitBytes,
   reads: flags.reads,

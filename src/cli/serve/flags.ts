@@ -151,6 +151,10 @@ export const serveOptions = (): Option[] => [
     'start although the data directory is quarantined: keep its votes, fetch its state from peers',
   ).conflicts('inMemory'),
   new Option(
+    '--hold-state-version',
+    'keep the cluster at its current state version, so that the previous release can still run it',
+  ),
+  new Option(
     '--log-limit-slots <count>',
     'log slots retained for a disconnected replica, which needs a snapshot beyond this limit',
   )

@@ -57,7 +57,8 @@ export interface JoinedDirectory {
 }
 
 const refusalTexts: Record<MemberRefusal, string> = {
-  'not-available': 'a member still runs a version of Synod that cannot change members; upgrade it first',
+  'not-available':
+    'members cannot change until all replicas are upgraded and run without --hold-state-version',
   removed: 'this replica was removed from the cluster; start it with an empty data directory',
   'other-directory': 'this id or this directory belongs to another replica',
   'address-in-use': 'another member has this address',

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { stateVersions } from '../../../src/kv/limits.js';
+import { latestRelease, type Installation } from '../../../src/sim/clusters/software.js';
 import { rejection } from '../../support/rejection.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
@@ -33,6 +34,49 @@ describe('the state version', () => {
       expect(cluster.replica(1).status().openSessions).to.equal(1);
       await cluster.run(cluster.clerk().put('l', ''));
       expect(cluster.replica(1).status().nextClientId, 'a random number').to.be.above(1000);
+    });
+  }
+
+  for (const engine of ['paxos', 'omnipaxos'] as const) {
+    it(`of ${engine} stays while one replica holds it, so that all can return to the older release`, async () => {
+      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion: 1 });
+      const versions = () => cluster.ids.map((id) => cluster.replica(id).status().stateVersion);
+      const clerk = cluster.clerk();
+      let written = '';
+      const restart = async (id: number, installation: Installation) => {
+        cluster.crash(id, 'kill');
+        cluster.cluster.software.install(cluster.machine(id), installation);
+        cluster.boot(id);
+        await cluster.until(() => cluster.cluster.isUp);
+        await cluster.run(clerk.append('k', `${id}`));
+        written += `${id}`;
+        await cluster.pass(3000);
+      };
+      const older = cluster.cluster.software.on(cluster.machine(1));
+      const holding = { ...latestRelease, holdStateVersion: true };
+      for (const installation of [holding, older, holding])
+        for (const id of cluster.ids) await restart(id, installation);
+      for (const id of [1, 2]) await restart(id, latestRelease);
+      expect(versions()).to.deep.equal([1, 1, 1]);
+
+      await restart(3, latestRelease);
+      expect(versions()).to.deep.equal(Array(3).fill(stateVersions.maximum));
+      expect(await cluster.run(clerk.get('k'))).to.equal(written);
+    });
+
+    it(`of ${engine} is applied by a holding replica if the log has raised it already`, async () => {
+      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion: 1 });
+      for (const id of cluster.ids) {
+        cluster.crash(id, 'kill');
+        cluster.cluster.upgrade(cluster.machine(id));
+        cluster.boot(id);
+      }
+      const isRaised = (id: number) => cluster.replica(id).status().stateVersion === stateVersions.maximum;
+      await cluster.until(() => cluster.cluster.isUp && isRaised(1));
+      cluster.crash(3);
+      cluster.cluster.software.install(cluster.machine(3), { ...latestRelease, holdStateVersion: true });
+      cluster.boot(3);
+      await cluster.until(() => cluster.cluster.isUp && isRaised(3));
     });
   }
 

@@ -1,0 +1,31 @@
+import type { Mutant } from './mutant.js';
+
+/** Mutants of upgrades, and of the snapshots that follow them. */
+export const upgradeMutants: readonly Mutant[] = [
+  {
+    name: 'converted-keys-joined',
+    rule: 'R12: keys that an upgrade has converted stay apart in a snapshot, although they share their revision',
+    engine: 'omnipaxos',
+    edits: [{ file: 'kv/snapshot/reader.js', find: ' && one.key.text === other.key.text', replace: '' }],
+  },
+  {
+    name: 'start-of-key-dropped',
+    rule: 'R12: a snapshot holds a key that exceeds a chunk',
+    engine: 'omnipaxos',
+    detectedBy: 'kv/snapshot/extremes',
+    edits: [{ file: 'kv/snapshot/reader.js', find: 'this.#keyStart += chunk.text;', replace: '' }],
+  },
+  {
+    name: 'state-version-not-held',
+    rule: 'R14: one replica that holds the state version keeps the cluster from raising it',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/membership/state-version',
+    edits: [
+      {
+        file: 'replica/replica.js',
+        find: 'maximumStateVersion: this.#maximumStateVersion,',
+        replace: 'maximumStateVersion: this.#settings.maximumStateVersion,',
+      },
+    ],
+  },
+];
