@@ -19,6 +19,7 @@ import { RoundLength } from './round-length.js';
 import type { Exchange, OmnipaxosLink } from './service.js';
 import type { CoreEvent, OmnipaxosStep } from './step.js';
 import { Ticker } from './ticker.js';
+import { traceOutgoing, traceReceived, writePointsOf } from './trace-points.js';
 
 export interface OmnipaxosPeerOptions {
   readonly registry: PeerRegistry;
@@ -284,7 +285,7 @@ export class OmnipaxosPeer {
         `cannot truncate through slot ${through}: only slots below ${this.decidedEnd} are decided`,
       );
     }
-    await this.#recordFloor(through + 1);
+    await this.#recordFloor(through + 1, 'truncation-synced');
     this.#core.discardBelow(through + 1);
   }
 
@@ -293,7 +294,7 @@ export class OmnipaxosPeer {
    * removal of the entries (R12).
    */
   async installSnapshot(through: Slot, installed: () => void = () => undefined): Promise<void> {
-    if (through + 1 > this.floor) await this.#recordFloor(through + 1);
+    if (through + 1 > this.floor) await this.#recordFloor(through + 1, 'snapshot-floor-synced');
     this.#run(() => this.#core.installSnapshot(through));
     installed();
   }
@@ -324,6 +325,7 @@ export class OmnipaxosPeer {
       const delayedRounds = this.#core.election.round - message.round - 1;
       this.#roundLength.observeDelay(delayedRounds * this.#roundLength.timeouts);
     }
+    traceReceived(this.#trace, message);
     this.#run(() => this.#core.receive(peer, message));
   }
 
@@ -366,6 +368,7 @@ export class OmnipaxosPeer {
 
   #dispatch(outgoing: Outgoing): void {
     if (this.#closed) return;
+    traceOutgoing(this.#trace, outgoing);
     if (outgoing.kind === 'send') this.#connections.send(outgoing.to, outgoing.message);
     else this.#run(() => this.#core.handleLocalAck(outgoing));
   }
@@ -377,11 +380,15 @@ export class OmnipaxosPeer {
     afterSync: readonly Outgoing[],
   ): void {
     const { decidedEnd } = this;
+    const points = writePointsOf(records, this.#core.phase);
+    if (points !== undefined) this.#trace(points.appended, {});
     write
       .then(() => {
+        if (points !== undefined) this.#trace(points.synced, {});
         for (const outgoing of afterSync) this.#dispatch(outgoing);
         if (!records.some(({ kind }) => kind === 'decided') || decidedEnd <= this.#durablyDecidedEnd) return;
         this.#durablyDecidedEnd = decidedEnd;
+        this.#trace('decided-synced', { through: decidedEnd - 1 });
         this.#onDurablyDecided.emit();
       })
       .catch((error: unknown) => this.#fail(error));
@@ -423,13 +430,15 @@ export class OmnipaxosPeer {
       .appendLazily([{ kind: 'floor', floor }])
       .then(() => {
         this.#pendingFloor = undefined;
+        this.#trace('floor-synced', { floor });
         this.#core.discardBelow(floor);
+        this.#trace('forgotten', { floor });
         this.#raiseFloor();
       })
       .catch((error: unknown) => this.#fail(error));
   }
 
-  async #recordFloor(floor: Slot): Promise<void> {
+  async #recordFloor(floor: Slot, point: string): Promise<void> {
     const records: OmnipaxosRecord[] = [{ kind: 'floor', floor }];
     try {
       await (this.hasSpace ? this.#journal.append(records) : this.#journal.appendLazily(records));
@@ -437,6 +446,7 @@ export class OmnipaxosPeer {
       this.#fail(error);
       throw error;
     }
+    this.#trace(point, { floor });
   }
 
   #fail(error: unknown): void {
