@@ -11,6 +11,8 @@ export interface Suite {
   readonly files: readonly string[];
   /** Repetitions within one run, for suites that repeat their tests themselves. */
   readonly rounds?: number;
+  /** The engine, for suites that run on either. */
+  readonly engine?: string;
   /** Whether the suite measures performance and must not run beside others. */
   readonly isAlone: boolean;
 }
@@ -54,11 +56,13 @@ export async function runSuite(suite: Suite, store: RunStore): Promise<RunRecord
   try {
     const results = join(directory, 'results.jsonl');
     const startedAt = new Date();
-    const { exitCode, output } = await runMocha(suite, {
+    const settings = {
       SYNOD_SEED: String(seed),
-      SYNOD_SCENARIO_RESULTS: results,
+      SYNOD_EXHAUSTIVE: '1',
       ...(suite.rounds === undefined ? {} : { SYNOD_ROUNDS: String(suite.rounds) }),
-    });
+      ...(suite.engine === undefined ? {} : { SYNOD_ENGINE: suite.engine }),
+    };
+    const { exitCode, output } = await runMocha(suite, { ...settings, SYNOD_SCENARIO_RESULTS: results });
     const tests = readTests(results);
     const run: RunRecord = {
       suite: suite.name,
@@ -70,11 +74,11 @@ export async function runSuite(suite: Suite, store: RunStore): Promise<RunRecord
     };
     // Suites with rounds print measurements, so their output is also kept after success.
     if (!run.passed || suite.rounds !== undefined) {
-      const rounds = suite.rounds === undefined ? '' : ` SYNOD_ROUNDS=${suite.rounds}`;
+      const variables = Object.entries(settings).map(([name, value]) => `${name}=${value}`);
       const words = [...nodeWords, ...mochaWords, ...suite.files].join(' ');
       writeFileSync(
         store.outputPath(suite.name, seed),
-        `${output}\nexit code ${exitCode}\nrun again: SYNOD_SEED=${seed}${rounds} node ${words}\n`,
+        `${output}\nexit code ${exitCode}\nrun again: ${variables.join(' ')} node ${words}\n`,
       );
     }
     if (suite.rounds !== undefined) console.log(output);

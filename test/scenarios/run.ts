@@ -13,14 +13,11 @@ const testDirectory = join(buildDirectory, 'test', 'scenarios');
 /** Suites whose files repeat their tests themselves, in a single run. */
 const suitesWithRounds: readonly string[] = ['durability'];
 
-/** Tests of trace points and log records that only the engine `paxos` has. */
-const filesOfPaxos: readonly string[] = ['points.test.js', 'corruption.test.js'];
-
 /** Performance tests, which must not run beside other suites. */
 const filesAlone: readonly string[] = ['steady.test.js', 'election-timeouts.test.js'];
 
 /** Each folder with tests is a suite, except `harness`. */
-function findSuites(only: string, runCount: number, variant: string): Suite[] {
+function findSuites(only: string, runCount: number, variant: string, engines: readonly string[]): Suite[] {
   const testsIn = (name: string) =>
     readdirSync(join(testDirectory, name))
       .filter((file) => file.endsWith('.test.js'))
@@ -32,7 +29,7 @@ function findSuites(only: string, runCount: number, variant: string): Suite[] {
   return names.sort().flatMap((name): Suite[] => {
     const own = testsIn(name);
     const pathOf = (file: string) => join(testDirectory, name, file);
-    const partOf = (file: string) => `${name}-${file.replace('.test.js', '')}${variant}`;
+    const partOf = (file: string) => `${name}-${file.replace(/(\.soak)?\.test\.js$/, '')}${variant}`;
     if (!suitesWithRounds.includes(name)) {
       const beside = own.filter((file) => !filesAlone.includes(file)).map(pathOf);
       const alone = own.filter((file) => filesAlone.includes(file));
@@ -41,13 +38,16 @@ function findSuites(only: string, runCount: number, variant: string): Suite[] {
         ...alone.map((file) => ({ name: partOf(file), files: [pathOf(file)], isAlone: true })),
       ];
     }
-    const rounds = own.filter((file) => variant === '' || !filesOfPaxos.includes(file));
-    return rounds.map((file) => ({
-      name: `${partOf(file)}-${runCount}`,
-      files: [pathOf(file)],
-      rounds: runCount,
-      isAlone: true,
-    }));
+    // Each engine gets its own process, because the duration of one run is limited.
+    return engines.flatMap((engine) =>
+      own.map((file) => ({
+        name: `${partOf(file)}-${engine}-${runCount}`,
+        files: [pathOf(file)],
+        rounds: runCount,
+        engine,
+        isAlone: true,
+      })),
+    );
   });
 }
 
@@ -95,16 +95,16 @@ const { values } = parseArgs({
     jobs: { type: 'string', default: '1' },
     disk: { type: 'string', default: 'none' },
     reads: { type: 'string', default: 'barrier' },
-    engine: { type: 'string', default: 'paxos' },
+    engine: { type: 'string', default: '' },
   },
 });
 // Read by variant.ts in the test processes.
 process.env['SYNOD_DISK'] = values.disk;
 process.env['SYNOD_READS'] = values.reads;
-process.env['SYNOD_ENGINE'] = values.engine;
-const variant = `${values.disk === 'none' ? '' : '-disk'}${values.reads === 'barrier' ? '' : '-log-reads'}${values.engine === 'paxos' ? '' : `-${values.engine}`}`;
+const variant = `${values.disk === 'none' ? '' : '-disk'}${values.reads === 'barrier' ? '' : '-log-reads'}`;
+const engines = values.engine === '' ? ['omnipaxos', 'paxos'] : [values.engine];
 const runCount = atLeastOne('RUNS', values.runs);
-const suites = findSuites(values.suite, runCount, variant);
+const suites = findSuites(values.suite, runCount, variant, engines);
 if (suites.length === 0) throw new RangeError(`there is no suite "${values.suite}" in ${testDirectory}`);
 const allGood = await runAll(suites, runCount, atLeastOne('JOBS', values.jobs));
 process.exitCode = allGood ? 0 : 1;

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { EngineName } from '../../../src/replica/engine.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { shuffled } from '../random-choices.js';
 import type { Scenario } from '../report.js';
@@ -8,12 +9,19 @@ import { isFullRun } from './rounds.js';
 import { Workload } from './workload.js';
 
 /** Small limits cause frequent snapshots, new segments and truncations. Short hello intervals speed up restarts. */
-export const smallLogOptions = {
+const smallLogOptions = {
   logLimitSlots: 200,
   logLimitBytes: 32 * 1024,
   segmentBytes: 32 * 1024,
   helloIntervalMs: 200,
 };
+
+/** A cluster with small logs, whose directories are checked after each kill. */
+export const checkedCluster = (engine: EngineName): ClusterSettings => ({
+  options: { ...smallLogOptions, engine },
+  checksDirectories: true,
+});
+
 /** Minimum number of completed calls between two faults. */
 const callsBetween = isFullRun ? 100 : 50;
 const pauseLimitMs = isFullRun ? 1000 : 300;
@@ -40,7 +48,6 @@ const recoveryPoints: readonly Point[] = [
   'frame-written',
   'frame-synced',
 ];
-const recoveryLimitMs = 60_000;
 
 /**
  * Kills all replicas. In most cases, replica 1 starts only after the others have continued: writes acknowledged without
@@ -57,7 +64,7 @@ export const cutPower: Fault = async (cluster, random, workload) => {
   });
   // Restarted independently, because a replica may need the others to reach its kill point.
   const restarted = killedAgain.map(async (id) => {
-    await cluster.waitForKill(id, recoveryLimitMs);
+    await cluster.waitForKill(id);
     cluster.start(id);
   });
   await Promise.all(restarted);
@@ -68,17 +75,29 @@ export const cutPower: Fault = async (cluster, random, workload) => {
 };
 
 export interface FaultRun {
+  readonly engine: EngineName;
   readonly settings: ClusterSettings;
   readonly fault: Fault;
   readonly rounds: number;
+  /** Runs under load before the first fault. */
+  readonly prepare?: (cluster: ProcessCluster, workload: Workload) => Promise<void>;
   readonly random: Random;
   readonly observe: Scenario['observe'];
 }
 
 /** Injects faults while 16 clerks write, then verifies all acknowledged writes. */
-export const runWithFaults = ({ settings, fault, rounds, random, observe }: FaultRun): Promise<void> =>
-  ProcessCluster.with({ options: smallLogOptions, ...settings }, (cluster) =>
+export const runWithFaults = ({
+  engine,
+  settings,
+  fault,
+  rounds,
+  random,
+  observe,
+  prepare,
+}: FaultRun): Promise<void> =>
+  ProcessCluster.with({ ...checkedCluster(engine), ...settings }, (cluster) =>
     Workload.during(observe(cluster), random, async (workload) => {
+      await prepare?.(cluster, workload);
       for (let round = 0; round < rounds; round += 1) {
         await workload.progress(callsBetween);
         await workload.runFor(random.below(pauseLimitMs));

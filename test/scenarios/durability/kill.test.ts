@@ -1,11 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { shuffled } from '../random-choices.js';
-import { scenario } from '../report.js';
+import { onEachEngine } from './engines.js';
 import { killAll, runWithFaults, type Fault } from './faults.js';
 import { isFullRun, roundCount } from './rounds.js';
-
-const suite = 'durability';
-const timeoutMs = 60_000 + roundCount * 60_000;
 
 const killOne: Fault = async (cluster, random) => {
   const id = cluster.ids[random.below(cluster.ids.length)]!;
@@ -28,8 +25,8 @@ describe('durability', () => {
     ['One replica killed at a time', killOne],
     ['Replicas stopped and continued', pause],
   ] as const) {
-    scenario(suite, title, timeoutMs, ({ random, observe }) =>
-      runWithFaults({ settings: {}, fault, rounds: roundCount, random, observe }),
+    onEachEngine(title, ({ engine, random, observe }) =>
+      runWithFaults({ engine, settings: {}, fault, rounds: roundCount, random, observe }),
     );
   }
 });

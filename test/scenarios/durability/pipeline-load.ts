@@ -1,4 +1,5 @@
 import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   KVServiceService as service,
   type PipelineRequest,
@@ -6,6 +7,7 @@ import {
 } from '../../../gen/synod/kv/v1/kv.js';
 import { parseAddress } from '../../../src/rpc/address.js';
 import { openChannel } from '../../../src/rpc/channel.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 
 export interface Entry {
   readonly key: string;
@@ -26,16 +28,16 @@ export interface PipelineLoad {
   readonly onProgress?: (count: number) => void;
 }
 
-/** Limit of consecutive failures without progress. */
-const failureLimit = 20;
+const retryDelayMs = 50;
 
 /**
  * Writes all entries, with many puts in flight. Failed puts are repeated, which is safe because the entries are
  * independent.
- * @throws Error after 20 consecutive failures
+ * @throws the last failure if no put completes within `hangLimitMs`
  */
 export async function putAll(load: PipelineLoad): Promise<void> {
-  let [completed, failures] = [0, 0];
+  let completed = 0;
+  let progressAtMs = performance.now();
   let waiting = load.entries;
   for (;;) {
     const stream = new LoadStream(await load.writer(), { ...load, entries: waiting }, (count) => {
@@ -45,9 +47,10 @@ export async function putAll(load: PipelineLoad): Promise<void> {
     const before = completed;
     const failure = await stream.run();
     if (failure === undefined) return;
-    failures = completed > before ? 1 : failures + 1;
+    if (completed > before) progressAtMs = performance.now();
     console.log(`    retrying after: ${failure.message}`);
-    if (failures === failureLimit) throw failure;
+    if (performance.now() > progressAtMs + hangLimitMs) throw failure;
+    await sleep(retryDelayMs);
     waiting = stream.incomplete();
   }
 }

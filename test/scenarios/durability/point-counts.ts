@@ -11,14 +11,12 @@ export class PointCounter {
     this.#file = openSync(path, 'w');
   }
 
-  /** Returns the new count. */
-  increment(point: Point): number {
+  increment(point: Point): void {
     const index = points.indexOf(point);
     const count = (this.#counts[index] ?? 0) + 1;
     this.#counts[index] = count;
     const { BYTES_PER_ELEMENT: bytes } = Float64Array;
     writeSync(this.#file, this.#counts, index * bytes, bytes, index * bytes);
-    return count;
   }
 
   close(): void {
@@ -39,5 +37,5 @@ export function readPointCounts(directory: string): PointCounts {
   return sums;
 }
 
-export const formatPointCounts = (counts: PointCounts): string =>
-  points.map((point) => `    ${point.padEnd(26)} ${String(counts[point]).padStart(9)}`).join('\n');
+export const formatPointCounts = (counts: PointCounts, shown: readonly Point[]): string =>
+  shown.map((point) => `    ${point.padEnd(26)} ${String(counts[point]).padStart(9)}`).join('\n');

@@ -1,39 +1,40 @@
 import { expect } from 'chai';
+import type { Random } from '../../../src/runtime/random.js';
+import { isExhaustive } from '../../support/run-settings.js';
 import { shuffled } from '../random-choices.js';
-import { scenario } from '../report.js';
-import { smallLogOptions } from './faults.js';
+import { onEachEngine } from './engines.js';
+import { checkedCluster } from './faults.js';
+import { killAndRestart } from './kill-at-point.js';
 import { formatPointCounts } from './point-counts.js';
-import { killAndRestart, killAtPoint, killDuringTruncation, type PointKill } from './point-kill.js';
-import { points } from './points.js';
+import { isSlow, pointKills, titleOf, type PointKill } from './point-kills.js';
+import { pointsOf } from './points.js';
 import { ProcessCluster } from './process-cluster.js';
-import { isFullRun } from './rounds.js';
 import { Workload } from './workload.js';
 
-const suite = 'durability';
-const timeoutMs = isFullRun ? 1_500_000 : 240_000;
-/** Number of points tested in the short run. */
-const sampleSize = 4;
-/** A log is truncated during the absence of a replica only after thousands of slots. */
-const isSlow = (kill: PointKill): boolean => kill.scenario !== undefined;
+/** Selects one kill for each role in each situation that is reached quickly. */
+function sampleOf(kills: readonly PointKill[], random: Random): PointKill[] {
+  const quick = shuffled(kills, random).filter((kill) => !isSlow(kill));
+  return [...new Map(quick.map((kill) => [`${kill.situation} ${kill.role}`, kill])).values()];
+}
 
 describe('durability', () => {
-  scenario(suite, 'Killed at named points', timeoutMs, ({ random, observe }) =>
-    ProcessCluster.with({ options: smallLogOptions, syncedOnly: true }, (cluster) =>
+  onEachEngine('Killed at named points', ({ engine, random, observe }) =>
+    ProcessCluster.with({ ...checkedCluster(engine), syncedOnly: true }, (cluster) =>
       Workload.during(observe(cluster), random, async (workload) => {
-        const all = [...points.map(killAtPoint), killDuringTruncation];
-        const quick = all.filter((kill) => !isSlow(kill));
-        const kills = isFullRun ? all : shuffled(quick, random).slice(0, sampleSize);
+        const all = pointKills[engine];
+        expect([...new Set(all.map(({ point }) => point))]).to.have.members([...pointsOf(engine)]);
+        const kills = isExhaustive ? all : sampleOf(all, random);
         for (const kill of kills) {
           try {
             await killAndRestart(kill, cluster, workload, random);
             // The short run verifies once, at the end.
-            if (isFullRun) await workload.verify();
+            if (isExhaustive) await workload.verify();
           } catch (error) {
-            throw new Error(`killed at ${kill.title}: ${String(error)}`, { cause: error });
+            throw new Error(`killed at ${titleOf(kill)}: ${String(error)}`, { cause: error });
           }
         }
         const counts = cluster.pointCounts();
-        console.log(formatPointCounts(counts));
+        if (isExhaustive) console.log(formatPointCounts(counts, pointsOf(engine)));
         for (const { point } of kills) expect(counts[point], point).to.be.above(0);
       }),
     ),

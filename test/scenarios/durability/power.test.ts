@@ -1,47 +1,54 @@
 import { expect } from 'chai';
-import { scenario } from '../report.js';
+import { readdirSync } from 'node:fs';
+import { segmentName } from '../../../src/storage/wal/segment-names.js';
+import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
+import { onEachEngine } from './engines.js';
 import { cutPower, runWithFaults } from './faults.js';
+import type { ProcessCluster } from './process-cluster.js';
 import { isFullRun, roundCount } from './rounds.js';
 import { syncKinds } from './without-sync.js';
+import type { Workload } from './workload.js';
 
-const suite = 'durability';
-const timeoutMs = 60_000 + roundCount * 60_000;
-/** A missing sync must be detected within this number of rounds. */
-const detectionRounds = 20;
-const detectionTimeoutMs = 600_000;
-/** A stopped replica, a wrong reply or diverged states, as opposed to a timeout. */
-const detection =
-  /stopped: (StorageDamage|UnknownIncarnation)|AssertionError|ClerkError|ENOENT|that its peers have compacted|does not vote yet/;
+/** Recovery writes a segment at the first restart, so the second power cut shows a missing sync of it. */
+const detectionRounds = 2;
+/** A directory that lacks data or is refused, as opposed to a timeout. */
+const detection = /LostData|StorageDamage/;
 
 /**
  * Disks with different speeds: when the power is cut, the first replica has synced records that the others have not.
  */
 const settings = { syncedOnly: true, syncDelaysMs: isFullRun ? [0, 20, 60] : [0, 5, 15] };
 
+/** Waits until a replica has deleted its first segment, after which it depends on a snapshot. */
+async function waitForDeletedSegment(cluster: ProcessCluster, workload: Workload): Promise<void> {
+  await until('the first segment is deleted', hangLimitMs, () => {
+    workload.expectNoFailure();
+    return readdirSync(cluster.dataDirectory(1)).includes(segmentName(1)) ? undefined : true;
+  });
+}
+
 describe('durability', () => {
-  scenario(suite, 'Power cuts', timeoutMs, ({ random, observe }) =>
-    runWithFaults({ settings, fault: cutPower, rounds: roundCount, random, observe }),
+  onEachEngine('Power cuts', ({ engine, random, observe }) =>
+    runWithFaults({ engine, settings, fault: cutPower, rounds: roundCount, random, observe }),
   );
 
-  for (const withoutSync of isFullRun ? syncKinds : (['frame'] as const)) {
-    scenario(
-      suite,
-      `Power cuts, ${withoutSync} not synced`,
-      detectionTimeoutMs,
-      async ({ random, observe }) => {
-        const result = await runWithFaults({
-          settings: { ...settings, withoutSync, mustFail: true },
-          fault: cutPower,
-          rounds: detectionRounds,
-          random,
-          observe,
-        }).then(
-          () => 'nothing detected',
-          (error: unknown) => String(error),
-        );
-        console.log(`    detected: ${result}`);
-        expect(result).to.match(detection);
-      },
-    );
+  for (const withoutSync of isExhaustive ? syncKinds : (['frame'] as const)) {
+    onEachEngine(`Power cuts, ${withoutSync} not synced`, async ({ engine, random, observe }) => {
+      const result = await runWithFaults({
+        engine,
+        settings: { ...settings, withoutSync, mustFail: true },
+        ...(withoutSync === 'snapshot' ? { prepare: waitForDeletedSegment } : {}),
+        fault: cutPower,
+        rounds: detectionRounds,
+        random,
+        observe,
+      }).then(
+        () => 'nothing detected',
+        (error: unknown) => String(error),
+      );
+      console.log(`    detected: ${result}`);
+      expect(result).to.match(detection);
+    });
   }
 });

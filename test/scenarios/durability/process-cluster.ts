@@ -2,12 +2,14 @@ import { mkdirSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { EngineName } from '../../../src/replica/engine.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { freePorts } from '../../support/free-ports.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import type { Observed } from '../report.js';
-import { engineOptions } from '../variant.js';
 import { Endpoint } from './endpoint.js';
+import { checkKilledDirectory } from './killed-directory.js';
 import { readPointCounts } from './point-counts.js';
 import type { PointCounts } from './points.js';
 import { ReplicaProcess } from './replica-process.js';
@@ -18,15 +20,15 @@ export interface ClusterSettings extends Partial<Pick<ReplicaSettings, 'syncedOn
   readonly mustFail?: boolean;
   /** Delay of file syncs by replica, in the order of ids. Default 0. */
   readonly syncDelaysMs?: readonly number[];
+  /** After each kill, compare the data directory with the votes that the replica has sent. Default false. */
+  readonly checksDirectories?: boolean;
+  /** The default engine is `paxos`. */
   readonly options?: ReplicaSettings['options'];
   /** Default 3. */
   readonly replicaCount?: number;
   /** Parent of the data directories. Default: the cluster's temporary directory. */
   readonly dataRoot?: string;
 }
-
-const servingLimitMs = 60_000;
-const sameStateLimitMs = 90_000;
 
 /** A cluster of replica processes that tests can kill, pause and restart. Replica ids start at 1. */
 export class ProcessCluster implements Observed {
@@ -82,6 +84,10 @@ export class ProcessCluster implements Observed {
     }
   }
 
+  get engine(): EngineName {
+    return this.settings.options?.engine ?? 'paxos';
+  }
+
   get peerCount(): number {
     return this.ids.length;
   }
@@ -89,8 +95,6 @@ export class ProcessCluster implements Observed {
   /** Messages sent between replicas. */
   get rpcCount(): number {
     const counts = this.pointCounts();
-    // OmniPaxos messages are not counted. Each frame of the log is caused by at least one.
-    if (this.#engine === 'omnipaxos') return counts['frame-synced'];
     return counts['prepare-sent'] + counts['accept-sent'] + counts['decide-sent'];
   }
 
@@ -133,7 +137,7 @@ export class ProcessCluster implements Observed {
     const replica = new ReplicaProcess(
       {
         id,
-        options: { ...engineOptions, ...options },
+        options: { ...options, engine: this.engine },
         syncedOnly,
         syncDelayMs: syncDelaysMs[id - 1] ?? 0,
         ...(withoutSync === undefined ? {} : { withoutSync }),
@@ -141,6 +145,7 @@ export class ProcessCluster implements Observed {
         listen: this.address(id),
         dataDirectory: this.dataDirectory(id),
         countsFile: join(this.#countsDirectory, String(this.#starts)),
+        ...(this.settings.checksDirectories === true ? { sentFile: this.#sentFile(id) } : {}),
         ...(killAt === undefined ? {} : { killAt }),
       },
       this.logPath(id),
@@ -153,39 +158,49 @@ export class ProcessCluster implements Observed {
   async kill(...ids: readonly number[]): Promise<void> {
     const killed = ids.map((id) => this.replica(id));
     for (const replica of killed) replica.signal('SIGKILL');
-    for (const [index, replica] of killed.entries()) {
-      const ending = await replica.exited;
-      if (ending !== 'SIGKILL') throw this.#unexpectedExit(ids[index]!, replica);
-      this.#running.delete(ids[index]!);
-    }
+    for (const id of ids) await this.#afterKill(id);
   }
 
   /** Waits until a replica has killed itself at its configured point. */
-  async waitForKill(id: number, limitMs: number): Promise<void> {
+  async waitForKill(id: number, limitMs = hangLimitMs): Promise<void> {
     const replica = this.replica(id);
     const { point, count } = replica.settings.killAt!;
     await this.#until(`replica ${id} passes ${point} ${count} times`, limitMs, () => replica.exit);
-    if (replica.exit !== 'SIGKILL') throw this.#unexpectedExit(id, replica);
+    await this.#afterKill(id);
+  }
+
+  async #afterKill(id: number): Promise<void> {
+    const replica = this.replica(id);
+    if ((await replica.exited) !== 'SIGKILL') throw this.#unexpectedExit(id, replica);
     this.#running.delete(id);
+    if (this.settings.checksDirectories !== true || this.#isClosed) return;
+    await checkKilledDirectory(this.dataDirectory(id), this.#sentFile(id));
+  }
+
+  /** The replicas that were started and not killed. */
+  get runningIds(): readonly number[] {
+    return [...this.#running.keys()];
   }
 
   async waitUntilServing(): Promise<void> {
-    await this.#until('all replicas serve', servingLimitMs, async () => {
+    await this.#until('all replicas serve', hangLimitMs, async () => {
       this.expectRunning();
       const serving = await Promise.all([...this.#running.keys()].map((id) => this.endpoint(id).isServing()));
       return serving.every(Boolean) ? true : undefined;
     });
   }
 
-  /** Running replicas that accept writes: all of them, or only the leader. */
+  /** Running replicas that propose writes themselves: all of them, or only the leader. */
   async writers(): Promise<readonly number[]> {
-    if (this.#engine === 'paxos') return [...this.#running.keys()];
-    return this.#until('a leader takes writes', servingLimitMs, async () => {
-      const statuses = await Promise.all([...this.#running.keys()].map((id) => this.endpoint(id).status()));
-      const leading = statuses.filter((status) => status?.leader?.phase === 'leading');
-      const [leader] = leading;
-      return leading.length === 1 && leader !== undefined ? [leader.replicaId] : undefined;
-    });
+    if (this.engine === 'paxos') return this.runningIds;
+    return [await this.#until('a leader takes writes', hangLimitMs, () => this.leader())];
+  }
+
+  /** Undefined unless exactly one replica reports that it leads. */
+  async leader(): Promise<number | undefined> {
+    const statuses = await Promise.all(this.runningIds.map((id) => this.endpoint(id).status()));
+    const leading = statuses.filter((status) => status?.leader?.phase === 'leading');
+    return leading.length === 1 ? leading[0]?.replicaId : undefined;
   }
 
   /** @throws Error if a replica has exited without being killed by the test */
@@ -200,7 +215,7 @@ export class ProcessCluster implements Observed {
     readonly digest: string;
     readonly keys: number;
   }> {
-    return this.#until('all replicas have the same state', sameStateLimitMs, async () => {
+    return this.#until('all replicas have the same state', hangLimitMs, async () => {
       this.expectRunning();
       const states = await Promise.all(this.ids.map((id) => this.#state(id)));
       const [first, ...others] = states;
@@ -251,8 +266,8 @@ export class ProcessCluster implements Observed {
     };
   }
 
-  get #engine() {
-    return this.settings.options?.engine ?? engineOptions.engine ?? 'paxos';
+  #sentFile(id: number): string {
+    return join(this.directory, `sent-${id}.jsonl`);
   }
 
   get #countsDirectory(): string {

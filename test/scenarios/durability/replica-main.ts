@@ -1,11 +1,15 @@
+import { createInterface } from 'node:readline';
 import { pinoLogger } from '../../../src/cli/logger.js';
 import { startReplica } from '../../../src/index.js';
+import type { Logger } from '../../../src/runtime/logger.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { SyncedOnlyDisk } from '../../support/synced-only-disk.js';
 import { delayedSync } from './delayed-sync.js';
+import { KillSwitch } from './kill-switch.js';
 import { PointCounter } from './point-counts.js';
 import { isPoint } from './points.js';
-import type { ReplicaSettings } from './replica-settings.js';
+import type { KillAt, ReplicaSettings } from './replica-settings.js';
+import { sentVoteRecorder } from './sent-votes.js';
 import { withoutSync } from './without-sync.js';
 
 /** Runs a replica that can kill itself at a given point. Started by `replica-process.ts`. */
@@ -15,12 +19,20 @@ const failureExitCode = 70;
 const settings = JSON.parse(process.argv[2] ?? '') as ReplicaSettings;
 const { id, peers, listen, dataDirectory, killAt } = settings;
 const counter = new PointCounter(settings.countsFile);
+const killSwitch = new KillSwitch(id);
+if (killAt !== undefined) killSwitch.arm(killAt);
+const recordSent = settings.sentFile === undefined ? undefined : sentVoteRecorder(settings.sentFile);
 
 const trace = (event: string): void => {
   if (!isPoint(event)) return;
-  const count = counter.increment(event);
-  // A signal to the own process is delivered before the call returns.
-  if (event === killAt?.point && count === killAt.count) process.kill(process.pid, 'SIGKILL');
+  counter.increment(event);
+  killSwitch.pass(event);
+};
+
+/** Only the logger receives the details of a point. */
+const debug: Logger['debug'] = (event, _message, fields = {}) => {
+  if (event === 'leadership') killSwitch.role = fields['kind'] === 'following' ? 'follower' : 'leader';
+  recordSent?.(event, fields);
 };
 
 const wrapDisk = (disk: Disk): Disk => {
@@ -36,7 +48,9 @@ const stop = (error: unknown): void => {
 };
 
 // The pipe closes when the parent process ends.
-process.stdin.on('end', () => process.exit(0)).resume();
+createInterface({ input: process.stdin })
+  .on('line', (line) => killSwitch.arm(JSON.parse(line) as KillAt))
+  .on('close', () => process.exit(0));
 
 startReplica({
   id,
@@ -46,6 +60,6 @@ startReplica({
   ...settings.options,
   wrapDisk,
   trace,
-  logger: pinoLogger('info', { replica: id }),
+  logger: { ...pinoLogger('info', { replica: id }), debug },
   onFailure: stop,
 }).catch(stop);

@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { ReplicaSettings } from './replica-settings.js';
+import type { KillAt, ReplicaSettings } from './replica-settings.js';
 
 const mainPath = fileURLToPath(new URL('./replica-main.js', import.meta.url));
 
@@ -49,6 +49,11 @@ export class ReplicaProcess {
     const { pid } = this.#child;
     if (pid === undefined) throw new Error(`replica ${this.settings.id} could not be started`);
     return pid;
+  }
+
+  /** Sets the point at which the running process kills itself. */
+  arm(killAt: KillAt): void {
+    this.#child.stdin?.write(`${JSON.stringify(killAt)}\n`);
   }
 
   signal(signal: NodeJS.Signals): void {

@@ -10,6 +10,8 @@ export interface ReplicaSettings {
   readonly dataDirectory: string;
   /** File for the counts of passed points. */
   readonly countsFile: string;
+  /** File for the promises and votes that the process sends; default: they are not recorded. */
+  readonly sentFile?: string;
   readonly options: TunedOptions;
   /** Lose unsynced data at kill -9, as in a power cut. */
   readonly syncedOnly: boolean;
@@ -17,7 +19,6 @@ export interface ReplicaSettings {
   readonly withoutSync?: SyncKind;
   /** Delay of every file sync. */
   readonly syncDelayMs: number;
-  /** The process kills itself at the `count`-th pass of a point. */
   readonly killAt?: KillAt;
 }
 
@@ -29,7 +30,14 @@ export interface TunedOptions extends Pick<StartReplicaOptions, 'engine'> {
   readonly segmentBytes?: number;
 }
 
+export type Role = 'leader' | 'follower';
+
+/** A process kills itself at the `count`-th pass of a point after it has received this. */
 export interface KillAt {
   readonly point: Point;
   readonly count: number;
+  /** Only passes in this role count. Default: all passes. */
+  readonly role?: Role;
+  /** Of several processes with this path, only the one that creates it exits. It is a link to the id of that replica. */
+  readonly claimPath?: string;
 }

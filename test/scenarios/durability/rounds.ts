@@ -10,5 +10,5 @@ const readRounds = (text: string | undefined): number => {
 /** Number of faults per test: SYNOD_ROUNDS, or 2. */
 export const roundCount = readRounds(process.env['SYNOD_ROUNDS']);
 
-/** Set by `make scenarios SUITE=durability`. Other runs are shorter. */
+/** Set by `make scenarios SUITE=durability`: a million keys, and damage to every byte. `make test-all` uses smaller sizes. */
 export const isFullRun = process.env['SYNOD_ROUNDS'] !== undefined && process.env['SYNOD_ROUNDS'] !== '';

@@ -4,14 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk, type CallLimits } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { chainedHash } from '../../support/reference-fnv.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { ownStream, shuffled } from '../random-choices.js';
-import { engineOptions } from '../variant.js';
 import type { ProcessCluster } from './process-cluster.js';
 
 const clerkCount = 16;
 const sharedKeyCount = 4;
-/** No call may fail if a majority is available again within this time. */
-const callLimitMs = 60_000;
 /** Calls per clerk, before another one with a different first endpoint replaces it. */
 const callsPerClerk = { least: 20, most: 60 };
 
@@ -79,7 +77,7 @@ class Writer {
 export class Workload {
   readonly #writers: readonly Writer[];
   readonly #ending = new AbortController();
-  readonly #callLimits: CallLimits = { timeoutMs: callLimitMs, signal: this.#ending.signal };
+  readonly #callLimits: CallLimits = { timeoutMs: hangLimitMs, signal: this.#ending.signal };
   #running: Promise<unknown> = Promise.resolve();
   #isRunning = false;
   #failure: { readonly error: unknown } | undefined;
@@ -134,14 +132,14 @@ export class Workload {
   }
 
   /** Waits until `calls` more calls are complete. */
-  async progress(calls: number, limitMs = 30_000): Promise<void> {
+  async progress(calls: number): Promise<void> {
     const target = this.cluster.operationCount + calls;
-    const endMs = performance.now() + limitMs;
+    const endMs = performance.now() + hangLimitMs;
     while (this.cluster.operationCount < target) {
       this.expectNoFailure();
       if (performance.now() > endMs) {
         const replicas = await this.cluster.describeReplicas();
-        throw new Error(`fewer than ${calls} calls completed within ${limitMs} ms (${replicas})`);
+        throw new Error(`fewer than ${calls} calls completed within ${hangLimitMs} ms (${replicas})`);
       }
       await sleep(5);
     }
@@ -160,22 +158,16 @@ export class Workload {
     this.#isRunning = false;
     await this.#running;
     this.expectNoFailure();
-    for (const endpoints of this.#endpointsToReadThrough()) {
-      const clerk = new Clerk({ endpoints, timeoutMs: Infinity });
+    for (const id of this.cluster.ids) {
+      const clerk = new Clerk({ endpoints: [this.cluster.address(id)], timeoutMs: Infinity });
       try {
-        await this.#verifyThrough(clerk, `through ${endpoints.join(', ')}`);
+        await this.#verifyThrough(clerk, `through replica ${id}`);
       } finally {
         await clerk.close();
       }
     }
     await this.cluster.waitForSameState();
     this.#start();
-  }
-
-  /** Each replica separately. OmniPaxos allows reads only at the leader, so the other states are compared by digest. */
-  #endpointsToReadThrough(): string[][] {
-    const addresses = this.cluster.ids.map((id) => this.cluster.address(id));
-    return engineOptions.engine === 'omnipaxos' ? [addresses] : addresses.map((address) => [address]);
   }
 
   async #verifyThrough(clerk: Clerk, where: string): Promise<void> {

@@ -1,14 +1,15 @@
 import { identityFile } from '../../../../src/replica/directory/identity.js';
+import type { RecoveredEngine } from '../../../../src/replica/engine.js';
 import { sectorBytes } from '../../../../src/storage/bytes.js';
 import { StorageDamage } from '../../../../src/storage/errors.js';
 import { frameHeaderBytes } from '../../../../src/storage/wal/frame.js';
-import { Contradiction } from './acceptor-history.js';
+import { hangLimitMs } from '../../../support/run-settings.js';
+import { checkStorage, Contradiction } from './contradiction.js';
 import { damageKinds, type Damage, type DamageKind } from './damage.js';
 import type { IntactDirectory } from './intact-directory.js';
-import { runAmongPeers, type LiveOutcome } from './live-run.js';
-import { recoverDirectory, type RecoveredDirectory } from './recovered-directory.js';
+import type { LiveOutcome } from './live-run.js';
+import type { RecoveredDirectory } from './recovered-directory.js';
 import { segmentsOf } from './segments.js';
-import { victim } from './simulated-cluster.js';
 
 /** Allowed outcomes of a case. */
 const outcomes = ['repaired', 'refused', 'unaffected'] as const;
@@ -22,7 +23,6 @@ type FileKind = (typeof fileKinds)[number];
  * log, its last files removed. All other damage must be detected locally.
  */
 const undetectableLocally: readonly DamageKind[] = ['lost write', 'misdirected write', 'removal'];
-const caseLimitMs = 30_000;
 
 /** Of the bytes that recovery does not read, only one in 64 is tested. */
 const unreadByteInterval = 64;
@@ -34,8 +34,8 @@ const noCounts = (): OutcomeCounts => ({ repaired: 0, refused: 0, unaffected: 0 
  * Starts replicas on damaged directories and classifies the outcomes. Directories with the same recovered state
  * (fingerprint) behave alike, so only one of them is tested with live peers.
  */
-export class Campaign {
-  readonly #intact: IntactDirectory;
+export class Campaign<Recovered extends RecoveredEngine> {
+  readonly #intact: IntactDirectory<Recovered>;
   readonly #rows = new Map<string, OutcomeCounts>();
   readonly #liveOutcomes = new Map<string, LiveOutcome>();
   readonly #preallocated: string | undefined;
@@ -44,6 +44,8 @@ export class Campaign {
   /** Directories tested with live peers. */
   liveRuns = 0;
   messages = 0;
+  /** Recovered states with a damaged frame that the peers have repaired. */
+  repairedLogs = 0;
   /** Cases rejected only by the peers. */
   refusedByPeers = 0;
   /** Cases checked locally but not with live peers, because `runLimit` was reached. */
@@ -51,7 +53,7 @@ export class Campaign {
 
   /** @param runLimit of directories tested with live peers */
   constructor(
-    intact: IntactDirectory,
+    intact: IntactDirectory<Recovered>,
     private readonly runLimit: number,
   ) {
     this.#intact = intact;
@@ -93,20 +95,20 @@ export class Campaign {
       outcomes.map((outcome) => [outcome, this.count(outcome)]),
     ) as OutcomeCounts;
     const runs =
-      `    ${this.liveRuns} recovered states were tested with live peers; ${this.refusedByPeers} cases were refused only ` +
+      `    ${this.liveRuns} recovered states were tested with live peers, ${this.repairedLogs} of them with a damaged frame; ${this.refusedByPeers} cases were refused only ` +
       `by the peers; ${this.notRun} more were not tested with peers; wrong data: 0`;
     return [...rows, line('all', total), runs].join('\n');
   }
 
   /** Returns undefined if a test with live peers is required but `runLimit` is reached. */
   async #test(damage: Damage): Promise<Outcome | undefined> {
-    const { image, recovered: intact, history, isRead } = this.#intact;
+    const { image, recovered: intact, isRead, recover, checkVotes, newLiveRun } = this.#intact;
     const { file, byte } = damage;
     if (byte !== undefined && byte % unreadByteInterval !== 0 && !isRead(file, byte)) return 'unaffected';
     const damaged = damage.apply(image);
-    let found: RecoveredDirectory;
+    let found: RecoveredDirectory<Recovered>;
     try {
-      found = await recoverDirectory(damaged, victim);
+      found = await recover(damaged);
     } catch (error) {
       checkRefusal(error);
       if (this.#isInHeader(damage)) throw new Contradiction(`one flipped bit of a header: ${String(error)}`);
@@ -118,11 +120,15 @@ export class Campaign {
     }
     const known = this.#liveOutcomes.get(found.fingerprint);
     if (known !== undefined) return this.#countRefusal(known);
-    history.checkRecovered(found);
+    checkStorage(intact, found);
+    // If the log ends too early, the peers must reject the replica.
+    if (found.log.lastLsn === intact.log.lastLsn) checkVotes(found);
     if (this.liveRuns === this.runLimit) return undefined;
     this.liveRuns += 1;
-    const { outcome, messages } = await runAmongPeers(this.#intact, damaged);
-    this.messages += messages;
+    const liveRun = newLiveRun();
+    const outcome = await liveRun.run(damaged);
+    this.messages += liveRun.deliveredMessages;
+    if (outcome === 'repaired' && found.log.damage !== undefined) this.repairedLogs += 1;
     if (outcome === 'repaired' && found.log.lastLsn < intact.log.lastLsn) {
       throw new Contradiction(`the replica votes although its log ends with frame ${found.log.lastLsn}`);
     }
@@ -155,7 +161,7 @@ export class Campaign {
   async #withTimeout<Result>(damage: Damage, work: Promise<Result>): Promise<Result> {
     let timer: NodeJS.Timeout | undefined;
     const overdue = new Promise<never>((_resolve, reject) => {
-      timer = setTimeout(() => reject(new Error(`${damage.title} hangs`)), caseLimitMs);
+      timer = setTimeout(() => reject(new Error(`${damage.title} hangs`)), hangLimitMs);
     });
     try {
       return await Promise.race([work, overdue]);

@@ -1,30 +1,27 @@
 import { createHash } from 'node:crypto';
-import type { RecoveredPaxos } from '../../../../src/engines/paxos/recovery.js';
-import { defaultSessionParameters } from '../../../../src/kv/limits.js';
 import { KeyValueStateMachine } from '../../../../src/kv/state-machine.js';
 import { openDataDirectory } from '../../../../src/replica/directory/data-directory.js';
+import type { ExpectedIdentity } from '../../../../src/replica/directory/identity.js';
 import { recoverReplica, type RecoveredReplica } from '../../../../src/replica/directory/recovery.js';
+import type { Engine, EngineFactory, RecoveredEngine } from '../../../../src/replica/engine.js';
 import { recordedPeers } from '../../../../src/replica/membership/peer-records.js';
-import { paxosEngine } from '../../../../src/replica/paxos-engine.js';
-import { replicaId, type ReplicaId } from '../../../../src/replicated-log/ids.js';
-import type { Member, RecordedPeers } from '../../../../src/replicated-log/peer-registry.js';
+import type { RecordedPeers } from '../../../../src/replicated-log/peer-registry.js';
 import { silentLogger } from '../../../../src/runtime/logger.js';
 import { seededRandom } from '../../../../src/runtime/random.js';
 import type { RecoveredLog } from '../../../../src/storage/wal/write-ahead-log.js';
 import { FakeClock } from '../../../support/fake-clock.js';
 import { ImageDisk, type Image } from './image-disk.js';
 
-/** Members of the simulated cluster. */
-export const members: readonly Member[] = [1, 2, 3].map((id) => ({
-  id: replicaId(id),
-  address: `replica-${id}`,
-}));
+export type EngineRecovery<Recovered extends RecoveredEngine> = Pick<
+  EngineFactory<object, Recovered, Engine>,
+  'name' | 'recover'
+>;
 
 /** State recovered from a data directory. */
-export interface RecoveredDirectory {
+export interface RecoveredDirectory<Recovered = RecoveredEngine> {
   readonly log: RecoveredLog;
   readonly peers: RecordedPeers;
-  readonly start: RecoveredReplica<RecoveredPaxos>;
+  readonly start: RecoveredReplica<Recovered>;
   /** Digest of the state loaded from a snapshot. */
   readonly digest: string;
   /**
@@ -34,30 +31,26 @@ export interface RecoveredDirectory {
 }
 
 /** @throws StorageDamage */
-export async function recoverDirectory(
+export async function recoverDirectory<Recovered extends RecoveredEngine>(
+  engine: EngineRecovery<Recovered>,
   image: Image,
-  me: ReplicaId,
+  expected: ExpectedIdentity,
   onRead?: (file: string, offset: number, length: number) => void,
-): Promise<RecoveredDirectory> {
+): Promise<RecoveredDirectory<Recovered>> {
+  const { members, sessionParameters } = expected;
   const directory = await openDataDirectory({
     disk: new ImageDisk(image, onRead),
     clock: new FakeClock(),
     random: seededRandom(1),
-    expected: {
-      engine: paxosEngine.name,
-      members,
-      sessionParameters: defaultSessionParameters,
-      replica: me,
-      clusterId: 'simulated-1',
-    },
-    newClusterId: 'simulated-1',
+    expected,
+    newClusterId: 'initialized-again',
     fatal: (error) => {
       throw error;
     },
   });
   try {
-    const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
-    const start = await recoverReplica(paxosEngine, {
+    const state = new KeyValueStateMachine({ sessionParameters, members });
+    const start = await recoverReplica(engine, {
       directory,
       state,
       rebuild: false,

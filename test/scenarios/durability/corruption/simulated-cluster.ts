@@ -1,3 +1,7 @@
+import { defaultSessionParameters } from '../../../../src/kv/limits.js';
+import type { ExpectedIdentity } from '../../../../src/replica/directory/identity.js';
+import type { EngineName } from '../../../../src/replica/engine.js';
+import type { OmnipaxosEngine } from '../../../../src/replica/omnipaxos-engine.js';
 import type { PaxosEngine } from '../../../../src/replica/paxos-engine.js';
 import type { Replica } from '../../../../src/replica/replica.js';
 import { replicaId, type ReplicaId } from '../../../../src/replicated-log/ids.js';
@@ -10,13 +14,21 @@ export const victim = replicaId(1);
 export const peers = [2, 3].map(replicaId);
 export const replicaIds = [victim, ...peers];
 
+export const identityOf = (engine: EngineName, replica: ReplicaId): ExpectedIdentity => ({
+  engine,
+  members: replicaIds.map((id) => ({ id, address: `replica-${id}` })),
+  sessionParameters: defaultSessionParameters,
+  replica,
+  clusterId: 'simulated-1',
+});
+
 /**
- * Creates a simulated Paxos cluster. Its invariants are not checked, because the monitors would miss votes from disk
+ * Creates a simulated cluster. Its invariants are not checked, because the monitors would miss votes from disk
  * images and votes requested directly by the test.
  */
-export function newCluster(seed: number): SimulatedCluster {
+export function newCluster(engine: EngineName, seed: number): SimulatedCluster {
   const cluster = new SimulatedCluster({
-    engine: 'paxos',
+    engine,
     seed,
     network: { delayLimitMs: 20 },
     diskLatency: { syncLimitMs: 1, slowFraction: 0, slowSyncLimitMs: 1 },
@@ -44,6 +56,9 @@ export async function restart(cluster: SimulatedCluster, id: ReplicaId): Promise
 
 export const paxosReplica = (cluster: SimulatedCluster, id: ReplicaId): Replica<PaxosEngine> =>
   cluster.replica(id) as Replica<PaxosEngine>;
+
+export const omnipaxosPeer = (cluster: SimulatedCluster, id: ReplicaId): OmnipaxosEngine['peer'] =>
+  (cluster.replica(id) as Replica<OmnipaxosEngine>).engine.peer;
 
 /** Replaces the disk of a crashed replica. */
 export async function replaceDisk(

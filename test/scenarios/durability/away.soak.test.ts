@@ -1,17 +1,15 @@
 import { expect } from 'chai';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
-import { scenario } from '../report.js';
+import { onEachEngine } from './engines.js';
 import { putAll } from './pipeline-load.js';
 import { ProcessCluster } from './process-cluster.js';
 import type { TunedOptions } from './replica-settings.js';
 import { diskUsageBytes, mebibytes, median, residentBytes } from './resource-usage.js';
 import { isFullRun } from './rounds.js';
 
-const suite = 'durability';
-const timeoutMs = isFullRun ? 900_000 : 240_000;
 const keyCount = 1000;
 const valueBytes = 256;
-const returnLimitMs = 60_000;
 
 interface Settings {
   readonly putCount: number;
@@ -95,8 +93,8 @@ function growth(samples: readonly Sample[], of: (sample: Sample) => number, what
 }
 
 describe('durability', () => {
-  scenario(suite, 'One replica stays away', timeoutMs, ({ observe }) =>
-    ProcessCluster.with({ options: settings.options }, async (cluster) => {
+  onEachEngine('One replica stays away', ({ engine, observe }) =>
+    ProcessCluster.with({ options: { ...settings.options, engine } }, async (cluster) => {
       observe(cluster);
       const [stopped, ...running] = [...cluster.ids].reverse() as [number, ...number[]];
       await cluster.kill(stopped);
@@ -109,7 +107,7 @@ describe('durability', () => {
       const returnedAtMs = performance.now();
       cluster.start(stopped);
       await cluster.waitUntilServing();
-      await until('the restarted replica has installed a snapshot', returnLimitMs, () =>
+      await until('the restarted replica has installed a snapshot', hangLimitMs, () =>
         cluster.pointCounts().installed > 0 ? true : undefined,
       );
       const { keys, through } = await cluster.waitForSameState();

@@ -4,14 +4,13 @@ import type {
   Prepare,
   PrepareReply,
   Vote,
-} from '../../../../src/engines/paxos/messages.js';
-import { paxosRecordFromLog } from '../../../../src/engines/paxos/records.js';
-import { compareBallots, type Ballot } from '../../../../src/replicated-log/ballot.js';
-import type { Slot } from '../../../../src/replicated-log/ids.js';
-import type { RecordedPeer } from '../../../../src/replicated-log/peer-registry.js';
-import type { LogRecord } from '../../../../src/storage/wal/record.js';
-import type { RecoveredLog } from '../../../../src/storage/wal/write-ahead-log.js';
-import type { RecoveredDirectory } from './recovered-directory.js';
+} from '../../../../../src/engines/paxos/messages.js';
+import { paxosRecordFromLog } from '../../../../../src/engines/paxos/records.js';
+import type { RecoveredPaxos } from '../../../../../src/engines/paxos/recovery.js';
+import { compareBallots, type Ballot } from '../../../../../src/replicated-log/ballot.js';
+import type { Slot } from '../../../../../src/replicated-log/ids.js';
+import { Contradiction } from '../contradiction.js';
+import type { RecoveredDirectory } from '../recovered-directory.js';
 
 interface SlotHistory {
   readonly promised: Ballot | undefined;
@@ -22,13 +21,6 @@ const same = (left: Uint8Array, right: Uint8Array): boolean => Buffer.compare(le
 const text = (ballot: Ballot | undefined): string =>
   ballot === undefined ? 'none' : `${ballot.round}.${ballot.replica}`;
 
-const sameRecord = (left: LogRecord, right: LogRecord): boolean =>
-  (['kind', 'group', 'slot', 'round', 'replica'] as const).every((field) => left[field] === right[field]) &&
-  same(left.payload, right.payload);
-
-/** A replica violates an earlier promise, vote or decision, or returns wrong data. */
-export class Contradiction extends Error {}
-
 /**
  * All promises and votes of an acceptor, including decided slots, as recovered from an intact directory. The acceptor
  * must not contradict them after a restart.
@@ -37,17 +29,10 @@ export class AcceptorHistory {
   readonly highestRound: number;
   readonly #floor: Slot;
   readonly #slots = new Map<Slot, SlotHistory>();
-  readonly #pins: readonly RecordedPeer[];
-  readonly #log: RecoveredLog;
 
-  readonly #snapshot: { readonly through: Slot | undefined; readonly digest: string };
-
-  constructor({ log, start, peers, digest }: RecoveredDirectory) {
-    this.#snapshot = { through: start.loadedThrough, digest };
+  constructor({ log, start }: RecoveredDirectory<RecoveredPaxos>) {
     this.highestRound = start.recovered.highestRound;
     this.#floor = start.recovered.floor;
-    this.#pins = peers.peers;
-    this.#log = log;
     for (const record of log.records) {
       const own = paxosRecordFromLog(record);
       if (own?.kind === 'promise') this.#add(own.slot, own.ballot, undefined);
@@ -65,37 +50,14 @@ export class AcceptorHistory {
     return [...this.#slots].flatMap(([slot, { promised }]) => (slot >= first ? [{ slot, promised }] : []));
   }
 
-  /**
-   * Verifies the state with which a replica would start to vote. Promises and votes are not checked if the log ends too
-   * early, because the peers must then reject the replica.
-   * @throws Contradiction
-   */
-  checkRecovered({ log, start, peers, digest }: RecoveredDirectory): void {
-    if (start.loadedThrough !== undefined) {
-      const { through, digest: expected } = this.#snapshot;
-      if (start.loadedThrough !== through || digest !== expected) {
-        throw new Contradiction(`a state through slot ${start.loadedThrough} differs from the snapshot`);
-      }
-    }
-    if (log.lastLsn > this.#log.lastLsn) throw new Contradiction(`the log ends with frame ${log.lastLsn}`);
-    this.#checkRecords(log.records);
-    if (log.lastLsn < this.#log.lastLsn) return;
-    if (log.bootCounter !== this.#log.bootCounter) {
-      throw new Contradiction(`the boot counter is ${log.bootCounter} instead of ${this.#log.bootCounter}`);
-    }
-    if (JSON.stringify(log.hardState) !== JSON.stringify(this.#log.hardState)) {
-      throw new Contradiction(`wrong hard state: ${JSON.stringify(log.hardState)}`);
-    }
+  /** Verifies the promises and votes with which a replica would start. @throws Contradiction */
+  checkRecovered({ start }: RecoveredDirectory<RecoveredPaxos>): void {
     const { recovered: paxos, loadedThrough = -1 } = start;
     if (paxos.highestRound < this.highestRound) {
       throw new Contradiction(`the highest round is ${paxos.highestRound} instead of ${this.highestRound}`);
     }
     if (paxos.floor < this.#floor)
       throw new Contradiction(`the floor is ${paxos.floor} instead of ${this.#floor}`);
-    for (const { replica, incarnation } of this.#pins) {
-      const pin = peers.peers.find((known) => known.replica === replica);
-      if (pin?.incarnation !== incarnation) throw new Contradiction(`the pin of replica ${replica} is lost`);
-    }
     const uncheckedThrough = Math.max(paxos.floor - 1, paxos.abstention?.last ?? -1, loadedThrough);
     for (const [slot, { promised, vote }] of this.#slots) {
       if (slot <= uncheckedThrough) continue;
@@ -107,18 +69,6 @@ export class AcceptorHistory {
         );
       }
       this.#checkVote(slot, vote, found?.vote);
-    }
-  }
-
-  /** Records may be missing, but not added, changed or reordered. @throws Contradiction */
-  #checkRecords(records: readonly LogRecord[]): void {
-    let next = 0;
-    for (const record of records) {
-      while (next < this.#log.records.length && !sameRecord(this.#log.records[next]!, record)) next += 1;
-      if (next === this.#log.records.length) {
-        throw new Contradiction(`unknown record: ${record.kind} of slot ${record.slot}`);
-      }
-      next += 1;
     }
   }
 

@@ -1,24 +1,22 @@
 import { expect } from 'chai';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
-import { scenario } from '../report.js';
+import { onEachEngine } from './engines.js';
 import { putAll } from './pipeline-load.js';
 import { ProcessCluster } from './process-cluster.js';
 import { diskUsageBytes, mebibytes, processorSeconds, residentBytes } from './resource-usage.js';
 import { isFullRun } from './rounds.js';
 
-const suite = 'durability';
-const timeoutMs = isFullRun ? 900_000 : 120_000;
 const keyCount = isFullRun ? 1_000_000 : 50_000;
 const value = 'v'.repeat(100);
-const servingLimitMs = 60_000;
 
 const entries = function* () {
   for (let key = 0; key < keyCount; key += 1) yield { key: `key-${String(key).padStart(12, '0')}`, value };
 };
 
 describe('durability', () => {
-  scenario(suite, 'Restart with many keys', timeoutMs, ({ observe }) =>
-    ProcessCluster.with({}, async (cluster) => {
+  onEachEngine('Restart with many keys', ({ engine, observe }) =>
+    ProcessCluster.with({ options: { engine } }, async (cluster) => {
       observe(cluster);
       const loadedAtMs = performance.now();
       const writer = async () => cluster.address((await cluster.writers())[0] ?? 1);
@@ -32,7 +30,7 @@ describe('durability', () => {
       await cluster.kill(id);
       const startedAtMs = performance.now();
       const replica = cluster.start(id);
-      await until('the replica serves', servingLimitMs, async () =>
+      await until('the replica serves', hangLimitMs, async () =>
         (await cluster.endpoint(id).isServing()) ? true : undefined,
       );
       const seconds = (performance.now() - startedAtMs) / 1000;
