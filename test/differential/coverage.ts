@@ -15,7 +15,7 @@ import {
 } from '../../gen/etcdserverpb/rpc.js';
 import { Event_EventType as EventType, type Event } from '../../gen/mvccpb/kv.js';
 import type { Exchange, Method, ResponseOf } from './calls.js';
-import { valuesOf } from './requests.js';
+import { valuesOf, type KnownState } from './requests.js';
 
 /** Named conditions, each of which a run must meet at least once. */
 type Cases<Arguments extends unknown[]> = Record<string, (...seen: Arguments) => boolean>;
@@ -98,7 +98,7 @@ for (const target of valuesOf(CompareTarget)) {
 
 type RequestOf<Name extends Method> = Extract<Exchange, { method: Name }>['request'];
 
-const responseCases: { [Name in Method]: Cases<[RequestOf<Name>, ResponseOf<Name>]> } = {
+const responseCases: { [Name in Method]: Cases<[RequestOf<Name>, ResponseOf<Name>, before: KnownState]> } = {
   range: rangeCases,
   put: putCases,
   txn: transactionCases,
@@ -109,7 +109,7 @@ const responseCases: { [Name in Method]: Cases<[RequestOf<Name>, ResponseOf<Name
   },
   compact: { physical: ({ physical }) => physical, 'not physical': ({ physical }) => !physical },
   leaseGrant: { 'a chosen id': ({ ID }) => ID !== 0n, 'no id': ({ ID }) => ID === 0n },
-  leaseRevoke: { 'a lease': () => true },
+  leaseRevoke: { 'several keys': ({ ID }, _, { kvs }) => kvs.filter(({ lease }) => lease === ID).length > 1 },
   leaseKeepAlive: {
     'a lease': (_, responses) => responses.some(({ TTL }) => TTL > 0n),
     'a missing lease': (_, responses) => responses.some(({ TTL }) => TTL === 0n),
@@ -194,9 +194,15 @@ export class Coverage {
     ...labelsOf('events', eventCases),
   ]);
 
-  addExchange({ method, request, response }: Exchange): void {
+  addExchange({ method, request, response }: Exchange, before: KnownState): void {
     if (typeof response !== 'string') {
-      this.#add(method, responseCases[method] as Cases<[unknown, unknown]>, request, response);
+      this.#add(
+        method,
+        responseCases[method] as Cases<[unknown, unknown, KnownState]>,
+        request,
+        response,
+        before,
+      );
       return;
     }
     for (const text of errors[method] ?? [])

@@ -64,19 +64,23 @@ export class Requests {
   call(): Call {
     return this.#weighted<Call>([
       [200, () => ({ method: 'put', request: this.#put() })],
-      [200, () => ({ method: 'range', request: this.#range() })],
+      [160, () => ({ method: 'range', request: this.#range() })],
+      [90, () => ({ method: 'range', request: this.#sortedRange() })],
       [40, () => ({ method: 'rangeStream', request: this.#range() })],
       [40, () => ({ method: 'deleteRange', request: this.#deletion() })],
-      [220, () => ({ method: 'txn', request: this.#transaction(0) })],
-      [160, () => ({ method: 'txn', request: this.#compareAndSwap() })],
-      [8, () => ({ method: 'txn', request: this.#longTransaction() })],
+      [200, () => ({ method: 'txn', request: this.#transaction(0) })],
+      [220, () => ({ method: 'txn', request: this.#compareAndSwap() })],
+      [16, () => ({ method: 'txn', request: this.#longTransaction() })],
       [20, () => ({ method: 'txn', request: this.#putAndDeletion() })],
       [4, () => ({ method: 'range', request: { ...this.#range(), key: noBytes } })],
       [4, () => ({ method: 'deleteRange', request: { ...this.#deletion(), key: noBytes } })],
-      [4, () => ({ method: 'put', request: put('a', 'x'.repeat(this.pick([1_600_000, 2_200_000]))) })],
+      [6, () => ({ method: 'put', request: put('a', 'x'.repeat(this.pick([1_600_000, 2_200_000]))) })],
       [40, () => ({ method: 'leaseGrant', request: { ID: this.#leaseId(), TTL: this.#ttlSeconds() } })],
-      [20, () => ({ method: 'leaseRevoke', request: { ID: this.#leaseId() } })],
-      [25, () => ({ method: 'leaseTimeToLive', request: { ID: this.#leaseId(), keys: this.chance(70) } })],
+      [20, () => ({ method: 'leaseRevoke', request: { ID: this.#busyLeaseId() } })],
+      [
+        25,
+        () => ({ method: 'leaseTimeToLive', request: { ID: this.#busyLeaseId(), keys: this.chance(70) } }),
+      ],
       [10, () => ({ method: 'leaseKeepAlive', request: this.#some(3, () => ({ ID: this.#leaseId() })) })],
       [10, () => ({ method: 'leaseLeases', request: {} })],
       [10, () => this.#refusedCompaction()],
@@ -161,6 +165,12 @@ export class Requests {
     return this.chance(8) ? 0n : this.pick(leaseIds);
   }
 
+  /** Prefers the oldest lease, so that it collects several keys. */
+  #busyLeaseId(): bigint {
+    const [oldest] = this.state.leases;
+    return oldest !== undefined && this.chance(65) ? oldest : this.#leaseId();
+  }
+
   #ttlSeconds(): bigint {
     if (this.chance(15)) return this.pick([ttlLimitSeconds, ttlLimitSeconds + 1n, largest]);
     return ttlUnitSeconds * (1n + this.#below(3));
@@ -168,12 +178,11 @@ export class Requests {
 
   #put(): PutRequest {
     const [ignoreValue, ignoreLease] = [this.chance(10), this.chance(10)];
-    const { leases } = this.state;
-    const lease = leases.size > 0 && this.chance(85) ? this.pick([...leases]) : this.#leaseId();
+    const lease = this.#busyLeaseId();
     return {
       ...{ key: this.#key(), prevKv: this.chance(35), ignoreValue, ignoreLease },
-      value: ignoreValue && this.chance(90) ? noBytes : this.pick(values),
-      lease: this.chance(ignoreLease ? 10 : 35) ? lease : 0n,
+      value: ignoreValue && this.chance(80) ? noBytes : this.pick(values),
+      lease: this.chance(ignoreLease ? 20 : 50) ? lease : 0n,
     };
   }
 
@@ -188,7 +197,7 @@ export class Requests {
       ...plain,
       limit: this.chance(40) ? this.pick([1n, 1n, 2n, 3n, 5n, -1n, largest]) : 0n,
       revision: this.chance(35) ? this.#revision() : 0n,
-      sortOrder: isSorted ? this.#enumValue(SortOrder) : SortOrder.NONE,
+      sortOrder: isSorted ? this.#enumValue(SortOrder, 3) : SortOrder.NONE,
       sortTarget: isSorted ? this.#enumValue(SortTarget) : SortTarget.KEY,
       ...{ serializable: this.chance(20), keysOnly: this.chance(20), countOnly: this.chance(10) },
       ...{ minModRevision: bound('modRevision'), maxModRevision: bound('modRevision') },
@@ -196,12 +205,25 @@ export class Requests {
     };
   }
 
+  /** All keys, so that there is something to sort and to filter. */
+  #sortedRange(): RangeRequest {
+    const bound = this.pick(['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision']);
+    return range('\0', '\0', {
+      sortOrder: this.#enumValue(SortOrder),
+      sortTarget: this.#enumValue(SortTarget),
+      keysOnly: this.chance(40),
+      [bound]: this.chance(40) ? this.#near('modRevision') : 0n,
+    });
+  }
+
   #deletion(): DeleteRangeRequest {
-    return { ...this.#keyRange(30), prevKv: this.chance(50) };
+    return { ...this.#keyRange(20), prevKv: this.chance(50) };
   }
 
   #compare(): Compare {
-    const keyRange = this.#keyRange(25);
+    const { kvs } = this.state;
+    const keyRange =
+      kvs.length > 0 && this.chance(50) ? { key: this.pick(kvs).key, rangeEnd: noBytes } : this.#keyRange(40);
     const target = this.#enumValue(CompareTarget);
     // An operand of another target counts as none.
     const operandTarget = this.chance(95) ? target : this.#enumValue(CompareTarget, 50);

@@ -8,7 +8,7 @@ import { startEtcd, startSynod, type Server } from './servers.js';
 import { Workload } from './workload.js';
 
 /** A run continues after this many rounds until every kind of request and error has occurred. */
-const minimumRounds = isExhaustive ? 150 : 25;
+const minimumRounds = isExhaustive ? 150 : 20;
 const roundLimit = 1000;
 
 describe('Synod and etcd', function () {

@@ -67,7 +67,7 @@ export class Workload {
     const state = this.#state;
     if (knownDifferences.some((difference) => difference.applies(call, state))) return;
     const exchange = await this.comparison.call(this.#member(), call);
-    this.coverage.addExchange(exchange);
+    this.coverage.addExchange(exchange, state);
     if (typeof exchange.response === 'string') return;
     if (call.method === 'compact') state.compactRevision = call.request.revision;
     if (call.method === 'leaseGrant' && call.request.ID !== 0n) state.leases.add(call.request.ID);
