@@ -6,6 +6,7 @@ import { startReplica, type Clerk, type RunningReplica, type StartReplicaOptions
 import type { Random } from '../../src/runtime/random.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { untilAllServe } from '../support/all-serve.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { CountedClerk } from './counted-clerk.js';
 import type { Observed } from './report.js';
 import { diskOptions, readOptions } from './variant.js';
@@ -71,6 +72,7 @@ export abstract class KeyValueCluster implements Observed {
     const clerk = new CountedClerk(
       {
         endpoints: targets.map((server) => this.endpoint(server)),
+        timeoutMs: hangLimitMs,
         ...(attemptTimeoutMs === undefined ? {} : { attemptTimeoutMs }),
       },
       () => (this.#operationCount += 1),

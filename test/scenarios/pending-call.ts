@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { eventually } from './wait-until.js';
 
 /** A running call whose state the test can read. */
 export class PendingCall<Value> {
@@ -9,17 +9,9 @@ export class PendingCall<Value> {
     call.then(settle, settle);
   }
 
-  /** @throws Error if the call takes longer than `limitMs`, or the error of the call */
-  async within(limitMs: number, name: string): Promise<Value> {
-    const over = new AbortController();
-    const overdue = sleep(limitMs, undefined, { signal: over.signal }).then(() => {
-      throw new Error(`${name} has not returned within ${limitMs} ms`);
-    });
-    try {
-      return await Promise.race([this.call, overdue]);
-    } finally {
-      over.abort();
-      overdue.catch(() => undefined);
-    }
+  /** @throws Error if the call hangs, or the error of the call */
+  async result(name: string): Promise<Value> {
+    await eventually(`${name} returns`, () => this.isSettled);
+    return this.call;
   }
 }

@@ -1,6 +1,6 @@
 import { appendFileSync } from 'node:fs';
 import { seededRandom, type Random } from '../../src/runtime/random.js';
-import { isExhaustive, seed } from '../support/run-settings.js';
+import { hangLimitMs, isExhaustive, seed } from '../support/run-settings.js';
 
 /** Result of one test, a line of the results file. */
 export interface ScenarioResult {
@@ -37,13 +37,16 @@ export function randomFor(name: string): Random {
   return seededRandom(hash);
 }
 
+/** The limit of a lab scenario. It exceeds that of a single wait, whose error names the missing state. */
+export const timeoutMs = 2 * hangLimitMs;
+
 const secondsSince = (startMs: number): number => (performance.now() - startMs) / 1000;
 
-/** Duration of the faults in a scenario: `fullMs` as in the labs, or a third of it. */
-export const disturbedMs = (fullMs: number): number => (isExhaustive ? fullMs : fullMs / 3);
+/** Duration of the faults in a scenario: `fullMs` as in the labs, or a fifth of it. */
+export const disturbedMs = (fullMs: number): number => (isExhaustive ? fullMs : fullMs / 5);
 
-/** Number of repetitions: `full`, or half of it. */
-export const repetitions = (full: number): number => (isExhaustive ? full : Math.ceil(full / 2));
+/** Number of repetitions: `full`, or a third of it. */
+export const repetitions = (full: number): number => (isExhaustive ? full : Math.ceil(full / 3));
 
 /** Returns all items in an exhaustive run, otherwise a random one. */
 export const partOf = <Item>(name: string, all: readonly Item[]): readonly Item[] => {

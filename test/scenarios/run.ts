@@ -13,9 +13,6 @@ const testDirectory = join(buildDirectory, 'test', 'scenarios');
 /** Suites whose files repeat their tests themselves, in a single run. */
 const suitesWithRounds: readonly string[] = ['durability'];
 
-/** Performance tests, which must not run beside other suites. */
-const filesAlone: readonly string[] = ['steady.test.js', 'election-timeouts.test.js'];
-
 /** Each folder with tests is a suite, except `harness`. */
 function findSuites(only: string, runCount: number, variant: string, engines: readonly string[]): Suite[] {
   const testsIn = (name: string) =>
@@ -30,14 +27,8 @@ function findSuites(only: string, runCount: number, variant: string, engines: re
     const own = testsIn(name);
     const pathOf = (file: string) => join(testDirectory, name, file);
     const partOf = (file: string) => `${name}-${file.replace(/(\.soak)?\.test\.js$/, '')}${variant}`;
-    if (!suitesWithRounds.includes(name)) {
-      const beside = own.filter((file) => !filesAlone.includes(file)).map(pathOf);
-      const alone = own.filter((file) => filesAlone.includes(file));
-      return [
-        { name: `${name}${variant}`, files: beside, isAlone: false },
-        ...alone.map((file) => ({ name: partOf(file), files: [pathOf(file)], isAlone: true })),
-      ];
-    }
+    if (!suitesWithRounds.includes(name))
+      return [{ name: `${name}${variant}`, files: own.map(pathOf), isAlone: false }];
     // Each engine gets its own process, because the duration of one run is limited.
     return engines.flatMap((engine) =>
       own.map((file) => ({

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { hangLimitMs } from '../support/run-settings.js';
 
 const pollMs = 5;
 
@@ -10,3 +11,7 @@ export async function waitUntil(what: string, limitMs: number, condition: () => 
     await sleep(pollMs);
   }
 }
+
+/** Waits for a state. The limit only guards against a hang. */
+export const eventually = (what: string, condition: () => boolean): Promise<void> =>
+  waitUntil(what, hangLimitMs, condition);

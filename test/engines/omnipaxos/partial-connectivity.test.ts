@@ -3,7 +3,7 @@ import { encodeCommand } from '../../../src/kv/command.js';
 import type { OmnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
 import { compareBallots, formatBallot, type Ballot } from '../../../src/replicated-log/ballot.js';
 import { majorityOf } from '../../../src/replicated-log/ids.js';
-import { isExhaustive, seed } from '../../scenarios/report.js';
+import { isExhaustive, seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 type Link = readonly [number, number];
@@ -71,15 +71,14 @@ const highestClaim = (cluster: SimulatedCluster): string => {
   );
 };
 
-/** Leaves only these links, and returns the election timeouts until a leader commits that no other replica replaces. */
-async function recoveryAfter(
-  cluster: SimulatedCluster,
-  links: readonly Link[],
-  leaderNode: number,
-): Promise<number> {
+/**
+ * Leaves only these links, with the leader at node 0. Returns the election timeouts until a leader commits that no other replica
+ * replaces.
+ */
+async function recoveryAfter(cluster: SimulatedCluster, links: readonly Link[]): Promise<number> {
   const { ids } = cluster;
   await cluster.until(() => ids.every((id) => statusOf(cluster, id)?.replica === cluster.proposer));
-  const shift = cluster.proposer - 1 - leaderNode + ids.length;
+  const shift = cluster.proposer - 1;
   const idOf = (node: number) => ((node + shift) % ids.length) + 1;
   for (const link of linksOf(ids.length)) {
     if (!links.some(([left, right]) => left === link[0] && right === link[1]))
@@ -108,30 +107,28 @@ async function recoveryAfter(
   return (committedAtMs - cutAtMs) / electionTimeoutMs;
 }
 
-/** One graph of five replicas in so many is tested. The seed selects which ones. */
-const graphsPerTested = isExhaustive ? 4 : 64;
+/** Returns one of `sliceCount` parts of all graphs. A leader at another node is the leader at node 0 of another graph. */
+const sliceOf = (replicaCount: number, sliceCount: number, slice: number): Link[][] =>
+  graphs(replicaCount).filter((_links, graph) => graph % sliceCount === slice);
 
 describe('OmniPaxos under partial connectivity', () => {
-  for (const replicaCount of [3, 5]) {
-    it(`elects one lasting leader in every graph of ${replicaCount} replicas, whichever replica led`, async () => {
-      const recoveries: number[] = [];
-      for (const [graph, links] of graphs(replicaCount).entries()) {
-        if (replicaCount > 3 && (graph + seed) % graphsPerTested !== 0) continue;
-        for (let leaderNode = 0; leaderNode < replicaCount; leaderNode += 1) {
-          const cluster = await startCluster(replicaCount, seed + recoveries.length);
-          const recovery = await recoveryAfter(cluster, links, leaderNode);
-          const name = `seed ${seed}, leader ${leaderNode}, links ${links.map((link) => link.join('-')).join(' ')}`;
-          expect(recovery, `${name}: election timeouts until a lasting leader commits`).to.be.at.most(
-            recoveryTimeouts,
-          );
-          recoveries.push(recovery);
+  for (const [replicaCount, sliceCount] of [
+    [3, 1],
+    [5, 31],
+  ] as const) {
+    for (let slice = 0; slice < sliceCount; slice += 1) {
+      if (!isExhaustive && slice !== seed % sliceCount) continue;
+      it(`elects one lasting leader in every graph of ${replicaCount} replicas, slice ${slice + 1} of ${sliceCount}`, async () => {
+        for (const [graph, links] of sliceOf(replicaCount, sliceCount, slice).entries()) {
+          const cluster = await startCluster(replicaCount, seed + graph * sliceCount + slice);
+          const name = `seed ${seed}, links ${links.map((link) => link.join('-')).join(' ')}`;
+          expect(
+            await recoveryAfter(cluster, links),
+            `${name}: election timeouts until a lasting leader commits`,
+          ).to.be.at.most(recoveryTimeouts);
         }
-      }
-      const mean = recoveries.reduce((sum, each) => sum + each, 0) / recoveries.length;
-      console.log(
-        `      ${recoveries.length} cuts; mean ${mean.toFixed(2)}, worst ${Math.max(...recoveries).toFixed(2)}`,
-      );
-    }).timeout(1_800_000);
+      });
+    }
   }
 
   it('deposes a leader at the end of a chain, which then reports its successor', async () => {

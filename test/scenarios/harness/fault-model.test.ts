@@ -2,12 +2,15 @@ import { status } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { seededRandom } from '../../../src/runtime/random.js';
+import { turns } from '../../support/fake-clock.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { FaultModel } from '../fault-model.js';
 import { LinkFaults } from '../link-faults.js';
 import { drawLoss } from '../receiver-faults.js';
+import { eventually } from '../wait-until.js';
 import { EchoService } from './echo-service.js';
 
-const timeoutMs = 2000;
+const timeoutMs = hangLimitMs;
 
 const codeOf = (attempt: Promise<string>): Promise<string> =>
   attempt.then(
@@ -109,11 +112,10 @@ describe('the fault model', () => {
     let open: () => void = () => undefined;
     service.gate = new Promise((resolve) => (open = resolve));
     const inFlight = echo('in flight', { timeoutMs });
-    while (service.executed.length === 0) await new Promise((resolve) => setTimeout(resolve, 1));
+    await eventually('the call is executed', () => service.executed.length > 0);
     faults.partition([0], [1, 2]);
-    const startMs = performance.now();
-    expect(await codeOf(echo('cut', { timeoutMs }))).to.equal('UNAVAILABLE');
-    expect(performance.now() - startMs).to.be.below(timeoutMs / 2);
+    // No timer and no socket is involved, so the call fails before the next turn of the event loop.
+    expect(await Promise.race([codeOf(echo('cut', { timeoutMs })), turns()])).to.equal('UNAVAILABLE');
     open();
     expect(await inFlight).to.equal('in flight');
     faults.heal();

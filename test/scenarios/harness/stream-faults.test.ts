@@ -1,10 +1,14 @@
+import { InterceptingCall } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { OmniPaxosPeerServiceService as definition } from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { exchangeCodec } from '../../../src/engines/omnipaxos/wire.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { filled, numbered, PeerStreams, sleep, untilTrue, type End } from '../../support/peer-streams.js';
+import { filled, numbered, PeerStreams, sleep, type End } from '../../support/peer-streams.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { FaultyStream } from '../faulty-stream.js';
 import { StreamFaults } from '../stream-faults.js';
+import { eventually } from '../wait-until.js';
 import { EchoService } from './echo-service.js';
 
 const bytesOf = (ends: readonly End[]): number =>
@@ -36,7 +40,7 @@ describe('the faults of links that keep streams open', () => {
       near.send(numbered(number), numbered(number + 1), numbered(number + 2));
       far.send(filled(1000));
     }
-    await untilTrue('all have come', () => near.frames.length === 34 && far.numbers.length === 100);
+    await eventually('all have come', () => near.frames.length === 34 && far.numbers.length === 100);
     expect(far.numbers).to.deep.equal(Array.from({ length: 100 }, (_, number) => number));
     expect(faults.sent(0, 1)).to.deep.equal({ messages: 100, bytes: bytesOf([far]) });
     expect(faults.sent(1, 0)).to.deep.equal({ messages: 34, bytes: bytesOf([near]) });
@@ -57,12 +61,12 @@ describe('the faults of links that keep streams open', () => {
       expect([near.ends, far.ends]).to.deep.equal([[], []]);
       cut();
       far.send(numbered(1));
-      await untilTrue('both ends are notified', () => near.ends.length + far.ends.length === 2);
+      await eventually('both ends are notified', () => near.ends.length + far.ends.length === 2);
       expect(near.end).to.deep.include({ code: 'UNAVAILABLE', message: 'the link is cut' });
       expect(near.frames).to.have.length(1);
       const refused = dial();
       expect(refused.ends).to.deep.equal([]);
-      await untilTrue('a new one fails', () => refused.ends.length === 1);
+      await eventually('a new one fails', () => refused.ends.length === 1);
       expect(refused.end.code).to.equal('UNAVAILABLE');
       faults.link(0, 1);
       await connected();
@@ -76,7 +80,7 @@ describe('the faults of links that keep streams open', () => {
       near.send(numbered(number));
       far.send(numbered(number));
       const isSent = () => [faults.sent(0, 1), faults.sent(1, 0)].every(({ messages }) => messages > number);
-      await untilTrue('both are on the link', isSent);
+      await eventually('both are on the link', isSent);
     };
     faults.cut(1, 0);
     await exchange(1);
@@ -89,7 +93,7 @@ describe('the faults of links that keep streams open', () => {
     await exchange(4);
     faults.heal();
     await exchange(5);
-    await untilTrue('the last has come', () => far.numbers.includes(5) && near.numbers.includes(5));
+    await eventually('the last has come', () => far.numbers.includes(5) && near.numbers.includes(5));
     expect(far.numbers).to.deep.equal([0, 2, 4, 5]);
     expect(near.numbers).to.deep.equal([0, 2, 3, 5]);
     expect([near.ends, far.ends]).to.deep.equal([[], []]);
@@ -111,7 +115,7 @@ describe('the faults of links that keep streams open', () => {
     faults.unreliable = false;
     faults.heal();
     near.send(numbered(2));
-    await untilTrue('the link carries', () => far.numbers.includes(2));
+    await eventually('the link carries', () => far.numbers.includes(2));
     return far.numbers;
   };
   const nothing = () => undefined;
@@ -134,7 +138,7 @@ describe('the faults of links that keep streams open', () => {
     await sleep(40);
     faults.heal();
     near.send(numbered(2));
-    await untilTrue('it carries', () => streams.accepted[0]?.numbers.length === 1);
+    await eventually('it carries', () => streams.accepted[0]?.numbers.length === 1);
     expect(streams.accepted[0]!.numbers).to.deep.equal([2]);
     expect(near.ends).to.deep.equal([]);
   });
@@ -149,7 +153,7 @@ describe('the faults of links that keep streams open', () => {
       await sleep(50);
       expect(other.ends).to.deep.equal([]);
       faults.heal();
-      await untilTrue('the other end is notified', () => other.ends.length === 1);
+      await eventually('the other end is notified', () => other.ends.length === 1);
       expect(ending.ends).to.deep.equal([]);
     });
   }
@@ -164,14 +168,14 @@ describe('the faults of links that keep streams open', () => {
       near.onFrame = far.onFrame = () => delaysMs.push(performance.now() - sentMs);
       const load = async (end: End, isSent: () => boolean) => {
         for (let number = 1; number <= 400; number += 2) end.send(numbered(number), numbered(number + 1));
-        await untilTrue('all are sent', isSent);
+        await eventually('all are sent', isSent);
       };
       if (isAnswered) await load(far, () => faults.sent(1, 0).messages === 401);
       await load(near, () => faults.sent(0, 1).messages === 401);
       faults.unreliable = false;
       for (const end of [near, far]) end.send(numbered(401));
       const isOver = () => near.numbers.at(-1) === 401 && far.numbers.at(-1) === 401;
-      await untilTrue('all have come', isOver);
+      await eventually('all have come', isOver);
       expect(Math.max(...delaysMs)).to.be.above(20);
       return { there: far.numbers, back: near.numbers };
     };
@@ -188,12 +192,29 @@ describe('the faults of links that keep streams open', () => {
   });
 
   it('do not hold a frame back for the delays of those before it', async () => {
-    const { near, far } = await connected();
-    faults.unreliable = true;
-    const startMs = performance.now();
-    for (let number = 1; number <= 300; number += 1) near.send(numbered(number));
-    await untilTrue('nine tenths are there', () => far.numbers.length > 240);
-    expect(performance.now() - startMs).to.be.below(1000);
+    const [frameCount, delayMs] = [300, 20];
+    let delivered = 0;
+    const inner = new InterceptingCall({
+      sendMessageWithContext: ({ callback }) => {
+        delivered += 1;
+        callback?.();
+      },
+      start: nothing,
+      sendMessage: nothing,
+      startRead: nothing,
+      halfClose: nothing,
+      cancelWithStatus: nothing,
+      getPeer: () => 'none',
+      getAuthContext: () => null,
+    });
+    const link = { isOpen: () => true, meet: (left: Buffer) => ({ left, delayMs }) };
+    const { call } = new FaultyStream(inner, link, link, nothing);
+    for (let frame = 0; frame < frameCount; frame += 1)
+      await new Promise((callback) => call.sendMessageWithContext({ callback }, Buffer.alloc(1)));
+    expect(delivered, 'frames delivered before the last one is sent').to.equal(0);
+    // Timers fire in the order of their times, however late they are.
+    await sleep(3 * delayMs);
+    expect(delivered).to.equal(frameCount);
   });
 
   describe('by which links they cut', () => {
@@ -233,7 +254,7 @@ describe('the faults of links that keep streams open', () => {
   it('count a unary call as two messages, and cut and lose it whole', async () => {
     const service = await EchoService.start();
     const { echo } = service.connect(faults.interceptor(0, 1));
-    const codeOf = (text: string, timeoutMs = 2000): Promise<string> =>
+    const codeOf = (text: string, timeoutMs = hangLimitMs): Promise<string> =>
       echo(text, { timeoutMs }).then(
         () => 'OK',
         (error: unknown) => (error instanceof CallError ? error.code : String(error)),

@@ -2,12 +2,11 @@ import { expect } from 'chai';
 import type { Clerk } from '../../../src/index.js';
 import { chainedHash } from '../../support/reference-fnv.js';
 import { heads, ownStream, randomNumeral } from '../random-choices.js';
-import { randomFor, scenario } from '../report.js';
+import { randomFor, repetitions, scenario, timeoutMs } from '../report.js';
 import { expectSameValue, expectValue, KvpaxosCluster } from './cluster.js';
 
 const suite = 'kvpaxos';
-const timeoutMs = 120_000;
-const rounds = 20;
+const rounds = repetitions(20);
 const clientsPerRound = 30;
 
 /** Expects that a write through one server is visible through all others at once. */

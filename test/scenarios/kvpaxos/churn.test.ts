@@ -2,11 +2,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../../src/runtime/random.js';
 import { chainForms, type ChainForm } from '../chain-form.js';
 import { heads, ownStream, randomNumeral, shuffled } from '../random-choices.js';
-import { disturbedMs, scenario } from '../report.js';
+import { disturbedMs, scenario, timeoutMs } from '../report.js';
 import { expectValue, KvpaxosCluster } from './cluster.js';
 
 const suite = 'kvpaxos';
-const timeoutMs = 240_000;
 /** Short, so that clerks retry writes at another server while the first attempt is in flight. */
 const attemptTimeoutMs = 1000;
 const churnMs = disturbedMs(20_000);

@@ -1,14 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../../src/runtime/random.js';
 import { heads, ownStream, randomNumeral } from '../random-choices.js';
-import { repetitions, scenario } from '../report.js';
+import { disturbedMs, repetitions, scenario, timeoutMs } from '../report.js';
 import { expectValue, KvpaxosCluster } from './cluster.js';
 
 const suite = 'kvpaxos';
-const timeoutMs = 120_000;
 const rounds = repetitions(5);
 const clientCount = 10;
-const undisturbedMs = 3000;
+const undisturbedMs = disturbedMs(3000);
 
 /** Writes and reads its own key through servers 0 and 1 at random while `isRunning`. */
 async function client(

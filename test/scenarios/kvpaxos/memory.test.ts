@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../../src/runtime/random.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 import { settledHeapBytes } from '../heap.js';
-import { scenario } from '../report.js';
+import { scenario, timeoutMs } from '../report.js';
 import { expectValue, KvpaxosCluster } from './cluster.js';
 
 const suite = 'kvpaxos';
-const timeoutMs = 120_000;
 const serverCount = 3;
 const passes = 2;
 const keys = 10;
@@ -47,11 +47,12 @@ describe('kvpaxos', () => {
           await expectValue(clerk, 'a', 'aa');
         }
       }
-      await sleep(1000);
-      const grownBytes = (await settledHeapBytes()) - emptyBytes;
+      const grownBytes = await until('the servers free the log', hangLimitMs, async () => {
+        const bytes = (await settledHeapBytes()) - emptyBytes;
+        return bytes <= allowedGrowthBytes ? bytes : undefined;
+      });
       console.log(`  grew by ${(grownBytes / 1e6).toFixed(1)} MB`);
       expect(grownBytes, 'the servers hold the values').to.be.at.least(allowedGrowthBytes / 4);
-      expect(grownBytes, 'and not the log').to.be.at.most(allowedGrowthBytes);
     }),
   );
 });

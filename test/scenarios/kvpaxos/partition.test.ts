@@ -2,15 +2,11 @@ import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Clerk } from '../../../src/index.js';
 import { PendingCall } from '../pending-call.js';
-import { randomFor, scenario } from '../report.js';
+import { disturbedMs, randomFor, scenario, timeoutMs } from '../report.js';
 import { expectValue, KvpaxosCluster } from './cluster.js';
 
 const suite = 'kvpaxos';
-const timeoutMs = 60_000;
-const minorityWaitMs = 1000;
-/** Time limits for blocked calls after their server has rejoined a majority. */
-const putAfterHealMs = 3000;
-const getAfterHealMs = 10_000;
+const minorityWaitMs = disturbedMs(1000);
 
 /** The tests share one cluster and depend on their order. */
 describe('kvpaxos', () => {
@@ -55,13 +51,13 @@ describe('kvpaxos', () => {
     scenario(suite, 'Completion after heal', timeoutMs, async ({ observe }) => {
       observe(cluster);
       cluster.faults.partition([0, 2, 3, 4], [1]);
-      await stuckPut.within(putAfterHealMs, 'the Put of the healed server');
+      await stuckPut.result('the Put of the healed server');
       expect(stuckGet.isSettled, 'the Get in the minority has returned').to.equal(false);
       await expectValue(each[4]!, '1', '15');
       await expectValue(each[0]!, '1', '15');
       cluster.faults.partition([0, 1, 2], [3, 4]);
       // The Get ran during all these writes, so any of their values is linearizable.
-      const read = await stuckGet.within(getAfterHealMs, 'the Get of the healed server');
+      const read = await stuckGet.result('the Get of the healed server');
       expect(read).to.be.oneOf(['14', '15', '16']);
       await expectValue(each[1]!, '1', '15');
     });

@@ -3,17 +3,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Clerk } from '../../../src/index.js';
 import { chainForms } from '../chain-form.js';
 import { heads, ownStream, randomNumeral, shuffled } from '../random-choices.js';
-import { randomFor, scenario } from '../report.js';
+import { randomFor, repetitions, scenario, timeoutMs } from '../report.js';
 import { expectAllTags, tag } from '../tags.js';
 import { expectSameValue, expectValue, KvpaxosCluster } from './cluster.js';
 
 const suite = 'kvpaxos';
-const timeoutMs = 120_000;
 /** Short, so that clerks retry writes at another server while the first attempt is in flight. */
 const attemptTimeoutMs = 1000;
-const chainRounds = 6;
+const chainRounds = repetitions(6);
 const chainClients = 5;
-const rounds = 20;
+const rounds = repetitions(20);
 const clientsPerRound = 15;
 const appendClients = 5;
 const appendsPerClient = 5;

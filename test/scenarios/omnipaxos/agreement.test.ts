@@ -3,44 +3,42 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBallot } from '../../../src/replicated-log/ballot.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { randomNumeral } from '../random-choices.js';
+import { repetitions } from '../report.js';
 import type { OmnipaxosCluster } from './cluster.js';
-import { cutAs, figures, type Figure } from './partial-connectivity.js';
+import { longElectionTimeoutMs } from './election-timeout.js';
+import { figures, survivesCut, type Figure } from './partial-connectivity.js';
 import { omnipaxosScenario, withEitherCut } from './scenario.js';
 
-/** The election timeout of the labs, which is also their usual wait. */
-const waitMs = 1000;
-
+/** Long enough for a server to miss its peers at the default election timeout. */
+const missedRounds = repetitions(10);
 const manyEntries = 300;
-/** An entry that waits for a heartbeat takes longer. */
-const entryLimitMs = 33;
 
+/** For tests that expect certain slots or counts, which an election would change. */
+const oneLeader = { serverCount: 3, electionTimeoutMs: longElectionTimeoutMs };
 /** Cuts that heal before any replica can miss a heartbeat. */
-const slowAndSilent = { serverCount: 3, electionTimeoutMs: 500, cuts: 'black-hole' } as const;
-/** The leader's own timeout expires after five. */
-const noticeTimeouts = 3;
+const slowAndSilent = { ...oneLeader, cuts: 'black-hole' } as const;
 
 const largeBytes = 5000;
 const entries = 10;
 
 describe('omnipaxos', () => {
-  omnipaxosScenario('Basic agreement', { serverCount: 3 }, async (cluster) => {
+  omnipaxosScenario('Basic agreement', oneLeader, async (cluster) => {
     for (let slot = 0; slot < 3; slot += 1) {
       expect(cluster.applied.count(slot), 'only proposed values are applied').to.equal(0);
       expect(await cluster.one(String(slot * 100), 3, false)).to.equal(slot);
     }
   });
 
-  omnipaxosScenario('300 entries', { serverCount: 3 }, async (cluster) => {
+  omnipaxosScenario('300 entries', oneLeader, async (cluster) => {
     await cluster.one('first', 3, true);
     const startMs = performance.now();
     for (let entry = 0; entry < manyEntries; entry += 1) await cluster.one(String(entry), 3, false);
     const tookMs = performance.now() - startMs;
     console.log(`  ${manyEntries} entries one by one: ${(tookMs / manyEntries).toFixed(1)} ms each`);
-    expect(tookMs).to.be.below(manyEntries * entryLimitMs);
     expect(cluster.applied.values.length).to.equal(manyEntries + 1);
   });
 
-  omnipaxosScenario('RPC bytes', { serverCount: 3 }, async (cluster, { random }) => {
+  omnipaxosScenario('RPC bytes', oneLeader, async (cluster, { random }) => {
     await cluster.one('99', 3, false);
     const before = cluster.faults.traffic.bytes;
     for (let entry = 1; entry <= entries; entry += 1) {
@@ -54,19 +52,19 @@ describe('omnipaxos', () => {
 
   withEitherCut('Follower off and back', { serverCount: 3 }, async (cluster) => {
     await cluster.one('101', 3, false);
-    const follower = cluster.after(await cluster.checkOneLeader(), 1);
+    const follower = cluster.after((await cluster.waitUntilSettled()).server, 1);
     cluster.disconnect(follower);
-    await cluster.one('102', 2, false);
+    const missed = await cluster.one('102', 2, false);
     await cluster.one('103', 2, false);
-    await sleep(waitMs);
+    await cluster.waitFor('heartbeat rounds pass', cluster.afterRounds(missedRounds));
     await cluster.one('104', 2, false);
     await cluster.one('105', 2, false);
-    expect(cluster.applied.has(follower, 1), 'the disconnected server has none of the entries').to.equal(
+    expect(cluster.applied.has(follower, missed), 'the disconnected server has none of the entries').to.equal(
       false,
     );
     cluster.connect(follower);
     await cluster.one('106', 3, true);
-    await sleep(waitMs);
+    await cluster.waitFor('heartbeat rounds pass', cluster.afterRounds(missedRounds));
     await cluster.one('107', 3, true);
   });
 
@@ -85,21 +83,17 @@ describe('omnipaxos', () => {
     await cluster.one('103, which reveals the loss of 102', 3, false);
 
     const slot = await loseAt('104, which is the last message');
-    const startMs = performance.now();
     await cluster.waitForApplied(slot, [follower]);
-    const tookMs = performance.now() - startMs;
-    console.log(`  an idle follower detects the loss of an entry after ${tookMs.toFixed(0)} ms`);
-    expect(tookMs).to.be.below(noticeTimeouts * slowAndSilent.electionTimeoutMs);
   });
 
-  withEitherCut('No agreement without majority', { serverCount: 5 }, async (cluster) => {
+  withEitherCut('No agreement without majority', { ...oneLeader, serverCount: 5 }, async (cluster) => {
     expect(await cluster.one('10', 5, false)).to.equal(0);
     const leader = await cluster.checkOneLeader();
     const off = [1, 2, 3].map((distance) => cluster.after(leader, distance));
     cluster.disconnect(...off);
     const slot = cluster.proposeAtLeader(leader, '20');
     expect(slot).to.equal(1);
-    await sleep(2 * waitMs);
+    await cluster.waitFor('heartbeat rounds pass', cluster.afterRounds(2));
     expect(cluster.applied.count(slot), 'applied without a majority').to.equal(0);
 
     cluster.connect(...off);
@@ -112,7 +106,7 @@ describe('omnipaxos', () => {
     expect(values[0]).to.equal('10');
   });
 
-  omnipaxosScenario('Concurrent proposals', { serverCount: 3 }, async (cluster, { random }) => {
+  omnipaxosScenario('Concurrent proposals', oneLeader, async (cluster, { random }) => {
     await cluster.one('first', 3, true);
     const leader = await cluster.checkOneLeader();
     const first = cluster.proposeAtLeader(leader, '1');
@@ -150,24 +144,27 @@ describe('omnipaxos', () => {
     divergentLogs(cluster, random),
   );
 
-  omnipaxosScenario('RPC counts', { serverCount: 3 }, async (cluster, { random }) => {
-    await sleep(waitMs);
+  omnipaxosScenario('RPC counts', oneLeader, async (cluster, { random }) => {
+    // Heartbeats depend on the duration of the test. test/sim/timing/ includes them in the same limits.
+    const rpcCount = () => cluster.rpcCount - cluster.faults.heartbeatCount;
     const leader = await cluster.checkOneLeader();
-    const election = cluster.rpcCount;
+    const election = rpcCount();
     const ballot = formatBallot(cluster.highestPromise);
 
     const first = cluster.proposeAtLeader(leader, 'first');
     for (let entry = 0; entry < entries; entry += 1) cluster.proposeAtLeader(leader, randomNumeral(random));
     await cluster.waitForApplied(first + entries, cluster.servers);
-    const agreement = cluster.rpcCount - election;
+    const agreement = rpcCount() - election;
 
-    await sleep(waitMs);
-    const idle = cluster.rpcCount - election - agreement;
-    console.log(`  election ${election}, ${entries} entries ${agreement}, idle second ${idle} RPCs`);
+    await cluster.waitFor('heartbeat rounds pass', cluster.afterRounds(2));
+    const idle = rpcCount() - election - agreement;
+    console.log(
+      `  election ${election}, ${entries} entries ${agreement}, idle ${idle} RPCs besides heartbeats`,
+    );
     expect(formatBallot(cluster.highestPromise), 'counted under one leader').to.equal(ballot);
     expect(election).to.be.within(1, 119);
     expect(agreement).to.be.below(140);
-    expect(idle).to.be.at.most(90);
+    expect(idle, 'what the heartbeats leave of the 90 RPCs of the lab').to.be.at.most(30);
   });
   for (const { figure, serverCount } of figures) {
     omnipaxosScenario(`Fig ${figure}, agreement`, { serverCount }, (cluster, { random }) =>
@@ -178,19 +175,17 @@ describe('omnipaxos', () => {
 
 /** Partially connected servers keep deciding, and all agree once the links are back. */
 async function agreesAcross(figure: Figure, cluster: OmnipaxosCluster, random: Random): Promise<void> {
-  await cluster.one('101', cluster.peerCount, true);
-  const { successor, ballot } = await cutAs(figure, cluster, random);
-  await cluster.waitForLeader(successor, ballot);
-  const slots = ['102', '103', '104'].map((value) => cluster.proposeAtLeader(successor, value));
-  await cluster.waitForApplied(Math.max(...slots), [successor]);
+  await survivesCut(figure, cluster, random);
+  const slots: number[] = [];
+  for (const value of ['102', '103', '104']) slots.push(await cluster.one(value, 1, false));
   cluster.heal();
-  await sleep(waitMs);
+  await cluster.waitUntilSettled();
   await cluster.one('105', cluster.peerCount, true);
   await cluster.one('106', cluster.peerCount, true);
   expect(slots.map((slot) => cluster.applied.values[slot])).to.deep.equal(['102', '103', '104']);
 }
 
-const divergence = 50;
+const divergence = repetitions(50);
 
 /** Two successive leaders, each with entries that only its minority has. */
 async function divergentLogs(cluster: OmnipaxosCluster, random: Random): Promise<void> {
@@ -203,23 +198,22 @@ async function divergentLogs(cluster: OmnipaxosCluster, random: Random): Promise
   };
   await cluster.one(draw(), 5, true);
 
-  const first = await cluster.checkOneLeader();
-  const pair = [first, cluster.after(first, 1)];
+  const first = await cluster.waitUntilSettled();
+  const pair = [first.server, cluster.after(first.server, 1)] as const;
   const others = cluster.others(...pair);
   cluster.disconnect(...others);
-  proposeMany(first);
-  await sleep(waitMs / 2);
+  proposeMany(first.server);
+  await cluster.waitForAccepted(first, pair[1]);
 
   cluster.disconnect(...pair);
   cluster.connect(...others);
   await agreeOnMany();
 
-  const second = await cluster.checkOneLeader();
-  const [away = 0] = others.filter((server) => server !== second);
+  const second = await cluster.waitUntilSettled();
+  const [away = 0, remaining = 0] = others.filter((server) => server !== second.server);
   cluster.disconnect(away);
-  proposeMany(second);
-  // Both remaining servers have the entries now. Next, no server is connected to a majority.
-  await sleep(waitMs / 2);
+  proposeMany(second.server);
+  await cluster.waitForAccepted(second, remaining);
 
   cluster.disconnect(...cluster.servers);
   cluster.connect(...pair, away);

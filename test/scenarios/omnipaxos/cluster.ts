@@ -1,7 +1,6 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   makeOmnipaxosPeer,
   type OmnipaxosPeer,
@@ -10,13 +9,15 @@ import {
 } from '../../../src/index.js';
 import { compareBallots, formatBallot, type Ballot } from '../../../src/replicated-log/ballot.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { defaultElectionTimeoutMs } from '../../../src/server/defaults.js';
 import { AppliedLogs } from '../applied-logs.js';
 import type { CutMode } from '../link-faults.js';
 import { heads } from '../random-choices.js';
-import type { Observed } from '../report.js';
+import { repetitions, type Observed } from '../report.js';
 import { StreamFaults } from '../stream-faults.js';
 import { diskOptions } from '../variant.js';
-import { waitUntil } from '../wait-until.js';
+import { eventually } from '../wait-until.js';
+import { isLate } from './election-timeout.js';
 
 export interface OmnipaxosClusterOptions {
   /** Number of servers, which are numbered from 0. */
@@ -36,16 +37,6 @@ export interface Claim {
   readonly server: number;
   readonly ballot: Ballot;
 }
-
-/** The default of the library. */
-export const defaultElectionTimeoutMs = 100;
-
-/** The labs check for a leader ten times, at intervals of at least one second. Here the checks are continuous. */
-const leaderLimitMs = 10_500;
-const leaderSoonMs = 2000;
-const oneLimitMs = 10_000;
-const oneTryMs = 2000;
-const pollMs = 5;
 
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
@@ -107,6 +98,13 @@ export class OmnipaxosCluster implements Observed {
   /** Number of proposals made, and of leaders and agreements awaited. */
   get operationCount(): number {
     return this.#operationCount;
+  }
+
+  /** Whether the machine may have caused an election. */
+  get wasLate(): boolean {
+    return [...this.#running.values()].some(({ peer: { lateness } }) =>
+      isLate({ ...lateness, lateHeartbeats: lateness.heartbeats }),
+    );
   }
 
   /** The numbers of all servers. */
@@ -223,7 +221,7 @@ export class OmnipaxosCluster implements Observed {
   async checkOneLeader(): Promise<number> {
     this.#operationCount += 1;
     let leader: number | undefined;
-    await this.#wait('a connected server leads', leaderLimitMs, () => {
+    await this.waitFor('a connected server leads', () => {
       leader = this.leaders[0]?.server;
       return leader !== undefined;
     });
@@ -231,14 +229,18 @@ export class OmnipaxosCluster implements Observed {
     return leader;
   }
 
-  /** Waits until all connected servers have promised the leader's ballot, and returns the leader. */
+  /** Waits until all connected servers are synchronized under the leader's ballot, and returns the leader. */
   async waitUntilSettled(): Promise<Claim> {
     this.#operationCount += 1;
     let settled: Claim | undefined;
-    await this.#wait('the connected servers follow one leader', leaderLimitMs, () => {
+    await this.waitFor('the connected servers follow one leader', () => {
       const [leader] = this.leaders;
-      const follow = (server: number) =>
-        compareBallots(this.peer(server).core.log.promised, leader?.ballot) === 0;
+      const follow = (server: number) => {
+        const { log, phase } = this.peer(server).core;
+        return (
+          compareBallots(log.promised, leader?.ballot) === 0 && ['leading', 'following'].includes(phase.kind)
+        );
+      };
       settled = this.others(...this.#disconnected).every(follow) ? leader : undefined;
       return settled !== undefined;
     });
@@ -246,49 +248,64 @@ export class OmnipaxosCluster implements Observed {
     return settled;
   }
 
-  /** Waits until this server leads under a ballot above `above`. The labs allow two seconds. */
-  async waitForLeader(server: number, above: Ballot): Promise<void> {
-    this.#operationCount += 1;
-    const what = `server ${server} leads under a ballot above ${formatBallot(above)}`;
-    await this.#wait(what, leaderSoonMs, () => this.leads(server, above));
+  /** Returns a condition that holds once every running server has ended `count` more heartbeat rounds. */
+  afterRounds(count: number): () => boolean {
+    const goals = [...this.#running.values()].map(({ peer }) => ({
+      peer,
+      round: peer.core.election.round + count,
+    }));
+    return () => goals.every(({ peer, round }) => peer.core.election.round >= round);
   }
 
-  /** Whether this server leads under the highest ballot of all leaders, which exceeds `above`. */
-  leads(server: number, above: Ballot): boolean {
-    const [leader] = this.leaders;
-    return leader?.server === server && compareBallots(leader.ballot, above) > 0;
+  /** Waits until no server, connected or not, considers itself the leader, and checks that none does for some rounds. */
+  async checkNoLeader(): Promise<void> {
+    await this.waitFor('no server leads', () => this.#leadersAmong(this.servers).length === 0);
+    const isOver = this.afterRounds(repetitions(10));
+    await this.waitFor('heartbeat rounds pass', () => {
+      const [leader] = this.#leadersAmong(this.servers);
+      if (leader !== undefined) throw new Error(`server ${leader.server} leads without a majority`);
+      return isOver();
+    });
   }
 
-  /** @throws Error if any server, connected or not, considers itself the leader */
-  checkNoLeader(): void {
-    const [leader] = this.#leadersAmong(this.servers);
-    if (leader !== undefined) throw new Error(`server ${leader.server} leads without a majority`);
+  /** Waits until a follower has accepted all entries of a leader, unless an election intervenes. */
+  async waitForAccepted({ server, ballot }: Claim, follower: number): Promise<void> {
+    await this.waitFor(
+      `server ${follower} accepts the entries of server ${server}`,
+      () =>
+        this.peer(follower).acceptedEnd === this.peer(server).acceptedEnd ||
+        compareBallots(this.highestPromise, ballot) > 0,
+    );
   }
 
   /** Waits until these servers have applied a slot. */
   async waitForApplied(slot: number, servers: readonly number[]): Promise<void> {
     this.#operationCount += 1;
     const what = `slot ${slot} is applied by servers ${servers.join(', ')}`;
-    await this.#wait(what, oneLimitMs, () => servers.every((server) => this.applied.has(server, slot)));
+    await this.waitFor(what, () => servers.every((server) => this.applied.has(server, slot)));
   }
 
   /**
-   * Reaches agreement on a value. Proposes it at a connected leader, and again after two seconds if `retry` is set.
-   * Returns the slot at which at least `expectedServers` have applied it.
+   * Reaches agreement on a value. Proposes it at the connected leader, and again after each election. Returns the slot at which
+   * at least `expectedServers` have applied it.
+   * @param retry whether the test expects an election
    */
   async one(value: string, expectedServers: number, retry: boolean): Promise<number> {
     this.#operationCount += 1;
-    const endMs = performance.now() + oneLimitMs;
-    for (let attempt = 0; performance.now() < endMs; attempt += 1) {
-      const slot = this.#proposeAnywhere(value, attempt);
-      if (slot === undefined) {
-        await sleep(pollMs);
-        continue;
-      }
-      if (await this.#isAppliedSoon(slot, value, expectedServers)) return slot;
-      if (!retry) break;
-    }
-    throw new Error(`"${value}" was not applied by ${expectedServers} servers; ${this.#describeServers()}`);
+    let proposed: { readonly slot: number; readonly ballot: Ballot } | undefined;
+    let proposals = 0;
+    await this.waitFor(`"${value}" is applied by ${expectedServers} servers`, () => {
+      if (proposed !== undefined && this.applied.values[proposed.slot] === value)
+        return this.applied.count(proposed.slot) >= expectedServers;
+      const [leader] = this.leaders;
+      if (leader === undefined || compareBallots(leader.ballot, proposed?.ballot) === 0) return false;
+      const outcome = this.propose(leader.server, value);
+      if (outcome.kind === 'proposed') [proposed, proposals] = [outcome, proposals + 1];
+      return false;
+    });
+    if (proposed === undefined || (proposals > 1 && !retry && !this.wasLate))
+      throw new Error(`"${value}" needed ${proposals} proposals; ${this.#describeServers()}`);
+    return proposed.slot;
   }
 
   /** @throws the first error of any server, or a disagreement between servers */
@@ -301,40 +318,14 @@ export class OmnipaxosCluster implements Observed {
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  /** Proposes at the first connected server that accepts the value, starting with a different one each time. */
-  #proposeAnywhere(value: string, attempt: number): number | undefined {
-    for (const distance of this.servers) {
-      const server = this.after(attempt, distance);
-      if (!this.isUp(server) || this.#disconnected.has(server)) continue;
-      const outcome = this.propose(server, value);
-      if (outcome.kind === 'proposed') return outcome.slot;
-    }
-    return undefined;
-  }
-
-  async #isAppliedSoon(slot: number, value: string, expectedServers: number): Promise<boolean> {
-    const endMs = performance.now() + oneTryMs;
-    while (performance.now() < endMs) {
+  /** Waits for a condition. Fails at once when a server has failed. Errors include the state of all servers. */
+  async waitFor(what: string, condition: () => boolean): Promise<void> {
+    await eventually(what, () => {
       this.check();
-      if (this.applied.count(slot) >= expectedServers) return this.applied.values[slot] === value;
-      await sleep(pollMs);
-    }
-    return false;
-  }
-
-  /** Waits for a condition. Fails at once when a server has failed, and on timeout with the state of all servers. */
-  async #wait(what: string, limitMs: number, condition: () => boolean): Promise<void> {
-    let standing = '';
-    const looked = waitUntil(what, limitMs, () => {
-      this.check();
-      if (condition()) return true;
-      standing = this.#describeServers();
-      return false;
-    });
-    await looked.catch((error: unknown) => {
-      throw new Error(`${error instanceof Error ? error.message : String(error)}; ${standing}`, {
-        cause: error,
-      });
+      return condition();
+    }).catch((error: unknown) => {
+      const message = error instanceof Error ? error.message : String(error);
+      throw new Error(`${message}; ${this.#describeServers()}`, { cause: error });
     });
   }
 

@@ -5,9 +5,9 @@ describe('omnipaxos', () => {
   for (const { figure, serverCount } of figures) {
     for (const electionTimeoutMs of [50, 500]) {
       const title = `Fig ${figure}, election timeout ${electionTimeoutMs} ms`;
-      omnipaxosScenario(title, { serverCount, electionTimeoutMs }, (cluster, given) =>
-        survivesCut(figure, cluster, given),
-      );
+      omnipaxosScenario(title, { serverCount, electionTimeoutMs }, async (cluster, { random }) => {
+        await survivesCut(figure, cluster, random);
+      });
     }
   }
 });

@@ -1,13 +1,12 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBallot } from '../../../src/replicated-log/ballot.js';
+import { isExhaustive } from '../../support/run-settings.js';
 import { shuffled } from '../random-choices.js';
+import { repetitions } from '../report.js';
 import type { OmnipaxosCluster } from './cluster.js';
+import { longElectionTimeoutMs } from './election-timeout.js';
 import { figures, survivesCut } from './partial-connectivity.js';
 import { omnipaxosScenario, withEitherCut } from './scenario.js';
-
-const settleMs = 50;
-const stableMs = 2000;
 
 /** The distinct ballots that the servers have promised. */
 const ballotsOf = (cluster: OmnipaxosCluster): string[] => [
@@ -15,16 +14,16 @@ const ballotsOf = (cluster: OmnipaxosCluster): string[] => [
 ];
 
 describe('omnipaxos', () => {
-  omnipaxosScenario('Initial election', { serverCount: 3 }, async (cluster) => {
-    const leader = await cluster.checkOneLeader();
-    await sleep(settleMs);
-    const [ballot] = ballotsOf(cluster);
-    expect(ballotsOf(cluster), 'ballots').to.deep.equal([ballot]);
-    expect(ballot).not.to.equal('');
-    await sleep(stableMs);
-    expect(ballotsOf(cluster), 'ballots').to.deep.equal([ballot]);
-    expect(await cluster.checkOneLeader()).to.equal(leader);
-  });
+  omnipaxosScenario(
+    'Initial election',
+    { serverCount: 3, electionTimeoutMs: longElectionTimeoutMs },
+    async (cluster) => {
+      const { server: leader, ballot } = await cluster.waitUntilSettled();
+      await cluster.waitFor('heartbeat rounds pass', cluster.afterRounds(isExhaustive ? 5 : 2));
+      expect(ballotsOf(cluster), 'ballots').to.deep.equal([formatBallot(ballot)]);
+      expect(await cluster.checkOneLeader()).to.equal(leader);
+    },
+  );
 
   withEitherCut('Re-election', { serverCount: 3 }, async (cluster) => {
     const first = await cluster.checkOneLeader();
@@ -35,8 +34,7 @@ describe('omnipaxos', () => {
 
     const follower = cluster.after(second, 1);
     cluster.disconnect(second, follower);
-    await sleep(stableMs);
-    cluster.checkNoLeader();
+    await cluster.checkNoLeader();
 
     cluster.connect(follower);
     await cluster.checkOneLeader();
@@ -46,7 +44,7 @@ describe('omnipaxos', () => {
 
   withEitherCut('Many elections', { serverCount: 7 }, async (cluster, { random }) => {
     let leader = await cluster.checkOneLeader();
-    for (let round = 1; round <= 9; round += 1) {
+    for (let round = 1; round <= repetitions(9); round += 1) {
       // The labs choose all three at random; a round that leaves the leader alone tests nothing.
       const away = [leader, ...shuffled(cluster.others(leader), random).slice(0, 2)];
       cluster.disconnect(...away);
@@ -57,6 +55,8 @@ describe('omnipaxos', () => {
   });
 
   for (const { figure, serverCount } of figures) {
-    withEitherCut(`Fig ${figure}`, { serverCount }, (cluster, given) => survivesCut(figure, cluster, given));
+    withEitherCut(`Fig ${figure}`, { serverCount }, async (cluster, { random }) => {
+      await survivesCut(figure, cluster, random);
+    });
   }
 });

@@ -1,5 +1,6 @@
 import type { Clerk, StartReplicaOptions } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { ClientFaults } from '../client-faults.js';
 import {
@@ -10,19 +11,19 @@ import {
 } from '../key-value-cluster.js';
 import { shuffled } from '../random-choices.js';
 import { StreamFaults } from '../stream-faults.js';
+import { isLate } from './election-timeout.js';
 
 export interface KvomnipaxosClusterOptions extends KeyValueClusterOptions {
   /** Whether servers run on disk, as set by the variant of the run. Default false. */
   readonly disk?: boolean;
+  /** Attempt timeout of the clerks; default: that of `Clerk`. */
+  readonly attemptTimeoutMs?: number;
   /** Options of every replica; default: the defaults of the product. */
   readonly replicaOptions?: Pick<
     StartReplicaOptions,
     'electionTimeoutMs' | 'wrapDisk' | 'segmentBytes' | 'logLimitSlots' | 'logLimitBytes'
   >;
 }
-
-/** Far longer than any election that can be won. */
-const electionLimitMs = 10_000;
 
 /**
  * Replicas of the omnipaxos engine. All traffic between replicas passes faulty links. Client calls are lost only while
@@ -37,7 +38,7 @@ export class KvomnipaxosCluster extends KeyValueCluster {
     private readonly options: KvomnipaxosClusterOptions,
   ) {
     const { serverCount, random } = options;
-    super(directory, serverCount, undefined);
+    super(directory, serverCount, options.attemptTimeoutMs);
     this.faults = new StreamFaults(serverCount, random);
     this.#clients = this.servers.map(() => new ClientFaults(random));
   }
@@ -94,10 +95,18 @@ export class KvomnipaxosCluster extends KeyValueCluster {
     return Math.max(...this.servers.map((server) => this.#round(server)));
   }
 
+  /** Whether the machine may have caused an election. */
+  get wasLate(): boolean {
+    return this.servers.some((server) => {
+      const { leader } = this.replica(server).status();
+      return leader !== undefined && isLate(leader);
+    });
+  }
+
   /** Waits until one of these servers leads. */
   untilLedBy(...servers: readonly number[]): Promise<number> {
     const wanted = servers.length === 0 ? this.servers : servers;
-    return until(`one of ${wanted.join(', ')} leads`, electionLimitMs, () => {
+    return until(`one of ${wanted.join(', ')} leads`, hangLimitMs, () => {
       const { leader } = this;
       return leader !== undefined && wanted.includes(leader) ? leader : undefined;
     });
@@ -105,7 +114,7 @@ export class KvomnipaxosCluster extends KeyValueCluster {
 
   /** Waits until all servers follow one leader and hold the same log. Returns the leader. */
   untilSynced(): Promise<number> {
-    return until('all follow one leader', electionLimitMs, () => {
+    return until('all follow one leader', hangLimitMs, () => {
       const { leader } = this;
       const isSynced = this.servers.every((server) => {
         const { leader: followed } = this.replica(server).status();

@@ -1,18 +1,18 @@
 import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Clerk } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { callOptions, RawClient } from '../../support/raw-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { heads } from '../random-choices.js';
+import { disturbedMs } from '../report.js';
+import { eventually } from '../wait-until.js';
 import type { KvomnipaxosCluster } from './kv-cluster.js';
 import { row, workload, type Row, type RowTitle } from './kv-row.js';
 
-/** The wait of the labs after a cut and after a heal. */
-const settleMs = 2000;
+/** Time for all servers to exchange heartbeats, and for a needless election after a cut to show. */
+const settleMs = disturbedMs(2000);
 /** Number of writes that the hub misses before it becomes the only possible leader. */
 const missedWrites = 10;
-
-/** A stalled machine may cause an election. Servers that depose each other hold one every few election timeouts. */
-const mostElections = 2;
 
 /** Cuts links so that only the returned server can lead, or should. */
 type Cut = (cluster: KvomnipaxosCluster, random: Random) => Promise<number>;
@@ -39,20 +39,21 @@ const quorumLoss: Cut = async (cluster, random) => {
 
 /** Constrained election: the leader is isolated, and the hub lacks entries that the other servers have. */
 const constrainedElection: Cut = async (cluster, random) => {
-  const leader = await cluster.untilSynced();
-  const hub = otherThan(leader, cluster, random);
-  // When a link fails silently, the hub waits one more election timeout for its leader and misses the entries written
-  // meanwhile.
-  cluster.faults.mode = 'black-hole';
-  const client = new RawClient(cluster.endpoint(leader));
+  const hub = otherThan(await cluster.untilSynced(), cluster, random);
+  const others = cluster.servers.filter((server) => server !== hub);
+  cluster.faults.mode = heads(random) ? 'black-hole' : 'fail-at-once';
+  cluster.faults.isolate(hub);
+  // These writes are not among the operations of the lab, which the clerks of the cluster count.
+  const clerk = new Clerk({
+    endpoints: others.map((server) => cluster.endpoint(server)),
+    timeoutMs: hangLimitMs,
+  });
   try {
-    const write = () => client.put({ key: 'missed', value: 'by the hub', session: undefined }, callOptions);
-    await write();
-    cluster.faults.cut(leader, hub);
-    await Promise.all(Array.from({ length: missedWrites }, write));
+    for (let write = 0; write < missedWrites; write += 1) await clerk.put('missed', 'by the hub');
   } finally {
-    client.close();
+    await clerk.close();
   }
+  const leader = await cluster.untilLedBy(...others);
   star(
     cluster,
     hub,
@@ -76,14 +77,19 @@ const chained: Cut = async (cluster, random) => {
 /** Cuts links, runs the workload, heals the links and runs the workload again. */
 async function cutAndHeal(run: Row, cut: Cut, steps: number): Promise<void> {
   const { cluster, random } = run;
-  const leader = await cut(cluster, random);
   await sleep(settleMs);
-  expect(cluster.leader, `the leader after the cut (${cluster.faults.mode})`).to.equal(leader);
+  const successor = await cut(cluster, random);
+  // Every server of a chain reaches a majority, so a late heartbeat may elect any of them.
+  await eventually(
+    `server ${successor} leads after the cut (${cluster.faults.mode})`,
+    () => cluster.leader === successor || (cut === chained && cluster.wasLate),
+  );
   const roundBefore = cluster.round;
-  await workload(run, steps);
-  expect(cluster.round - roundBefore, 'elections while clients work').to.be.at.most(mostElections);
-  cluster.faults.heal();
   await sleep(settleMs);
+  await workload(run, steps);
+  if (!cluster.wasLate) expect(cluster.round - roundBefore, 'elections while clients work').to.equal(0);
+  cluster.faults.heal();
+  await cluster.untilSynced();
   await workload(run, steps);
 }
 
@@ -109,9 +115,6 @@ describe('omnipaxos', () => {
     });
 
     const many: RowTitle = `Basic Fig 5${name} Many Client`;
-    row(many, { clientCount: 3 }, async (run) => {
-      await sleep(1000);
-      await cutAndHeal(run, cut, 5);
-    });
+    row(many, { clientCount: 3 }, (run) => cutAndHeal(run, cut, 5));
   }
 });

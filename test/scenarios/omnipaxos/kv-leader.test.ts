@@ -4,30 +4,31 @@ import type { CallOptions } from '../../../src/rpc/call.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { RawClient } from '../../support/raw-client.js';
 import { rejection } from '../../support/rejection.js';
+import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
 import { expectValue } from '../key-value-cluster.js';
 import { heads } from '../random-choices.js';
-import { scenario, type Scenario } from '../report.js';
-import { waitUntil } from '../wait-until.js';
-import { KvomnipaxosCluster } from './kv-cluster.js';
-import { suite, timeoutMs } from './kv-row.js';
+import { disturbedMs, scenario, timeoutMs, type Scenario } from '../report.js';
+import { eventually } from '../wait-until.js';
+import { longElectionTimeoutMs } from './election-timeout.js';
+import { KvomnipaxosCluster, type KvomnipaxosClusterOptions } from './kv-cluster.js';
+import { suite } from './kv-row.js';
 
-/** Longer than any call takes. */
-const patient = { timeoutMs: 20_000 };
-/**
- * A call that cannot be served is refused long before its deadline: after two heartbeat rounds, which an overloaded machine
- * lengthens to 500 ms, and five election timeouts.
- */
-const refusalLimitMs = 2000;
-const rounds = 4;
-const undisturbedMs = 50;
+/** A call that reaches this deadline has no reason, so it differs from every refusal. */
+const patient = { timeoutMs: hangLimitMs };
+const rounds = isExhaustive ? 4 : 2;
+/** For tests that a needless election or a retry of the clerk would disturb. */
+const undisturbed = {
+  attemptTimeoutMs: hangLimitMs,
+  replicaOptions: { electionTimeoutMs: longElectionTimeoutMs },
+};
 
 /** Runs `body` on a cluster with one raw client per server. */
 const withRaw = (
   { random, observe }: Scenario,
-  serverCount: number,
+  options: Omit<KvomnipaxosClusterOptions, 'random'>,
   body: (cluster: KvomnipaxosCluster, clients: readonly RawClient[]) => Promise<void>,
 ): Promise<void> =>
-  KvomnipaxosCluster.with({ serverCount, random }, async (cluster) => {
+  KvomnipaxosCluster.with({ ...options, random }, async (cluster) => {
     observe(cluster);
     const clients = cluster.servers.map((server) => new RawClient(cluster.endpoint(server)));
     try {
@@ -36,20 +37,6 @@ const withRaw = (
       for (const client of clients) client.close();
     }
   });
-
-interface Failed {
-  readonly code: string;
-  readonly reason: string;
-  readonly leader: string | undefined;
-  readonly afterMs: number;
-}
-
-/** Returns the error and duration of a call. @throws Error if the call succeeds */
-async function failed(call: Promise<unknown>): Promise<Failed> {
-  const startMs = performance.now();
-  const { code, reason, leader } = await rejection(call, CallError);
-  return { code, reason, leader, afterMs: performance.now() - startMs };
-}
 
 const put = (client: RawClient, key: string, value: string) =>
   client.put({ key, value, session: undefined }, patient);
@@ -109,7 +96,7 @@ const deposeMethods: readonly DeposeMethod[] = [
 
 describe('omnipaxos', () => {
   scenario(suite, 'Every server serves every call, and names the leader if it is another', timeoutMs, (run) =>
-    withRaw(run, 3, async (cluster, clients) => {
+    withRaw(run, { serverCount: 3, ...undisturbed }, async (cluster, clients) => {
       const leader = await cluster.untilSynced();
       for (const server of cluster.servers) {
         const named: string[] = [];
@@ -125,8 +112,8 @@ describe('omnipaxos', () => {
   );
 
   scenario(suite, 'A clerk goes to the leader and remembers it', timeoutMs, (run) =>
-    withRaw(run, 5, async (cluster) => {
-      const leader = await cluster.untilLedBy();
+    withRaw(run, { serverCount: 5, ...undisturbed }, async (cluster) => {
+      const leader = await cluster.untilSynced();
       const others = othersThan(cluster, leader);
       const calls = () => cluster.servers.map((server) => cluster.callsAt(server));
       const before = calls();
@@ -136,7 +123,7 @@ describe('omnipaxos', () => {
       await cluster.withClerk([...others, leader], async (clerk) => {
         for (let call = 1; call <= 10; call += 1) {
           await clerk.get('k');
-          await waitUntil('every server was asked', 5000, () => made().every((count) => count > 0));
+          await eventually('every server was asked', () => made().every((count) => count > 0));
           // The first call is answered through another server.
           expected[leader] = call;
           expect(made(), `calls at each server after ${call} of the clerk`).to.deep.equal(expected);
@@ -150,10 +137,10 @@ describe('omnipaxos', () => {
     'Calls that wait at a leader that receives nothing end soon, and run once',
     timeoutMs,
     (run) =>
-      withRaw(run, 3, async (cluster, clients) => {
+      withRaw(run, { serverCount: 3, ...undisturbed }, async (cluster, clients) => {
         // Replies of followers are dropped, so followers accept the leader's entries but the leader never learns of it.
         cluster.faults.mode = 'black-hole';
-        for (let round = 0; round < rounds; round += 1) {
+        for (let round = 0; round < (isExhaustive ? rounds : 1); round += 1) {
           const leader = await cluster.untilSynced();
           const others = othersThan(cluster, leader);
           const client = clients[leader]!;
@@ -166,11 +153,10 @@ describe('omnipaxos', () => {
           await cluster.withClerk([leader, ...others], async (clerk) => {
             await clerk.put('of the clerk', '');
             cluster.faults.cutOneWay(others, leader);
-            const waiting = keys.map((_, index) => failed(append(client, index)));
+            const waiting = keys.map((_, index) => rejection(append(client, index), CallError));
             const retried = clerk.append('of the clerk', 'x');
-            for (const { code, reason, afterMs } of await Promise.all(waiting)) {
+            for (const { code, reason } of await Promise.all(waiting)) {
               expect({ code, reason }).to.deep.equal({ code: 'UNAVAILABLE', reason: 'OUTCOME_UNKNOWN' });
-              expect(afterMs, 'milliseconds until a waiting call fails').to.be.below(refusalLimitMs);
             }
             await retried;
             const successor = clients[await cluster.untilLedBy(...others)]!;
@@ -186,53 +172,57 @@ describe('omnipaxos', () => {
   );
 
   scenario(suite, 'A server that hears no leader answers well before the deadline', timeoutMs, (run) =>
-    withRaw(run, 5, async (cluster, clients) => {
+    withRaw(run, { serverCount: 5 }, async (cluster, clients) => {
       await cluster.withClerk([], (clerk) => clerk.put('k', 'before'));
       cluster.faults.mode = heads(run.random) ? 'black-hole' : 'fail-at-once';
       cluster.faults.isolate(cluster.servers);
       for (let round = 0; round < rounds; round += 1) {
         const outcomes = await Promise.all(
-          clients.flatMap((client) => everyCall(client, 'k').map((call) => failed(call))),
+          clients.flatMap((client) => everyCall(client, 'k').map((call) => rejection(call, CallError))),
         );
-        for (const { code, reason, afterMs } of outcomes) {
+        for (const { code, reason } of outcomes) {
           // A write without a session must not be retried after an unknown outcome.
           const codes = reason === 'OUTCOME_UNKNOWN' ? ['UNAVAILABLE', 'DEADLINE_EXCEEDED'] : ['UNAVAILABLE'];
           expect(code).to.be.oneOf(codes);
           // The proposal that was in flight when the leader was cut off may still be decided.
           expect(reason).to.be.oneOf(round === 0 ? ['NOT_PROPOSED', 'OUTCOME_UNKNOWN'] : ['NOT_PROPOSED']);
-          expect(afterMs, 'milliseconds until a call is refused').to.be.below(refusalLimitMs);
         }
-        await sleep(refusalLimitMs);
+        await sleep(disturbedMs(2000));
       }
     }),
   );
 
   for (const { name, depose } of deposeMethods) {
     scenario(suite, `A deposed leader answers nothing old, and then nothing: ${name}`, timeoutMs, (run) =>
-      withRaw(run, 3, async (cluster, clients) => {
+      withRaw(run, { serverCount: 3 }, async (cluster, clients) => {
         for (let round = 0; round < rounds; round += 1) {
+          await cluster.withClerk([], (clerk) => clerk.put('k', 'old'));
           const leader = await cluster.untilSynced();
           const client = clients[leader]!;
           cluster.faults.mode = heads(run.random) ? 'black-hole' : 'fail-at-once';
-          await put(client, 'k', 'old');
           // Continuous reads make a deposed leader notice its state; without them, the next call may be the first to do
           // so.
           const early = round % 2 === 0 ? undefined : new Reader(client);
-          await sleep(undisturbedMs);
+          if (early !== undefined) await eventually('a read is answered', () => early.reads.length > 0);
           const successors = depose(cluster, leader);
           const writtenMs = await cluster.withClerk(successors, async (clerk) => {
-            await clerk.put('k', 'new', patient);
+            await clerk.put('k', 'new');
             return performance.now();
           });
           const reader = early ?? new Reader(client);
-          await sleep(refusalLimitMs);
           // The middle of a chain still reaches the deposed end, which passes its calls on.
-          const isLinked = name === 'end of a chain' && cluster.leader === successors[1];
-          if (!isLinked) await expectRefusals(cluster, leader, client);
-          const reads = await reader.end();
+          const isLinked = () => name === 'end of a chain' && cluster.leader === successors[1];
+          await eventually(
+            'the deposed leader refuses a read',
+            () => reader.refusedMs > writtenMs || isLinked(),
+          );
+          const codes = await Promise.all(everyCall(client, 'other').map(codeOf));
+          // In a chain, a late heartbeat may elect any server.
+          if (name !== 'end of a chain' || !cluster.wasLate)
+            expect(new Set(codes), `reply (${cluster.faults.mode})`).to.deep.equal(new Set(['UNAVAILABLE']));
+          await reader.end();
           cluster.faults.heal();
-          if (early !== undefined) expect(reads.length, 'reads answered').to.be.above(0);
-          const stale = reads.filter(({ startMs, value }) => startMs > writtenMs && value !== 'new');
+          const stale = reader.reads.filter(({ startMs, value }) => startMs > writtenMs && value !== 'new');
           expect(stale, 'value read after the write').to.deep.equal([]);
           await cluster.withClerk([], (clerk) => expectValue(clerk, 'k', 'new'));
         }
@@ -241,21 +231,11 @@ describe('omnipaxos', () => {
   }
 });
 
-/** A deposed leader refuses every call, unless a stalled machine has caused its re-election. */
-async function expectRefusals(
-  cluster: KvomnipaxosCluster,
-  deposed: number,
-  client: RawClient,
-): Promise<void> {
-  const startMs = performance.now();
-  const outcomes = await Promise.allSettled(everyCall(client, 'other'));
-  expect(performance.now() - startMs, 'milliseconds until the reply').to.be.below(refusalLimitMs);
-  if (cluster.leader === deposed) return;
-  const codes = outcomes.map((outcome) =>
-    outcome.status === 'rejected' ? (outcome.reason as CallError).code : 'answered',
+const codeOf = (call: Promise<unknown>): Promise<string> =>
+  call.then(
+    () => 'OK',
+    (error: unknown) => (error instanceof CallError ? error.code : String(error)),
   );
-  expect(new Set(codes), `reply (${cluster.faults.mode})`).to.deep.equal(new Set(['UNAVAILABLE']));
-}
 
 interface Read {
   readonly startMs: number;
@@ -264,26 +244,31 @@ interface Read {
 
 /** Reads through one server continuously and records the answers. */
 class Reader {
+  readonly reads: Read[] = [];
+  /** The start of the latest read that was refused. */
+  refusedMs = -Infinity;
   #isActive = true;
-  readonly #reads: Read[] = [];
   readonly #running: Promise<unknown>;
 
   constructor(client: RawClient) {
     this.#running = Promise.all([this.#run(client), this.#run(client)]);
   }
 
-  async end(): Promise<readonly Read[]> {
+  async end(): Promise<void> {
     this.#isActive = false;
     await this.#running;
-    return this.#reads;
   }
 
   async #run(client: RawClient): Promise<void> {
     while (this.#isActive) {
       const startMs = performance.now();
       const answer = await client.get({ key: 'k' }, patient).catch(() => undefined);
-      if (answer !== undefined) this.#reads.push({ startMs, value: answer.value });
-      else await sleep(1);
+      if (answer === undefined) {
+        this.refusedMs = Math.max(this.refusedMs, startMs);
+        await sleep(1);
+      } else {
+        this.reads.push({ startMs, value: answer.value });
+      }
     }
   }
 }

@@ -2,14 +2,17 @@ import { expect } from 'chai';
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClerkError, type Clerk } from '../../../src/index.js';
+import { CallError } from '../../../src/rpc/call-error.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { callOptions, RawClient } from '../../support/raw-client.js';
+import { RawClient } from '../../support/raw-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { Power } from '../power.js';
 import { ownStream, shuffled } from '../random-choices.js';
-import { repetitions, scenario } from '../report.js';
+import { disturbedMs, repetitions, scenario, timeoutMs } from '../report.js';
+import { eventually } from '../wait-until.js';
 import { KvomnipaxosCluster } from './kv-cluster.js';
-import { row, suite, timeoutMs, workload, type Row } from './kv-row.js';
+import { row, suite, workload, type Row } from './kv-row.js';
 
 const restarted = [0, 1];
 const steps = 15;
@@ -21,7 +24,6 @@ const clientCount = 4;
 const callsBetween = 60;
 /** Calls answered while the former leader is still down. */
 const callsWithoutOne = 30;
-const progressLimitMs = 20_000;
 /** The longest timeout of an impatient client. */
 const impatienceMs = 40;
 /** The longest pause of a client after a timeout. */
@@ -33,8 +35,15 @@ async function valuesAt(cluster: KvomnipaxosCluster, server: number, keys: reado
   cluster.faults.link(server, cluster.servers);
   await cluster.untilLedBy(server);
   const client = new RawClient(cluster.endpoint(server));
+  const read = async (key: string) => (await client.get({ key }, { timeoutMs: hangLimitMs })).value;
   try {
-    return await Promise.all(keys.map(async (key) => (await client.get({ key }, callOptions)).value));
+    // A late heartbeat makes the server refuse calls until it is elected again.
+    return await until(`server ${server} serves reads`, hangLimitMs, () =>
+      Promise.all(keys.map(read)).catch((error: unknown) => {
+        if (error instanceof CallError && error.code === 'UNAVAILABLE' && cluster.wasLate) return undefined;
+        throw error;
+      }),
+    );
   } finally {
     client.close();
     cluster.faults.heal();
@@ -46,9 +55,9 @@ async function persist(run: Row): Promise<void> {
   const { cluster, clientCount } = run;
   await workload(run, steps);
   await cluster.stopServers(restarted);
-  await sleep(1000);
+  await sleep(disturbedMs(1000));
   await cluster.startServers(restarted);
-  await sleep(1000);
+  await cluster.untilSynced();
   await workload(run, steps);
   const keys = Array.from({ length: clientCount }, (_, client) => String(client));
   const values = await valuesAt(cluster, 2, keys);
@@ -147,7 +156,7 @@ class Appenders {
   /** Waits until `calls` more calls are answered. */
   async progress(calls: number): Promise<void> {
     const enough = this.counts.answered + calls;
-    await until(`${calls} more calls are answered`, progressLimitMs, () => {
+    await until(`${calls} more calls are answered`, hangLimitMs, () => {
       if (this.#failure !== undefined) throw this.#failure.error;
       return this.counts.answered >= enough || undefined;
     });
@@ -166,7 +175,7 @@ class Appenders {
 /** Checks that all servers have applied the same slots and have the same state. */
 async function expectSameState(cluster: KvomnipaxosCluster): Promise<void> {
   const statuses = () => cluster.servers.map((server) => cluster.replica(server).status());
-  await until('all servers have applied the same slots', progressLimitMs, () =>
+  await until('all servers have applied the same slots', hangLimitMs, () =>
     new Set(statuses().map(({ log }) => log.applied)).size === 1 ? true : undefined,
   );
   expect(new Set(statuses().map(({ digest }) => digest)).size, 'states').to.equal(1);
@@ -198,9 +207,9 @@ describe('omnipaxos', () => {
           await cluster.startServers([leader]);
           await cluster.untilServing();
         }
+        await eventually('a call times out in flight', () => appenders.counts.unknown > 0);
         await appenders.end();
         console.log(`    answers: ${JSON.stringify(appenders.counts)}`);
-        expect(appenders.counts.unknown, 'operations in flight').to.be.above(0);
         await cluster.withFreshClerk(random, (clerk) => appenders.check(clerk));
         await expectSameState(cluster);
       },

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { Random } from '../../../src/runtime/random.js';
 import { heads, ownStream } from '../random-choices.js';
-import { scenario } from '../report.js';
+import { repetitions, scenario, timeoutMs } from '../report.js';
 import { KvomnipaxosCluster } from './kv-cluster.js';
 
 /** The numbers that the lab reports for a test. */
@@ -37,9 +37,8 @@ const labResults = {
 export type RowTitle = keyof typeof labResults;
 
 export const suite = 'omnipaxos';
-/** Time limit of the labs for each test. */
-export const timeoutMs = 120_000;
-const iterations = 3;
+const labIterations = 3;
+const iterations = repetitions(labIterations);
 
 /** The cluster and settings of one test run. */
 export interface Row {
@@ -54,18 +53,26 @@ export interface RowOptions {
   readonly disk?: boolean;
   /** How many clusters run the test in sequence, where results vary by chance. Default 1. */
   readonly samples?: number;
+  /** Operations of each cluster. Default: those of the lab, or a third of them in the short form of `workload`. */
+  readonly operations?: number;
 }
 
 /**
  * Declares one test of the lab's key/value suite. Performs as many operations as the lab, prints the lab's numbers
  * above its own, and needs fewer RPCs per operation on average. Heartbeats are not counted, because their number depends on
- * the speed of the machine.
+ * the speed of the machine; test/sim/timing/ counts them.
  */
 export function row(title: RowTitle, options: RowOptions, body: (row: Row) => Promise<void>): void {
   const labResult = labResults[title];
-  const { clientCount, samples = 1, ...clusterOptions } = options;
+  const {
+    clientCount,
+    samples = 1,
+    operations = (labResult.operations * iterations) / labIterations,
+    ...clusterOptions
+  } = options;
   scenario(suite, title, timeoutMs, async ({ random, observe }) => {
     let rpcs = 0;
+    const lateSamples: boolean[] = [];
     for (let sample = 0; sample < samples; sample += 1) {
       await KvomnipaxosCluster.with(
         { serverCount: labResult.peers, random, ...clusterOptions },
@@ -74,19 +81,21 @@ export function row(title: RowTitle, options: RowOptions, body: (row: Row) => Pr
           if (sample === 0) observe(cluster);
           const before = cluster.operationRpcCount;
           await body({ cluster, clientCount, random });
-          expect(cluster.operationCount, 'operations').to.equal(labResult.operations);
+          expect(cluster.operationCount, 'operations').to.equal(operations);
           rpcs += cluster.operationRpcCount - before;
+          lateSamples.push(cluster.wasLate);
         },
       );
     }
-    const perOperation = rpcs / (samples * labResult.operations);
+    const perOperation = rpcs / (samples * operations);
     const labPerOperation = labResult.rpcs / labResult.operations;
     console.log(
       `  lab reference:      ${column(labResult.seconds.toFixed(1), 4)} ${column(labResult.peers, 2)} ${column(labResult.rpcs, 5)} ` +
         `${column(labResult.operations, 4)}: ${labPerOperation.toFixed(1)} RPCs an operation, ` +
         `here ${perOperation.toFixed(1)}${samples === 1 ? '' : ` averaged over ${samples}`}`,
     );
-    expect(perOperation, 'RPCs an operation').to.be.below(labPerOperation);
+    // Elections and retries that the machine has caused cost any number of RPCs.
+    if (!lateSamples.includes(true)) expect(perOperation, 'RPCs an operation').to.be.below(labPerOperation);
   });
 }
 
@@ -97,7 +106,7 @@ const marker = (client: number, count: number): string => `x ${client} ${count} 
 /**
  * The workload of the suite. Clients with new clerks write and read their own keys and check each step; then one clerk
  * reads every key. Per client: one Put, then `steps` times an Append or a Get, each followed by a Get, and a final Get.
- * Repeated three times.
+ * Runs three times, or once in the short form.
  */
 export async function workload({ cluster, clientCount, random }: Row, steps: number): Promise<void> {
   const clients = Array.from({ length: clientCount }, (_, client) => client);

@@ -1,5 +1,5 @@
+import { isExhaustive } from '../../support/run-settings.js';
 import { expectValue } from '../key-value-cluster.js';
-import { repetitions } from '../report.js';
 import { row, workload } from './kv-row.js';
 
 const unreliableRounds = 5;
@@ -11,7 +11,7 @@ describe('omnipaxos', () => {
 
   row(
     'Unreliable Test Network',
-    { clientCount: 1, samples: repetitions(16) },
+    { clientCount: 1, samples: isExhaustive ? 16 : 8, operations: 15 },
     async ({ cluster, random }) => {
       cluster.setUnreliable(true);
       await cluster.withFreshClerk(random, (clerk) =>

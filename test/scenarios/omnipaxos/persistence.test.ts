@@ -1,13 +1,9 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../../src/runtime/random.js';
-import { waitUntil } from '../wait-until.js';
+import { repetitions } from '../report.js';
 import type { OmnipaxosCluster } from './cluster.js';
-import { cutAs, figures, type Figure } from './partial-connectivity.js';
+import { figures, survivesCut, type Figure } from './partial-connectivity.js';
 import { omnipaxosScenario } from './scenario.js';
-
-/** The election timeout of the labs, which is also their usual wait. */
-const waitMs = 1000;
 
 describe('omnipaxos', () => {
   omnipaxosScenario('Basic persistence', { serverCount: 3, onDisk: true }, async (cluster) => {
@@ -88,7 +84,7 @@ async function rotatingMajorities(cluster: OmnipaxosCluster): Promise<void> {
     values.push(String(11 + values.length));
     return values.at(-1) ?? '';
   };
-  for (let round = 0; round < 5; round += 1) {
+  for (let round = 0; round < repetitions(5); round += 1) {
     await cluster.one(next(), 5, true);
     const leader = await cluster.checkOneLeader();
     const follower = (distance: number) => cluster.after(leader, distance);
@@ -100,8 +96,7 @@ async function rotatingMajorities(cluster: OmnipaxosCluster): Promise<void> {
     await cluster.crashAndRestart(first);
     await cluster.crashAndRestart(second);
     cluster.connect(first, second);
-    await sleep(waitMs);
-    cluster.checkNoLeader();
+    await cluster.checkNoLeader();
 
     await cluster.crashAndRestart(third);
     cluster.connect(third);
@@ -118,15 +113,13 @@ async function rotatingMajorities(cluster: OmnipaxosCluster): Promise<void> {
  */
 async function replacedPermanently(cluster: OmnipaxosCluster): Promise<void> {
   await cluster.one('before', 5, true);
-  const leader = await cluster.checkOneLeader();
-  const pair = [leader, cluster.after(leader, 1)];
+  const leader = await cluster.waitUntilSettled();
+  const pair = [leader.server, cluster.after(leader.server, 1)] as const;
   const others = cluster.others(...pair);
   cluster.disconnect(...others);
   const lost = Array.from({ length: 50 }, (_, entry) => `lost ${entry}`);
-  const end = Math.max(...lost.map((value) => cluster.proposeAtLeader(leader, value))) + 1;
-  await waitUntil('both servers have the entry', waitMs, () =>
-    pair.every((server) => cluster.peer(server).acceptedEnd === end),
-  );
+  for (const value of lost) cluster.proposeAtLeader(leader.server, value);
+  await cluster.waitForAccepted(leader, pair[1]);
   cluster.disconnect(...pair);
   cluster.connect(...others);
   for (let entry = 0; entry < 10; entry += 1) await cluster.one(`decided ${entry}`, 3, true);
@@ -160,11 +153,8 @@ async function retainsDecisionsAcross(
   cluster: OmnipaxosCluster,
   random: Random,
 ): Promise<void> {
-  await cluster.one('101', cluster.peerCount, true);
-  const { successor, ballot } = await cutAs(figure, cluster, random);
-  await cluster.waitForLeader(successor, ballot);
-  const slots = ['102', '103', '104'].map((value) => cluster.proposeAtLeader(successor, value));
-  await cluster.waitForApplied(Math.max(...slots), [successor]);
+  const successor = await survivesCut(figure, cluster, random);
+  for (const value of ['102', '103', '104']) await cluster.one(value, 1, false);
 
   const others = cluster.others(successor);
   await Promise.all(others.map((server) => cluster.crash(server)));

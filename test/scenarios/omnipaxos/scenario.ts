@@ -1,8 +1,6 @@
 import type { CutMode } from '../link-faults.js';
-import { scenario, type Scenario } from '../report.js';
+import { partOf, scenario, timeoutMs, type Scenario } from '../report.js';
 import { OmnipaxosCluster, type OmnipaxosClusterOptions } from './cluster.js';
-
-const timeoutMs = 120_000;
 
 /** The body of a test on a cluster. */
 export type OmnipaxosBody = (cluster: OmnipaxosCluster, given: Scenario) => Promise<void>;
@@ -27,12 +25,13 @@ const cutModes: readonly (readonly [CutMode, string])[] = [
 
 /**
  * Declares a test with cut links twice: once with silent cuts, as in the labs, and once with cuts that both ends
- * notice.
+ * notice. The short form runs one of the two.
  */
 export function withEitherCut(
   title: string,
   options: Omit<OmnipaxosClusterOptions, 'random' | 'cuts'>,
   body: OmnipaxosBody,
 ): void {
-  for (const [cuts, suffix] of cutModes) omnipaxosScenario(`${title}${suffix}`, { ...options, cuts }, body);
+  for (const [cuts, suffix] of partOf(title, cutModes))
+    omnipaxosScenario(`${title}${suffix}`, { ...options, cuts }, body);
 }

@@ -1,9 +1,8 @@
 import { expect } from 'chai';
-import { randomFor, scenario } from '../report.js';
+import { randomFor, scenario, timeoutMs } from '../report.js';
 import { PaxosCluster } from './cluster.js';
 
 const suite = 'paxos';
-const timeoutMs = 60_000;
 
 describe('paxos', () => {
   scenario(suite, 'speed', timeoutMs, ({ random, observe }) =>

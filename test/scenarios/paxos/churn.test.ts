@@ -1,11 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../../src/runtime/random.js';
-import { disturbedMs, scenario } from '../report.js';
+import { disturbedMs, scenario, timeoutMs } from '../report.js';
 import { PaxosCluster } from './cluster.js';
 
 const suite = 'paxos';
-const timeoutMs = 240_000;
-const healedMs = 5000;
 /** New slots are started while fewer than this are undecided at some peer. */
 const undecidedLimit = 10;
 
@@ -56,8 +54,7 @@ async function changePartitions(cluster: PaxosCluster, random: Random): Promise<
 
   cluster.faults.setAllUnreliable(false);
   cluster.faults.heal();
-  await sleep(healedMs);
-  for (let slot = 0; slot < slotCount; slot += 1) await cluster.waitForMajority(slot);
+  for (let slot = 0; slot < slotCount; slot += 1) await cluster.waitForAll(slot);
   console.log(`  ${slotCount} slots`);
 }
 

@@ -1,12 +1,16 @@
+import { InterceptingCall, type Interceptor } from '@grpc/grpc-js';
+import { expect } from 'chai';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { makePaxosPeer, type PaxosPeer, type RunningPaxosPeer } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { FaultModel } from '../fault-model.js';
-import type { Observed } from '../report.js';
+import { disturbedMs, type Observed } from '../report.js';
 import { diskOptions } from '../variant.js';
+import { eventually } from '../wait-until.js';
 
 export interface PaxosClusterOptions {
   /** Number of peers, which are numbered from 0. */
@@ -15,16 +19,14 @@ export interface PaxosClusterOptions {
   readonly made?: readonly number[];
   /** Source of randomness for the faults. */
   readonly random: Random;
-  /** Passed to every peer; default: the default of the library. */
-  readonly roundTimeoutMs?: number;
 }
 
-/** The polling rule of the lab: up to 30 checks, with intervals that double from 10 ms to at least 1 s. */
-const waitPolls = 30;
-const firstGapMs = 10;
-const doubleBelowMs = 1000;
-/** How long `expectAtMost` waits for a decision that must not arrive. */
-const expectAtMostMs = 3000;
+/** Lost calls fail at once, so none needs a deadline. A peer that waits for a deaf one hangs, which fails the test. */
+const roundTimeoutMs = 2 * hangLimitMs;
+/** How long a test watches for a decision or a call that must not occur. */
+const watchMs = disturbedMs(3000);
+/** Exceeds the time for which a peer holds back a decision. */
+const heldBackMs = 10;
 
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
@@ -33,6 +35,8 @@ const encoder = new TextEncoder();
 export class PaxosCluster implements Observed {
   readonly faults: FaultModel;
   #operationCount = 0;
+  #startedCalls = 0;
+  #completedCalls = 0;
   readonly #running = new Map<number, RunningPaxosPeer>();
 
   private constructor(
@@ -92,14 +96,13 @@ export class PaxosCluster implements Observed {
   }
 
   async make(index: number): Promise<void> {
-    const { roundTimeoutMs } = this.options;
     const running = await makePaxosPeer({
       ...diskOptions(this.directory, index),
       peers: this.indices.map((member) => ({ id: member + 1, address: this.#address(member) })),
       me: index + 1,
       injectFault: this.faults.injectFaultAt(index),
-      peerInterceptors: (id) => [this.faults.peerInterceptor(index, id - 1)],
-      ...(roundTimeoutMs === undefined ? {} : { roundTimeoutMs }),
+      peerInterceptors: (id) => [this.#countCalls, this.faults.peerInterceptor(index, id - 1)],
+      roundTimeoutMs,
     });
     this.#running.set(index, running);
   }
@@ -138,14 +141,10 @@ export class PaxosCluster implements Observed {
   /** Waits until at least `count` peers have the decision of a slot. */
   async waitForDecided(slot: number, count: number): Promise<void> {
     this.#operationCount += 1;
-    let gapMs = firstGapMs;
-    for (let poll = 0; poll < waitPolls; poll += 1) {
-      if (this.decidedCount(slot) >= count) return;
-      await sleep(gapMs);
-      if (gapMs < doubleBelowMs) gapMs *= 2;
-    }
-    const decided = this.decidedCount(slot);
-    if (decided < count) throw new Error(`slot ${slot}: ${decided} peers have a decision, expected ${count}`);
+    await eventually(
+      `${count} peers have the decision of slot ${slot}`,
+      () => this.decidedCount(slot) >= count,
+    );
   }
 
   waitForAll(slot: number): Promise<void> {
@@ -156,9 +155,28 @@ export class PaxosCluster implements Observed {
     return this.waitForDecided(slot, Math.floor(this.peerCount / 2) + 1);
   }
 
-  /** Checks for three seconds that at most `count` peers learn a decision. */
+  /** Waits until `min()` of every peer is `min`. */
+  waitForMin(min: number): Promise<void> {
+    return eventually(`min() is ${min} at every peer`, () => this.peers.every((peer) => peer.min() === min));
+  }
+
+  /** Waits until no call is in flight. */
+  async waitForCalls(): Promise<void> {
+    await sleep(heldBackMs);
+    await eventually('no call is in flight', () => this.#completedCalls === this.#startedCalls);
+  }
+
+  /** Checks that no peer starts another call after those in flight. */
+  async expectSilence(): Promise<void> {
+    await this.waitForCalls();
+    const before = this.#startedCalls;
+    await sleep(watchMs);
+    expect(this.#startedCalls - before, 'calls of idle peers').to.equal(0);
+  }
+
+  /** Checks for a while that at most `count` peers learn a decision. */
   async expectAtMost(slot: number, count: number): Promise<void> {
-    await sleep(expectAtMostMs);
+    await sleep(watchMs);
     const decided = this.decidedCount(slot);
     if (decided > count)
       throw new Error(`slot ${slot}: ${decided} peers have a decision, expected at most ${count}`);
@@ -168,6 +186,19 @@ export class PaxosCluster implements Observed {
     await Promise.all([...this.#running.values()].map((running) => running.close()));
     await rm(this.directory, { recursive: true, force: true });
   }
+
+  readonly #countCalls: Interceptor = (options, nextCall) =>
+    new InterceptingCall(nextCall(options), {
+      start: (metadata, _listener, next) => {
+        this.#startedCalls += 1;
+        next(metadata, {
+          onReceiveStatus: (status, pass) => {
+            this.#completedCalls += 1;
+            pass(status);
+          },
+        });
+      },
+    });
 
   #address(index: number): string {
     return `unix:${join(this.directory, `${index}.sock`)}`;

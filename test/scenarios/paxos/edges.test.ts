@@ -1,13 +1,8 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { scenario } from '../report.js';
+import { scenario, timeoutMs } from '../report.js';
 import { PaxosCluster } from './cluster.js';
 
 const suite = 'paxos';
-const timeoutMs = 60_000;
-
-/** Long enough for every sent message to arrive. */
-const quietMs = 1000;
 
 const mins = (cluster: PaxosCluster): number[] => cluster.peers.map((peer) => peer.min());
 
@@ -22,8 +17,8 @@ describe('paxos', () => {
       for (const slot of [1, 2]) {
         cluster.propose(0, slot, 'x');
         await cluster.waitForAll(slot);
+        await cluster.waitForCalls();
       }
-      await sleep(quietMs);
       expect(mins(cluster)).to.deep.equal([1, 1, 1]);
     }),
   );
@@ -61,16 +56,13 @@ describe('paxos', () => {
       }
       // Peer 0 still sends Prepares for slot 0, and each receiver truncates the slot on receipt.
       cluster.faults.heal();
-      await sleep(quietMs);
-      expect(mins(cluster)).to.deep.equal([2, 2, 2]);
+      await cluster.waitForMin(2);
       for (const peer of cluster.peers) expect(peer.status(0)).to.deep.equal({ kind: 'forgotten' });
       const held = cluster.peers.map((peer) => peer.heldInstances);
       expect(held, 'slots 2 and 3 only, and none at the peer that never received them').to.deep.equal([
         0, 2, 2,
       ]);
-      const { rpcCount } = cluster;
-      await sleep(quietMs);
-      expect(cluster.rpcCount, 'the proposer has ended').to.equal(rpcCount);
+      await cluster.expectSilence();
     }),
   );
 
@@ -87,8 +79,7 @@ describe('paxos', () => {
       for (const peer of cluster.peers) peer.done(last);
       // The messages for the skipped slot carry the Done values and do not change Max.
       for (const index of cluster.indices) cluster.propose(index, late, 'x');
-      await sleep(quietMs);
-      expect(mins(cluster)).to.deep.equal([last + 1, last + 1, last + 1]);
+      await cluster.waitForMin(last + 1);
       for (const peer of cluster.peers) expect(peer.max()).to.equal(last);
     }),
   );
@@ -99,7 +90,7 @@ describe('paxos', () => {
       for (const value of ['first', 'second', 'third']) cluster.propose(0, 0, value);
       await cluster.waitForAll(0);
       for (const index of cluster.indices) cluster.propose(index, 0, 'fourth');
-      await sleep(quietMs);
+      await cluster.expectSilence();
       expect(cluster.rpcCount, 'one agreement').to.equal(6);
       for (const index of cluster.indices) expect(cluster.decidedValue(index, 0)).to.equal('first');
     }),

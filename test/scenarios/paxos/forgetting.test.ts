@@ -2,11 +2,11 @@ import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../../src/runtime/random.js';
 import { settledHeapBytes } from '../heap.js';
-import { scenario } from '../report.js';
+import { disturbedMs, scenario, timeoutMs } from '../report.js';
+import { eventually } from '../wait-until.js';
 import { PaxosCluster } from './cluster.js';
 
 const suite = 'paxos';
-const timeoutMs = 120_000;
 
 const mins = (cluster: PaxosCluster): number[] => cluster.peers.map((peer) => peer.min());
 
@@ -36,8 +36,7 @@ describe('paxos', () => {
       for (const peer of cluster.peers) peer.done(0);
       for (const index of [1, 2, 3, 4, 5]) cluster.peer(index).done(1);
       for (const index of cluster.indices) cluster.propose(index, 8 + index, 'xx');
-      for (let poll = 0; poll < 12 && mins(cluster).some((min) => min !== 1); poll += 1) await sleep(1000);
-      expect(mins(cluster)).to.deep.equal([1, 1, 1, 1, 1, 1]);
+      await cluster.waitForMin(1);
     }),
   );
 
@@ -45,7 +44,7 @@ describe('paxos', () => {
     PaxosCluster.with({ peerCount: 3, random }, async (cluster) => {
       observe(cluster);
       const slotCount = 20;
-      const workMs = 5000;
+      const workMs = disturbedMs(5000);
       cluster.faults.setAllUnreliable(true);
       const highestDone = cluster.indices.map(() => -1);
 
@@ -54,9 +53,10 @@ describe('paxos', () => {
         const other = random.below(last + 1);
         [slots[last], slots[other]] = [slots[other]!, slots[last]!];
       }
+      const proposals = slots.map((slot) => ({ slot, index: random.below(3) }));
       const proposing = async () => {
-        for (const slot of slots) {
-          cluster.propose(random.below(3), slot, String(random.below(2 ** 31)));
+        for (const { slot, index } of proposals) {
+          cluster.propose(index, slot, String(random.below(2 ** 31)));
           await sleep(0);
         }
       };
@@ -77,7 +77,12 @@ describe('paxos', () => {
       await Promise.all([proposing(), forgetting()]);
 
       cluster.faults.setAllUnreliable(false);
-      await sleep(2000);
+      await eventually('every proposer has an outcome', () =>
+        proposals.every(({ slot, index }) =>
+          ['decided', 'forgotten'].includes(cluster.peer(index).status(slot).kind),
+        ),
+      );
+      await cluster.expectSilence();
       for (let slot = 0; slot < slotCount; slot += 1) cluster.decidedCount(slot);
       for (const peer of cluster.peers) {
         expect(peer.min()).to.be.at.most(Math.min(...highestDone) + 1);
@@ -85,9 +90,6 @@ describe('paxos', () => {
           open.every((slot) => slot >= peer.min()),
         );
       }
-      const rpcCount = cluster.rpcCount;
-      await sleep(1000);
-      expect(cluster.rpcCount, 'no proposer keeps running').to.equal(rpcCount);
     }),
   );
 
@@ -102,12 +104,13 @@ describe('paxos', () => {
         cluster.propose(0, slot, randomText(random, 1_000_000));
         await cluster.waitForAll(slot);
       }
+      await cluster.waitForCalls();
       const fullBytes = await settledHeapBytes();
 
       for (const peer of cluster.peers) peer.done(10);
       for (const index of cluster.indices) cluster.propose(index, 11 + index, 'z');
-      await sleep(3000);
-      expect(mins(cluster)).to.deep.equal([11, 11, 11]);
+      await cluster.waitForMin(11);
+      await cluster.waitForCalls();
       const freedBytes = await settledHeapBytes();
       const [grownBytes, leftBytes] = [fullBytes - emptyBytes, freedBytes - emptyBytes];
       console.log(`  grew by ${(grownBytes / 1e6).toFixed(1)} MB, kept ${(leftBytes / 1e6).toFixed(1)} MB`);
@@ -120,7 +123,7 @@ describe('paxos', () => {
           cluster.propose(index, slot, randomText(random, 20));
         }
       }
-      await sleep(1000);
+      await cluster.waitForCalls();
       for (const peer of cluster.peers) {
         for (const slot of [0, 1, 2]) expect(peer.status(slot)).to.deep.equal({ kind: 'forgotten' });
       }
@@ -137,7 +140,7 @@ describe('paxos', () => {
       for (const peer of cluster.peers) peer.done(10);
       // The messages of each peer for this slot carry its Done value.
       for (const index of cluster.indices) cluster.propose(index, 10, 'z');
-      await sleep(2000);
+      await cluster.waitForCalls();
       for (const peer of cluster.peers) expect(peer.max()).to.equal(10);
     }),
   );

@@ -1,34 +1,18 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { scenario } from '../report.js';
-import { waitUntil } from '../wait-until.js';
+import { scenario, timeoutMs } from '../report.js';
 import { PaxosCluster } from './cluster.js';
 
 const suite = 'paxos';
-const timeoutMs = 120_000;
-
-/** Long enough for the last messages to arrive, and to detect traffic of idle peers. */
-const idleMs = 2000;
-
-/** The lab sets no limit for these tests. This one only guarantees termination. */
-const agreementLimitMs = 60_000;
-
-const waitUntilAllDecided = (cluster: PaxosCluster, slot: number): Promise<void> =>
-  waitUntil(
-    `all peers have slot ${slot}`,
-    agreementLimitMs,
-    () => cluster.decidedCount(slot) === cluster.peerCount,
-  );
 
 /** Every peer proposes its own value for each slot, with up to `window` undecided slots. */
 async function manyInstances(cluster: PaxosCluster, slotCount: number, window: number): Promise<void> {
   for (const index of cluster.indices) cluster.propose(index, 0, '0');
   for (let slot = 1; slot < slotCount; slot += 1) {
-    if (slot >= window) await waitUntilAllDecided(cluster, slot - window);
+    if (slot >= window) await cluster.waitForAll(slot - window);
     for (const index of cluster.indices) cluster.propose(index, slot, String(slot * 10 + index));
   }
   for (let slot = 1; slot < slotCount; slot += 1) {
-    await waitUntilAllDecided(cluster, slot);
+    await cluster.waitForAll(slot);
     const values = cluster.indices.map((index) => String(slot * 10 + index));
     expect(cluster.decidedValue(0, slot)).to.be.oneOf(values);
   }
@@ -44,19 +28,17 @@ describe('paxos', () => {
         cluster.propose(0, slot, 'x');
         await cluster.waitForAll(slot);
       }
-      await sleep(100);
+      await cluster.expectSilence();
       const serialCount = cluster.rpcCount;
       // Prepare, Accept and Decide to two other peers each: the local acceptor is called in process.
       expect(serialCount).to.equal(instanceCount * 2 * 3);
       expect(serialCount).to.be.at.most(45);
-      await sleep(idleMs);
-      expect(cluster.rpcCount, 'silent when idle').to.equal(serialCount);
 
       for (; slot < 2 * instanceCount; slot += 1) {
         for (const index of cluster.indices) cluster.propose(index, slot, String(slot * 10 + index));
         await cluster.waitForAll(slot);
       }
-      await sleep(idleMs);
+      await cluster.expectSilence();
       const contendedCount = cluster.rpcCount - serialCount;
       console.log(`  ${serialCount} RPCs alone, ${contendedCount} in contention`);
       expect(contendedCount).to.be.at.most(135);

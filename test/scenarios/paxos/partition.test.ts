@@ -1,11 +1,9 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { randomFor, scenario } from '../report.js';
+import { randomFor, repetitions, scenario, timeoutMs } from '../report.js';
 import { PaxosCluster } from './cluster.js';
 
 const suite = 'paxos';
-const timeoutMs = 120_000;
-const rounds = 20;
+const rounds = repetitions(20);
 
 /** The tests of this group share one cluster, and each continues from the state of the previous one. */
 describe('paxos', () => {
@@ -29,7 +27,6 @@ describe('paxos', () => {
     // No new proposal is started: the proposer of peer 1 must still be running.
     const { rpcCount } = cluster;
     cluster.faults.partition([0], [1, 2, 3], [4]);
-    await sleep(2000);
     await cluster.waitForMajority(slot);
     expect(cluster.rpcCount).to.be.above(rpcCount);
   });

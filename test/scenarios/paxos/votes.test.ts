@@ -1,14 +1,9 @@
 import { expect } from 'chai';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { scenario } from '../report.js';
-import { waitUntil } from '../wait-until.js';
+import { scenario, timeoutMs } from '../report.js';
+import { eventually } from '../wait-until.js';
 import { PaxosCluster } from './cluster.js';
 
 const suite = 'paxos';
-const timeoutMs = 60_000;
-
-/** Time for calls in flight at a cut to end. */
-const inFlightMs = 100;
 
 const hasVoted = (cluster: PaxosCluster, index: number, slot: number): boolean =>
   cluster
@@ -27,15 +22,15 @@ async function findChosenValue(cluster: PaxosCluster, slot: number, finder: numb
   faults.heal();
   faults.loseAt([1, 2, 4], 'Accept');
   cluster.propose(0, slot, 'x');
-  await waitUntil('peer 3 votes for "x"', 10_000, () => hasVoted(cluster, 3, slot));
+  await eventually('peer 3 votes for "x"', () => hasVoted(cluster, 3, slot));
   faults.partition([1, 2, 4]);
-  await sleep(inFlightMs);
+  await cluster.waitForCalls();
 
   faults.loseAt([1, 2, 4], 'Decide');
   cluster.propose(4, slot, 'y');
   await cluster.waitForDecided(slot, 1);
   faults.partition([1, 2, 3]);
-  await sleep(inFlightMs);
+  await cluster.waitForCalls();
   expect(cluster.decidedCount(slot), 'only the proposer of "y" has the decision').to.equal(1);
 
   faults.loseAt([1, 2, 4]);

@@ -4,17 +4,16 @@ import type { Clerk } from '../../../src/index.js';
 import { chainedHash } from '../../support/reference-fnv.js';
 import { expectValue } from '../key-value-cluster.js';
 import { PendingCall } from '../pending-call.js';
-import { randomFor, scenario } from '../report.js';
-import { deadTimeMs, PrimaryBackupCluster } from './cluster.js';
+import { disturbedMs, randomFor, scenario, timeoutMs } from '../report.js';
+import { eventually } from '../wait-until.js';
+import { PrimaryBackupCluster } from './cluster.js';
 
 const suite = 'primary-backup';
-const timeoutMs = 60_000;
-const viewLimitMs = 2 * deadTimeMs;
 const pingIntervalMs = 100;
 const countedPuts = 100;
 /** Tolerance for RPCs at the start and the end of the measurement. */
 const countSlack = 20;
-const noAnswerMs = 2000;
+const noAnswerMs = disturbedMs(3000);
 
 /** The tests of this group share one cluster. Each starts with the state of the previous one. */
 describe('primary-backup', () => {
@@ -30,7 +29,7 @@ describe('primary-backup', () => {
   scenario(suite, 'Single primary, no backup', timeoutMs, async ({ observe }) => {
     observe(cluster);
     await cluster.startServer(0);
-    await cluster.untilView(0, undefined, viewLimitMs);
+    await cluster.untilView(0, undefined);
     for (const [key, value] of [
       ['111', 'v1'],
       ['2', 'v2'],
@@ -52,7 +51,7 @@ describe('primary-backup', () => {
   scenario(suite, 'Add a backup', timeoutMs, async ({ observe }) => {
     observe(cluster);
     await cluster.startServer(1);
-    await cluster.untilView(0, 1, viewLimitMs);
+    await cluster.untilView(0, 1);
     // The state transfer to the backup is in progress.
     await clerk.put('3', '33');
     await expectValue(clerk, '3', '33');
@@ -79,7 +78,7 @@ describe('primary-backup', () => {
   scenario(suite, 'Primary failure', timeoutMs, async ({ observe }) => {
     observe(cluster);
     cluster.kill(0);
-    await cluster.untilView(1, undefined, viewLimitMs);
+    await cluster.untilView(1, undefined);
     await expectValue(clerk, '1', 'v1a');
     await expectValue(clerk, '3', '33');
     await expectValue(clerk, '4', '44');
@@ -90,7 +89,8 @@ describe('primary-backup', () => {
     observe(cluster);
     cluster.kill(1);
     await cluster.startServer(2);
-    await sleep(viewLimitMs);
+    await cluster.untilHeard(2);
+    await eventually('the view service misses the primary', () => cluster.unavailableReason !== '');
     const get = new PendingCall(clerk.get('1'));
     await sleep(noAnswerMs);
     expect(get.isSettled, 'the Get has returned').to.equal(false);

@@ -2,21 +2,22 @@ import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Clerk } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { isExhaustive } from '../../support/run-settings.js';
 import { putHashLink } from '../chain-form.js';
 import { expectValue } from '../key-value-cluster.js';
 import { ownStream, randomNumeral } from '../random-choices.js';
-import { disturbedMs, scenario } from '../report.js';
+import { scenario, timeoutMs } from '../report.js';
 import { expectAllTags, tag } from '../tags.js';
-import { deadTimeMs, PrimaryBackupCluster } from './cluster.js';
+import { eventually } from '../wait-until.js';
+import { PrimaryBackupCluster } from './cluster.js';
 
 const suite = 'primary-backup';
-const timeoutMs = 90_000;
 const serverCount = 3;
 const clientCount = 2;
 const keysPerClient = 10;
-const churnMs = disturbedMs(20_000);
-/** Time for a new view and its state transfer. */
-const settleMs = 2 * deadTimeMs;
+const kills = isExhaustive ? 20 : 3;
+/** Number of client calls before each kill and each restart. */
+const callsBetween = isExhaustive ? 60 : 10;
 const pauseMs = 10;
 
 interface Client {
@@ -26,19 +27,22 @@ interface Client {
   readonly goesOn: () => boolean;
 }
 
-/** Repeatedly kills a server and restarts it without state. */
-async function killAndRestart(
-  cluster: PrimaryBackupCluster,
-  random: Random,
-  goesOn: () => boolean,
-): Promise<void> {
-  while (goesOn()) {
+/** Repeatedly kills a server and restarts it without state: first the primary, then the backup, then any. */
+async function killAndRestart(cluster: PrimaryBackupCluster, random: Random): Promise<void> {
+  const untilProgress = async () => {
+    await cluster.untilRedundant();
+    const goal = cluster.operationCount + callsBetween;
+    await eventually('the clients make progress', () => cluster.operationCount >= goal);
+  };
+  for (let kill = 0; kill < kills; kill += 1) {
+    await untilProgress();
     expect(cluster.unavailableReason, 'status before the next server is killed').to.equal('');
-    const server = random.below(serverCount);
+    const { primary, backup } = cluster.view;
+    const server = [primary, backup][kill] ?? random.below(serverCount);
     cluster.kill(server);
-    await sleep(settleMs);
+    await untilProgress();
     await cluster.startServer(server);
-    await sleep(settleMs);
+    await cluster.untilHeard(server);
   }
 }
 
@@ -55,9 +59,9 @@ async function throughFailures<Outcome>(
     await clerk.put('k', '');
   });
   for (const server of cluster.servers) cluster.setUnreliable(server, unreliable);
-  const endMs = performance.now() + churnMs;
-  const goesOn = () => performance.now() < endMs;
-  const failures = killAndRestart(cluster, ownStream(random), goesOn);
+  let isChurning = true;
+  const goesOn = () => isChurning;
+  const failures = killAndRestart(cluster, ownStream(random)).finally(() => (isChurning = false));
   const clients = Promise.all(
     Array.from({ length: clientCount }, (_, number) =>
       cluster.withClerk((clerk) => client({ number, clerk, random: ownStream(random), goesOn })),

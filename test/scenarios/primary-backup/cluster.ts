@@ -10,18 +10,21 @@ import {
   type StartPrimaryBackupOptions,
 } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { CountedClerk } from '../counted-clerk.js';
 import { noAttemptTimeoutMs, withCluster } from '../key-value-cluster.js';
 import { ownStream } from '../random-choices.js';
 import { ReceiverFaults } from '../receiver-faults.js';
 import type { Observed } from '../report.js';
-import { WatchedViewService } from '../view/service-watch.js';
-import { waitUntil } from '../wait-until.js';
+import { eventually } from '../wait-until.js';
+import { WatchedViewService } from './service-watch.js';
 
 export interface PrimaryBackupClusterOptions {
   readonly serverCount: number;
   /** Seeds the faults. */
   readonly random: Random;
+  /** Ping intervals until the view service considers a silent server dead. Default: five, as in the lab. */
+  readonly deadPings?: number;
 }
 
 /** Options of a server in addition to its address and the view service. */
@@ -35,10 +38,9 @@ export interface NumberedView {
   readonly isAcknowledged: boolean;
 }
 
-/** The time until the view service considers a silent server dead, as in the lab: five intervals of 100 ms. */
-export const deadTimeMs = 500;
-/** Longest time until the view is stable after the last fault. */
-const settleLimitMs = 5000;
+const labDeadPings = 5;
+/** For tests in which no server may be considered dead because it is slow, or while it restarts. */
+export const manyDeadPings = 30;
 
 /**
  * A view service and primary/backup servers, numbered from 0, on local sockets. An unreliable server loses requests of
@@ -59,6 +61,7 @@ export class PrimaryBackupCluster implements Observed {
   private constructor(
     private readonly directory: string,
     private viewService: WatchedViewService,
+    private readonly deadPings: number,
     { serverCount, random }: PrimaryBackupClusterOptions,
   ) {
     this.peerCount = serverCount;
@@ -68,8 +71,9 @@ export class PrimaryBackupCluster implements Observed {
   /** Starts the view service only. */
   static async start(options: PrimaryBackupClusterOptions): Promise<PrimaryBackupCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'synod-cluster-'));
-    const viewService = await WatchedViewService.start(`unix:${join(directory, 'view.sock')}`);
-    return new PrimaryBackupCluster(directory, viewService, options);
+    const { deadPings = labDeadPings } = options;
+    const viewService = await WatchedViewService.start(`unix:${join(directory, 'view.sock')}`, deadPings);
+    return new PrimaryBackupCluster(directory, viewService, deadPings, options);
   }
 
   /** Runs `body` with a new cluster, and closes it afterwards. */
@@ -190,24 +194,33 @@ export class PrimaryBackupCluster implements Observed {
   }
 
   /** Resolves when the view has exactly these members. */
-  untilView(primary: number, backup: number | undefined, limitMs: number): Promise<void> {
-    return waitUntil(`a view with primary ${primary} and backup ${backup}`, limitMs, () => {
+  untilView(primary: number, backup: number | undefined): Promise<void> {
+    return eventually(`a view with primary ${primary} and backup ${backup}`, () => {
       const { view } = this;
       return view.primary === primary && view.backup === backup;
     });
   }
 
-  /** Resolves when a server has received the current view. */
-  untilHeard(server: number, limitMs: number): Promise<void> {
+  /** Resolves when the view has a running primary and a running backup with the state, so that any server may fail. */
+  untilRedundant(): Promise<void> {
+    return eventually('primary and backup have the state', () => {
+      const { primary, backup, isAcknowledged } = this.view;
+      const areRunning = [primary, backup].every((server) => server !== undefined && this.isRunning(server));
+      return areRunning && isAcknowledged && this.viewService.view.isBackupReady;
+    });
+  }
+
+  /** Resolves when a server has received the current view or a later one. */
+  untilHeard(server: number): Promise<void> {
     const { viewNumber } = this.view;
-    return waitUntil(`server ${server} receives view ${viewNumber}`, limitMs, () => {
-      return this.server(server).status().view?.viewNumber === viewNumber;
+    return eventually(`server ${server} receives view ${viewNumber}`, () => {
+      return (this.server(server).status().view?.viewNumber ?? -1) >= viewNumber;
     });
   }
 
   /** Resolves when the primary accepts requests and its backup, if any, has the state. */
-  untilSettled(limitMs = settleLimitMs): Promise<void> {
-    return waitUntil('primary and backup do their parts', limitMs, () => this.#isSettled());
+  untilSettled(): Promise<void> {
+    return eventually('primary and backup do their parts', () => this.#isSettled());
   }
 
   /**
@@ -229,7 +242,7 @@ export class PrimaryBackupCluster implements Observed {
     const { address } = this.viewService;
     await this.viewService.close();
     this.#endedViewRpcs += this.viewService.rpcCount;
-    this.viewService = await WatchedViewService.start(address);
+    this.viewService = await WatchedViewService.start(address, this.deadPings);
   }
 
   /** @throws Error if a server stopped itself, even if clients did not notice it */
@@ -244,7 +257,7 @@ export class PrimaryBackupCluster implements Observed {
   }
 
   #clerk(options: ClerkOptions): Clerk {
-    const clerk = new CountedClerk(options, () => (this.#operationCount += 1));
+    const clerk = new CountedClerk({ ...options, timeoutMs: hangLimitMs }, () => (this.#operationCount += 1));
     this.#clerks.add(clerk);
     return clerk;
   }
@@ -256,7 +269,7 @@ export class PrimaryBackupCluster implements Observed {
     if (!serving || log.held > 0 || log.queuedCommands > 0) return false;
     if (view?.viewNumber !== this.view.viewNumber) return false;
     if (backup === undefined) return true;
-    return this.isRunning(backup) && this.#holdsState(backup);
+    return this.viewService.view.isBackupReady && this.isRunning(backup) && this.#holdsState(backup);
   }
 
   #holdsState(backup: number): boolean {

@@ -1,13 +1,11 @@
 import { expect } from 'chai';
 import type { Random } from '../../../src/runtime/random.js';
 import { ownStream, randomNumeral } from '../random-choices.js';
-import { disturbedMs, scenario } from '../report.js';
+import { disturbedMs, scenario, timeoutMs } from '../report.js';
 import { expectAllTags, tag } from '../tags.js';
-import { deadTimeMs, PrimaryBackupCluster } from './cluster.js';
+import { PrimaryBackupCluster } from './cluster.js';
 
 const suite = 'primary-backup';
-const timeoutMs = 60_000;
-const viewLimitMs = 2 * deadTimeMs;
 const putMs = disturbedMs(5000);
 const clientCount = 3;
 const keys = ['0', '1'];
@@ -15,9 +13,9 @@ const appendsPerClient = 50;
 
 async function startTwo(cluster: PrimaryBackupCluster): Promise<void> {
   await cluster.startServer(0);
-  await cluster.untilView(0, undefined, viewLimitMs);
+  await cluster.untilView(0, undefined);
   await cluster.startServer(1);
-  await cluster.untilView(0, 1, viewLimitMs);
+  await cluster.untilView(0, 1);
   await cluster.untilSettled();
 }
 
@@ -32,7 +30,7 @@ async function expectSameAfterFailure(
   const values = await readAll();
   expect(values, 'read from the primary').not.to.include('');
   cluster.kill(0);
-  await cluster.untilView(1, undefined, viewLimitMs);
+  await cluster.untilView(1, undefined);
   expect(await readAll(), 'read from the backup').to.deep.equal(values);
   await cluster.expectAgreement();
   return values;
@@ -54,9 +52,14 @@ async function concurrentPuts(
   const clerk = cluster.clerk();
   if (set) for (const key of keys) await clerk.put(key, 'first');
   const endMs = performance.now() + putMs;
+  const unwritten = new Set(keys);
   const client = async (own: Random) => {
     const ownClerk = cluster.clerk();
-    while (performance.now() < endMs) await ownClerk.put(keys[own.below(keys.length)]!, randomNumeral(own));
+    while (performance.now() < endMs || unwritten.size > 0) {
+      const key = keys[own.below(keys.length)]!;
+      await ownClerk.put(key, randomNumeral(own));
+      unwritten.delete(key);
+    }
   };
   await Promise.all(Array.from({ length: clientCount }, () => client(ownStream(random))));
   await expectSameAfterFailure(cluster, keys);

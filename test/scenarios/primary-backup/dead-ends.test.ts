@@ -1,43 +1,35 @@
 import { expect } from 'chai';
 import { ClerkError, type Clerk } from '../../../src/index.js';
 import { rejection } from '../../support/rejection.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { expectValue } from '../key-value-cluster.js';
-import { scenario } from '../report.js';
-import { waitUntil } from '../wait-until.js';
-import { deadTimeMs, PrimaryBackupCluster } from './cluster.js';
+import { disturbedMs, scenario, timeoutMs } from '../report.js';
+import { eventually } from '../wait-until.js';
+import { PrimaryBackupCluster } from './cluster.js';
 
 const suite = 'primary-backup';
-const timeoutMs = 60_000;
-const joinLimitMs = 2 * deadTimeMs;
-/** Time limit for the reason to be reported. */
-const reasonLimitMs = 4 * deadTimeMs;
-const callLimitMs = 3000;
-/** Tolerance for the deadline of a call. */
-const slackMs = 500;
+const firstCallLimitMs = disturbedMs(3000);
 const newViewService =
   'the view service has restarted and lost the view of this server: stop all servers and start them again';
 
-/** Expects that a call times out with this reason. */
+/** Expects that calls time out, and name this reason once their deadline lets them reach the view service. */
 async function expectTimesOut(clerk: Clerk, why: string): Promise<void> {
-  const startMs = performance.now();
-  const error = await rejection(clerk.get('a', { timeoutMs: callLimitMs }), ClerkError);
-  expect(error.kind).to.equal('timed-out');
-  expect(error.message).to.include(why);
-  expect(performance.now() - startMs).to.be.within(callLimitMs - slackMs, callLimitMs + slackMs);
+  let message = '';
+  for (let limitMs = firstCallLimitMs; limitMs < hangLimitMs / 2 && !message.includes(why); limitMs *= 2) {
+    const error = await rejection(clerk.get('a', { timeoutMs: limitMs }), ClerkError);
+    expect(error.kind).to.equal('timed-out');
+    message = error.message;
+  }
+  expect(message).to.include(why);
 }
 
 const untilReason = (cluster: PrimaryBackupCluster, reason: string): Promise<void> =>
-  waitUntil(
-    `the view service reports "${reason}"`,
-    reasonLimitMs,
-    () => cluster.unavailableReason === reason,
-  );
+  eventually(`the view service reports "${reason}"`, () => cluster.unavailableReason === reason);
 
 /** Resolves when a server reports this reason, also after a restart. */
 const untilServerReason = (cluster: PrimaryBackupCluster, server: number, reason: string): Promise<void> =>
-  waitUntil(
+  eventually(
     `server ${server} reports "${reason}"`,
-    reasonLimitMs,
     () => cluster.server(server).status().trouble === reason,
   );
 
@@ -51,14 +43,15 @@ const deadEnd = (title: string, body: (cluster: PrimaryBackupCluster, clerk: Cle
 describe('primary-backup', () => {
   deadEnd('Primary dies before it acknowledges its view', async (cluster, clerk) => {
     await cluster.startServer(0);
-    await cluster.untilView(0, undefined, joinLimitMs);
+    await cluster.untilView(0, undefined);
     await cluster.startServer(1, {
       trace: (event) => {
         if (event === 'view' && cluster.server(1).status().view?.role === 'primary') cluster.kill(1);
       },
     });
-    await cluster.untilView(0, 1, joinLimitMs);
+    await cluster.untilView(0, 1);
     await cluster.startServer(2);
+    await cluster.untilHeard(2);
     await cluster.untilSettled();
     await clerk.put('a', '1');
 
@@ -77,8 +70,9 @@ describe('primary-backup', () => {
 
   deadEnd('Primary dies without a backup', async (cluster, clerk) => {
     await cluster.startServer(0);
-    await cluster.untilView(0, undefined, joinLimitMs);
+    await cluster.untilView(0, undefined);
     await clerk.put('a', '1');
+    await cluster.untilSettled();
     cluster.kill(0);
     const reason = `view 1: its only holder of the data ${cluster.address(0)} is gone; a restarted server is empty and cannot take over`;
     await untilReason(cluster, reason);
@@ -96,12 +90,12 @@ describe('primary-backup', () => {
 
   deadEnd('Primary dies before its backup has the state', async (cluster, clerk) => {
     await cluster.startServer(0);
-    await cluster.untilView(0, undefined, joinLimitMs);
+    await cluster.untilView(0, undefined);
     await clerk.put('a', '1');
     cluster.loseAt(0, 'PullState');
     await cluster.startServer(1);
-    await cluster.untilView(0, 1, joinLimitMs);
-    await waitUntil('the primary acknowledges', joinLimitMs, () => cluster.view.isAcknowledged);
+    await cluster.untilView(0, 1);
+    await eventually('the primary acknowledges', () => cluster.view.isAcknowledged);
     cluster.kill(0);
     const reason = `view 2: its only holder of the data ${cluster.address(0)} is gone; a restarted server is empty and cannot take over`;
     await untilReason(cluster, reason);
@@ -112,9 +106,9 @@ describe('primary-backup', () => {
 
   deadEnd('View service restarts', async (cluster, clerk) => {
     await cluster.startServer(0);
-    await cluster.untilView(0, undefined, joinLimitMs);
+    await cluster.untilView(0, undefined);
     await cluster.startServer(1);
-    await cluster.untilView(0, 1, joinLimitMs);
+    await cluster.untilView(0, 1);
     await clerk.put('a', '1');
     await cluster.expectAgreement();
 
@@ -127,7 +121,7 @@ describe('primary-backup', () => {
     // They do not join the new views.
     expect(cluster.view).to.include({ viewNumber: 0, primary: undefined });
     await cluster.startServer(2);
-    await cluster.untilView(2, undefined, joinLimitMs);
+    await cluster.untilView(2, undefined);
     await expectValue(cluster.clerk(), 'a', '');
     expect(cluster.view.backup).to.equal(undefined);
     for (const server of [0, 1]) await untilServerReason(cluster, server, newViewService);

@@ -3,15 +3,11 @@ import { ClerkError, type Clerk } from '../../../src/index.js';
 import { rejection } from '../../support/rejection.js';
 import { chainForms } from '../chain-form.js';
 import { expectValue } from '../key-value-cluster.js';
-import { randomFor, scenario } from '../report.js';
-import { deadTimeMs, PrimaryBackupCluster } from './cluster.js';
+import { randomFor, scenario, timeoutMs } from '../report.js';
+import { manyDeadPings, PrimaryBackupCluster } from './cluster.js';
 
 const suite = 'primary-backup';
-const timeoutMs = 60_000;
 const chainLength = 100;
-const joinLimitMs = 2 * deadTimeMs;
-/** Time for the next view and its state transfer. */
-const nextViewMs = 3 * deadTimeMs;
 const refusalMs = 500;
 
 const lossTitles = { puthash: 'at-most-once Put; unreliable', append: 'at-most-once Append; unreliable' };
@@ -19,10 +15,11 @@ const lossTitles = { puthash: 'at-most-once Put; unreliable', append: 'at-most-o
 /** Server 0 becomes the primary, server 1 its backup; server 2 is idle. */
 async function startThree(cluster: PrimaryBackupCluster): Promise<void> {
   await cluster.startServer(0);
-  await cluster.untilView(0, undefined, joinLimitMs);
+  await cluster.untilView(0, undefined);
   await cluster.startServer(1);
-  await cluster.untilView(0, 1, joinLimitMs);
+  await cluster.untilView(0, 1);
   await cluster.startServer(2);
+  await cluster.untilHeard(2);
   await cluster.untilSettled();
 }
 
@@ -32,7 +29,7 @@ describe('primary-backup', () => {
       PrimaryBackupCluster.with({ serverCount: 1, random }, async (cluster) => {
         observe(cluster);
         await cluster.startServer(0);
-        await cluster.untilView(0, undefined, joinLimitMs);
+        await cluster.untilView(0, undefined);
         cluster.setUnreliable(0, true);
         const clerk = cluster.clerk();
         let held = '';
@@ -70,7 +67,7 @@ describe('primary-backup', () => {
       cluster.kill(1);
       await clerk.put('a', 'aaa');
       await expectValue(clerk, 'a', 'aaa');
-      await cluster.untilView(0, 2, nextViewMs);
+      await cluster.untilView(0, 2);
       await cluster.expectAgreement();
       await expectValue(clerk, 'a', 'aaa');
     });
@@ -80,7 +77,7 @@ describe('primary-backup', () => {
       cluster.kill(0);
       await clerk.put('b', 'bbb');
       await expectValue(clerk, 'b', 'bbb');
-      await cluster.untilView(2, undefined, nextViewMs);
+      await cluster.untilView(2, undefined);
       await expectValue(clerk, 'a', 'aaa');
       await expectValue(clerk, 'b', 'bbb');
       await expectValue(clerk, 'c', 'cc');
@@ -93,7 +90,7 @@ describe('primary-backup', () => {
     'Only the primary executes, and the others pass calls on',
     timeoutMs,
     ({ random, observe }) =>
-      PrimaryBackupCluster.with({ serverCount: 3, random }, async (cluster) => {
+      PrimaryBackupCluster.with({ serverCount: 3, random, deadPings: manyDeadPings }, async (cluster) => {
         observe(cluster);
         await startThree(cluster);
         const clerk = cluster.clerk();

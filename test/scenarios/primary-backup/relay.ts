@@ -1,18 +1,11 @@
 import { createConnection, createServer, type Server, type Socket } from 'node:net';
 
-/** Delayed bytes of a client. */
-interface Held {
-  readonly dueMs: number;
-  readonly pass: () => void;
-}
-
 /** A client's connection and the matching one to the target. */
 interface Pair {
   readonly client: Socket;
   readonly target: Socket;
   /** Bytes received from the client but not yet forwarded, in order. */
-  readonly held: Held[];
-  timer: NodeJS.Timeout | undefined;
+  readonly held: (() => void)[];
 }
 
 /** How a cut affects the connections of a relay. */
@@ -23,15 +16,14 @@ export type RelayCut =
   | 'broken';
 
 /**
- * Forwards connections from one socket path to another. Bytes from clients can be delayed, but stay in order. Bytes from
+ * Forwards connections from one socket path to another. Bytes from clients can be held back, but stay in order. Bytes from
  * the target are forwarded at once.
  */
 export class Relay {
-  /** Delay of bytes from clients, applied when they arrive. */
-  delayMs = 0;
   readonly #server: Server;
   readonly #pairs = new Set<Pair>();
   #isSilent = false;
+  #isHolding = false;
 
   private constructor(private readonly targetPath: string) {
     this.#server = createServer((client) => this.#accept(client));
@@ -52,6 +44,16 @@ export class Relay {
     if (cut === 'broken') void this.close();
   }
 
+  /** Holds back the bytes from clients until `release`. */
+  hold(): void {
+    this.#isHolding = true;
+  }
+
+  release(): void {
+    this.#isHolding = false;
+    for (const pair of this.#pairs) this.#pass(pair);
+  }
+
   /** Closes all connections. */
   close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
@@ -61,15 +63,15 @@ export class Relay {
 
   #accept(client: Socket): void {
     const target = createConnection(this.targetPath);
-    const pair: Pair = { client, target, held: [], timer: undefined };
+    const pair: Pair = { client, target, held: [] };
     this.#pairs.add(pair);
     client.on('data', (bytes) => {
-      pair.held.push({ dueMs: performance.now() + this.delayMs, pass: () => target.write(bytes) });
-      this.#passDue(pair);
+      pair.held.push(() => target.write(bytes));
+      this.#pass(pair);
     });
     client.on('end', () => {
-      pair.held.push({ dueMs: performance.now() + this.delayMs, pass: () => target.end() });
-      this.#passDue(pair);
+      pair.held.push(() => target.end());
+      this.#pass(pair);
     });
     target.on('data', (bytes) => this.#isSilent || client.write(bytes));
     for (const socket of [client, target]) {
@@ -78,22 +80,12 @@ export class Relay {
     target.on('close', () => this.#end(pair));
   }
 
-  /** Forwards all due bytes and schedules the next call. */
-  #passDue(pair: Pair): void {
-    clearTimeout(pair.timer);
-    for (let [next] = pair.held; next !== undefined; [next] = pair.held) {
-      const waitMs = next.dueMs - performance.now();
-      if (waitMs > 0) {
-        pair.timer = setTimeout(() => this.#passDue(pair), waitMs);
-        return;
-      }
-      pair.held.shift();
-      if (!this.#isSilent) next.pass();
-    }
+  #pass({ held }: Pair): void {
+    if (this.#isHolding) return;
+    for (const pass of held.splice(0)) if (!this.#isSilent) pass();
   }
 
   #end(pair: Pair): void {
-    clearTimeout(pair.timer);
     this.#pairs.delete(pair);
     pair.client.destroy();
     pair.target.destroy();

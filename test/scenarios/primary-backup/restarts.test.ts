@@ -3,12 +3,10 @@ import type { Clerk } from '../../../src/index.js';
 import { putHashLink } from '../chain-form.js';
 import { expectValue } from '../key-value-cluster.js';
 import { PendingCall } from '../pending-call.js';
-import { scenario } from '../report.js';
-import { deadTimeMs, PrimaryBackupCluster } from './cluster.js';
+import { scenario, timeoutMs } from '../report.js';
+import { manyDeadPings, PrimaryBackupCluster } from './cluster.js';
 
 const suite = 'primary-backup';
-const timeoutMs = 60_000;
-const viewLimitMs = 2 * deadTimeMs;
 
 /** Writes a hash chain, which reveals lost and repeated writes. */
 class Chain {
@@ -37,11 +35,11 @@ async function restartAtOnce(cluster: PrimaryBackupCluster, server: number): Pro
 
 const restart = (title: string, body: (cluster: PrimaryBackupCluster, chain: Chain) => Promise<void>): void =>
   scenario(suite, title, timeoutMs, ({ random, observe }) =>
-    PrimaryBackupCluster.with({ serverCount: 2, random }, async (cluster) => {
+    PrimaryBackupCluster.with({ serverCount: 2, random, deadPings: manyDeadPings }, async (cluster) => {
       observe(cluster);
       const chain = new Chain(cluster.clerk());
       await cluster.startServer(0);
-      await cluster.untilView(0, undefined, viewLimitMs);
+      await cluster.untilView(0, undefined);
       await chain.write();
       await body(cluster, chain);
     }),
@@ -49,14 +47,14 @@ const restart = (title: string, body: (cluster: PrimaryBackupCluster, chain: Cha
 
 async function joinBackup(cluster: PrimaryBackupCluster): Promise<void> {
   await cluster.startServer(1);
-  await cluster.untilView(0, 1, viewLimitMs);
+  await cluster.untilView(0, 1);
   await cluster.untilSettled();
 }
 
 /** Expects that the backup takes over with all data. */
 async function expectTakesOver(cluster: PrimaryBackupCluster, chain: Chain): Promise<void> {
   cluster.kill(0);
-  await cluster.untilView(1, undefined, viewLimitMs);
+  await cluster.untilView(1, undefined);
   await chain.check();
   await chain.write();
   await chain.check();
@@ -87,13 +85,13 @@ describe('primary-backup', () => {
   restart('Backup restarts before it has the state', async (cluster, chain) => {
     cluster.loseAt(0, 'PullState');
     await cluster.startServer(1);
-    await cluster.untilView(0, 1, viewLimitMs);
-    for (const server of [0, 1]) await cluster.untilHeard(server, viewLimitMs);
+    await cluster.untilView(0, 1);
+    for (const server of [0, 1]) await cluster.untilHeard(server);
     const write = new PendingCall(chain.write());
     await restartAtOnce(cluster, 1);
     expect(write.isSettled, 'the write has been answered').to.equal(false);
     cluster.loseAt(0);
-    await write.within(viewLimitMs, 'the write');
+    await write.result('the write');
     await cluster.expectAgreement();
     // The server had no state to lose, so the view continues.
     expect(cluster.view).to.include({ viewNumber: 2, primary: 0, backup: 1 });

@@ -4,13 +4,11 @@ import type { Random } from '../../../src/runtime/random.js';
 import { putHashLink } from '../chain-form.js';
 import { expectValue } from '../key-value-cluster.js';
 import { ownStream, randomNumeral } from '../random-choices.js';
-import { scenario } from '../report.js';
-import { waitUntil } from '../wait-until.js';
-import { deadTimeMs, PrimaryBackupCluster } from './cluster.js';
+import { scenario, timeoutMs } from '../report.js';
+import { eventually } from '../wait-until.js';
+import { manyDeadPings, PrimaryBackupCluster } from './cluster.js';
 
 const suite = 'primary-backup';
-const timeoutMs = 90_000;
-const joinLimitMs = 2 * deadTimeMs;
 const keyCount = 6000;
 const valueLength = 100;
 /** Number of concurrent calls; less than the sequence window of a session. */
@@ -18,7 +16,6 @@ const atOnce = 500;
 const writerCount = 3;
 /** Number of writes per writer between two steps. */
 const writesBetween = 20;
-const transferLimitMs = 20_000;
 
 const keyOf = (index: number): string => `key ${index}`;
 const valueOf = (index: number): string => String(index).padEnd(valueLength, '.');
@@ -69,10 +66,10 @@ class ChainWriter {
 
 describe('primary-backup', () => {
   scenario(suite, 'State transfer of many keys', timeoutMs, ({ random, observe }) =>
-    PrimaryBackupCluster.with({ serverCount: 2, random }, async (cluster) => {
+    PrimaryBackupCluster.with({ serverCount: 2, random, deadPings: manyDeadPings }, async (cluster) => {
       observe(cluster);
       await cluster.startServer(0);
-      await cluster.untilView(0, undefined, joinLimitMs);
+      await cluster.untilView(0, undefined);
       const clerk = cluster.clerk();
       await eachKey((index) => clerk.put(keyOf(index), valueOf(index)));
       const writers = Array.from(
@@ -81,21 +78,22 @@ describe('primary-backup', () => {
       );
       const untilMoreWrites = async (when: string) => {
         const goals = writers.map(({ links }) => links + writesBetween);
-        await waitUntil(`writes ${when}`, transferLimitMs, () =>
+        await eventually(`writes ${when}`, () =>
           writers.every(({ links }, number) => links >= goals[number]!),
         );
       };
       await untilMoreWrites('before the transfer');
 
       await cluster.startServer(1);
-      await cluster.untilView(0, 1, joinLimitMs);
-      await cluster.untilHeard(0, joinLimitMs);
+      await cluster.untilView(0, 1);
+      await cluster.untilHeard(0);
       // From now on the primary answers these writes only after its backup has the state and the writes.
       await untilMoreWrites('during the transfer and after');
       expect(cluster.server(1).status().keyCount).to.equal(keyCount + writerCount);
+      await cluster.untilRedundant();
       cluster.kill(0);
       await untilMoreWrites('after the failure');
-      await cluster.untilView(1, undefined, joinLimitMs);
+      await cluster.untilView(1, undefined);
 
       for (const writer of writers) await expectValue(clerk, writer.key, await writer.stop());
       await eachKey(async (index) => {

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { ViewServiceService as definition, type PingResponse } from '../../../gen/synod/view/v1/view.js';
 import { parseAddress } from '../../../src/rpc/address.js';
 import { openChannel, unaryCall } from '../../../src/rpc/channel.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 
 /** A view in its wire form: an empty string stands for no server. */
 export interface PlainView {
@@ -21,8 +22,6 @@ export interface ViewClerkOptions {
   /** Called at the start of each call. */
   readonly called?: () => void;
 }
-
-const timeoutMs = 1000;
 
 /** Pings the view service under a server name, without a server ("bare clerk" in the view-service lab). */
 export class ViewClerk {
@@ -56,12 +55,12 @@ export class ViewClerk {
       serverIncarnation: this.#incarnation,
       viewServiceIncarnation: '',
     };
-    return viewOf(await this.#ping(request, { timeoutMs }));
+    return viewOf(await this.#ping(request, { timeoutMs: hangLimitMs }));
   }
 
   async view(): Promise<PlainView> {
     this.#options.called?.();
-    return viewOf(await this.#getView({}, { timeoutMs }));
+    return viewOf(await this.#getView({}, { timeoutMs: hangLimitMs }));
   }
 
   close(): void {

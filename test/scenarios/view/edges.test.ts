@@ -1,8 +1,7 @@
-import { scenario } from '../report.js';
-import { eachTick, expectView, pingForms, ViewStage } from './stage.js';
+import { scenario, timeoutMs } from '../report.js';
+import { expectView, pingForms, ViewStage } from './stage.js';
 
 const suite = 'view';
-const timeoutMs = 30_000;
 /** Three times the ping timeout. */
 const tickLimit = 15;
 
@@ -17,7 +16,7 @@ describe('view', () => {
         await ck2.ping(0);
         await ck1.ping(2);
         await expectView(ck3, ck1, ck2, 2);
-        await eachTick(tickLimit, async () => {
+        await stage.eachTick(tickLimit, async () => {
           await ck2.ping(0);
           await ck3.ping(0);
         });
@@ -40,14 +39,14 @@ describe('view', () => {
       await ck1.ping(3);
       await old.ping(0);
       await old.ping(3);
-      await eachTick(tickLimit, async () => {
+      await stage.eachTick(tickLimit, async () => {
         await old.ping(0);
         await ck1.ping(3);
         await ck2.ping(3);
       });
       await expectView(ck2, ck2, ck1, 3);
       // These pings do not keep the previous name alive.
-      await eachTick(tickLimit, async () => {
+      await stage.eachTick(tickLimit, async () => {
         await old.ping(0);
         await ck2.ping((await ck2.view()).viewNumber);
       });

@@ -1,10 +1,9 @@
 import { expect } from 'chai';
-import { scenario } from '../report.js';
+import { scenario, timeoutMs } from '../report.js';
 import type { ViewClerk } from './clerk.js';
-import { eachTick, expectView, pingForms, ViewStage } from './stage.js';
+import { expectView, pingForms, ViewStage } from './stage.js';
 
 const suite = 'view';
-const timeoutMs = 30_000;
 /** Limit in ping intervals for a view change, and for the absence of one. */
 const tickLimit = 10;
 const longTickLimit = 15;
@@ -32,13 +31,13 @@ describe('view', () => {
 
       viewScenario('First primary', async () => {
         await expectView(ck1, undefined, undefined, 0);
-        await eachTick(tickLimit, async () => (await ck1.ping(0)).primary === ck1.name);
+        await stage.eachTick(tickLimit, async () => (await ck1.ping(0)).primary === ck1.name);
         await expectView(ck1, ck1, undefined, 1);
       });
 
       viewScenario('First backup', async () => {
         const { viewNumber } = await ck1.view();
-        await eachTick(tickLimit, async () => {
+        await stage.eachTick(tickLimit, async () => {
           await ck1.ping(1);
           return (await ck2.ping(0)).backup === ck2.name;
         });
@@ -48,7 +47,7 @@ describe('view', () => {
       viewScenario('Backup takes over if primary fails', async () => {
         await ck1.ping(2);
         const { viewNumber } = await ck2.ping(2);
-        await eachTick(tickLimit, async () => {
+        await stage.eachTick(tickLimit, async () => {
           const { primary, backup } = await ck2.ping(viewNumber);
           return primary === ck2.name && backup === '';
         });
@@ -59,7 +58,7 @@ describe('view', () => {
         const { viewNumber } = await ck2.view();
         await ck2.ping(viewNumber);
         ck1.restart();
-        await eachTick(tickLimit, async () => {
+        await stage.eachTick(tickLimit, async () => {
           await ck1.ping(0);
           const { primary, backup } = await ck2.ping(viewNumber);
           return primary === ck2.name && backup === ck1.name;
@@ -70,7 +69,7 @@ describe('view', () => {
       viewScenario('Idle third server becomes backup if primary fails', async () => {
         const { viewNumber } = await ck2.view();
         await ck2.ping(viewNumber);
-        await eachTick(tickLimit, async () => {
+        await stage.eachTick(tickLimit, async () => {
           await ck3.ping(0);
           const { primary, backup } = await ck1.ping(viewNumber);
           return primary === ck1.name && backup === ck3.name;
@@ -83,7 +82,7 @@ describe('view', () => {
         const { viewNumber } = await ck1.view();
         await ck1.ping(viewNumber);
         ck1.restart();
-        await eachTick(tickLimit, async () => {
+        await stage.eachTick(tickLimit, async () => {
           await ck1.ping(0);
           await ck3.ping(viewNumber);
           return (await ck3.view()).primary !== ck1.name;
@@ -95,7 +94,7 @@ describe('view', () => {
 
       viewScenario('Dead backup is removed from view', async () => {
         const before = await ck3.view();
-        await eachTick(longTickLimit, async () => ck3.ping((await ck3.view()).viewNumber));
+        await stage.eachTick(longTickLimit, async () => ck3.ping((await ck3.view()).viewNumber));
         // There is no backup to remove, so there is no view change.
         const changes = before.backup === '' ? 0 : 1;
         await expectView(ck3, ck3, undefined, before.viewNumber + changes);
@@ -104,14 +103,14 @@ describe('view', () => {
       viewScenario('Viewserver waits for primary to ack view', async () => {
         const { viewNumber } = await ck1.view();
         ck1.restart();
-        await eachTick(longTickLimit, async () => {
+        await stage.eachTick(longTickLimit, async () => {
           await ck1.ping(0);
           await ck3.ping(viewNumber);
           return (await ck1.view()).viewNumber > viewNumber;
         });
         await expectView(ck1, ck3, ck1, viewNumber + 1);
         // The primary stops pinging without having acknowledged this view.
-        await eachTick(
+        await stage.eachTick(
           longTickLimit,
           async () => (await ck1.ping(viewNumber + 1)).viewNumber > viewNumber + 1,
         );
@@ -120,13 +119,13 @@ describe('view', () => {
 
       viewScenario("Uninitialized server can't become primary", async () => {
         ck2.restart();
-        await eachTick(tickLimit, async () => {
+        await stage.eachTick(tickLimit, async () => {
           const { viewNumber } = await ck1.view();
           await ck1.ping(viewNumber);
           await ck2.ping(0);
           await ck3.ping(viewNumber);
         });
-        await eachTick(tickLimit, () => ck2.ping(0));
+        await stage.eachTick(tickLimit, () => ck2.ping(0));
         expect((await ck2.view()).primary).not.to.equal(ck2.name);
       });
     });

@@ -12,10 +12,10 @@ export class WatchedViewService {
     this.#receiver = receiver;
   }
 
-  /** Uses the default intervals, which are those of the view-service lab. */
-  static async start(address: string): Promise<WatchedViewService> {
+  /** Uses the default ping interval, which is that of the view-service lab. */
+  static async start(address: string, deadPings: number): Promise<WatchedViewService> {
     const receiver = new ReceiverFaults(seededRandom(0));
-    const service = await startViewService({ address, injectFault: receiver.injectFault });
+    const service = await startViewService({ address, deadPings, injectFault: receiver.injectFault });
     return new WatchedViewService(service, receiver);
   }
 
