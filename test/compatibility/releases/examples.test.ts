@@ -1,0 +1,74 @@
+import { expect } from 'chai';
+import { execFile } from 'node:child_process';
+import { copyFile, mkdir, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { freePorts } from '../../support/free-ports.js';
+import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { builtRelease, releases } from './release.js';
+
+interface Example {
+  /** Whether it starts servers from a first port, or calls the endpoints of a running cluster. */
+  readonly takes: 'port' | 'endpoints';
+  readonly prints: RegExp;
+}
+
+const examples: Readonly<Record<string, Example>> = {
+  'clerk.mjs': {
+    takes: 'endpoints',
+    prints: /^greeting: hello, world\nhash chain grew from: ""\nmissing: undefined\n$/,
+  },
+  'embedded-replicas.mjs': { takes: 'port', prints: /^written through 3 replicas\nkept by: a majority\n$/ },
+  'not-generated.mjs': {
+    takes: 'endpoints',
+    prints: /^from: a client that was not generated true\nreplica 1, engine \w+, applied through slot \d+\n$/,
+  },
+  'paxos-library.mjs': {
+    takes: 'port',
+    prints: /^peer 1(: slot 0 is decided: proposed by [123]\n)peer 2\1peer 3\1$/,
+  },
+  'retry.mjs': { takes: 'endpoints', prints: /^sent 3 times, stored: one;\n$/ },
+};
+
+/** Returns the standard output. Node.js resolves `synod` to the package that contains a file, so the copy uses this version. */
+async function runCopy(
+  release: string,
+  source: string,
+  name: string,
+  words: readonly string[],
+): Promise<string> {
+  const folder = join('build/release-examples', release);
+  await mkdir(folder, { recursive: true });
+  await copyFile(join(source, name), join(folder, name));
+  const run = promisify(execFile);
+  return (await run(process.execPath, [join(folder, name), ...words], { timeout: hangLimitMs })).stdout;
+}
+
+for (const release of releases) {
+  describe(`the examples of ${release}`, function () {
+    // The first use of a release builds it.
+    this.timeout(10 * hangLimitMs);
+    let cluster: LocalCluster;
+    before(async () => {
+      cluster = await startLocalCluster(3, { electionTimeoutMs: 1000 });
+    });
+    after(() => cluster.close());
+
+    it('run unchanged with this version', async () => {
+      const source = join(await builtRelease(release), 'examples');
+      const names = (await readdir(source)).filter((name) => name.endsWith('.mjs'));
+      expect(names).not.to.be.empty;
+      // Clients of the first release call the addresses in `peers`.
+      const endpoints =
+        release === releases[0] ? cluster.replicas.map(({ peerAddress }) => peerAddress) : cluster.endpoints;
+      for (const name of names) {
+        const example = examples[name];
+        if (example === undefined)
+          throw new Error(`add the arguments and the output of ${name} to this test`);
+        const words = example.takes === 'port' ? [String((await freePorts(3))[0])] : endpoints;
+        expect(await runCopy(release, source, name, words), name).to.match(example.prints);
+      }
+    });
+  });
+}
