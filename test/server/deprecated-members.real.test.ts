@@ -105,7 +105,7 @@ describe('a replica that joins', () => {
   it('warns about options that only a founder uses', async () => {
     const [founder, joining] = await peersOf(2);
     const options = { id: 1, peers: [founder!], clusterId: 'ours' };
-    await untilAllServe([keep(await startReplica(options))], hangLimitMs);
+    await untilAllServe([keep(await startReplica(options))]);
     const warning = once(process, 'warning');
     keep(await startReplica({ ...options, join: [founder!.address], peerAddress: joining!.address }));
     expect((await warning)[0]).to.have.property('code', 'SYNOD_IGNORED_OPTIONS');

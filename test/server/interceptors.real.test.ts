@@ -58,7 +58,7 @@ describe('the option serverInterceptors', () => {
     (await freePorts(count)).map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` }));
   const single = async (options: Partial<StartReplicaOptions>) => {
     const replica = keep(await startReplica({ id: 1, peers: await peersOf(1), ...options }));
-    await untilAllServe([replica], hangLimitMs);
+    await untilAllServe([replica]);
     return replica;
   };
 
