@@ -28,14 +28,14 @@ const methods = {
   leaseKeepAlive: (client: EtcdClient, requests: LeaseKeepAliveRequest[]) => client.leaseKeepAlive(requests),
 
   /** The server chooses where a chunk ends. */
-  async rangeStream(client: EtcdClient, request: RangeRequest) {
+  rangeStream: async (client: EtcdClient, request: RangeRequest) => {
     const chunks: (RangeResponse | undefined)[] = [];
     for await (const chunk of client.stream(KVService.rangeStream, request)) chunks.push(chunk.rangeResponse);
     return { ...chunks.at(-1), kvs: chunks.flatMap((chunk) => chunk?.kvs ?? []) };
   },
 
   /** A lease whose id the server chose is revoked at once, because no later request could name it on both servers. */
-  async leaseGrant(client: EtcdClient, request: LeaseGrantRequest) {
+  leaseGrant: async (client: EtcdClient, request: LeaseGrantRequest) => {
     const response = await client.leaseGrant(request);
     if (request.ID !== 0n) return response;
     await client.leaseRevoke(response);
@@ -43,14 +43,14 @@ const methods = {
   },
 
   /** The remaining TTL depends on the clock, and the keys have no order. */
-  async leaseTimeToLive(client: EtcdClient, request: LeaseTimeToLiveRequest) {
+  leaseTimeToLive: async (client: EtcdClient, request: LeaseTimeToLiveRequest) => {
     const { TTL, keys, ...rest } = await client.leaseTimeToLive(request);
     const roundedUp = TTL > 0n ? ((TTL + ttlUnitSeconds - 1n) / ttlUnitSeconds) * ttlUnitSeconds : TTL;
     return { ...rest, TTL: roundedUp, keys: keys.toSorted((one, other) => one.compare(other)) };
   },
 
   /** The leases have no order. */
-  async leaseLeases(client: EtcdClient, request: object) {
+  leaseLeases: async (client: EtcdClient, request: object) => {
     const { leases, ...rest } = await client.leaseLeases(request);
     return { ...rest, leases: leases.toSorted((one, other) => Number(one.ID - other.ID)) };
   },

@@ -39,7 +39,7 @@ const leaseIds = [1n, 2n, 300n, 2n ** 53n + 1n, largest, -7n];
 const ttlLimitSeconds = 9_000_000_000n;
 const operationLimit = 128;
 /** No enum of the API has this value. */
-const unknownEnumValue: number = 9;
+const unknownEnumValue = 9;
 
 /** The values of a generated enum. */
 export const valuesOf = <Value>(names: Record<string, string | Value>): Value[] =>
