@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import type { Clerk } from '../../../src/index.js';
 import { chainedHash } from '../../support/reference-fnv.js';
+import { isExhaustive } from '../../support/run-settings.js';
 import { heads, ownStream, randomNumeral } from '../random-choices.js';
-import { randomFor, repetitions, scenario, timeoutMs } from '../report.js';
+import { randomFor, scenario, timeoutMs } from '../report.js';
 import { expectSameValue, expectValue, KvpaxosCluster } from './cluster.js';
 
 const suite = 'kvpaxos';
-const rounds = repetitions(20);
+const rounds = isExhaustive ? 20 : 4;
 const clientsPerRound = 30;
 
 /** Expects that a write through one server is visible through all others at once. */

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Clerk } from '../../../src/index.js';
+import { isExhaustive } from '../../support/run-settings.js';
 import { chainForms } from '../chain-form.js';
 import { heads, ownStream, randomNumeral, shuffled } from '../random-choices.js';
 import { randomFor, repetitions, scenario, timeoutMs } from '../report.js';
@@ -12,7 +13,7 @@ const suite = 'kvpaxos';
 const attemptTimeoutMs = 1000;
 const chainRounds = repetitions(6);
 const chainClients = 5;
-const rounds = repetitions(20);
+const rounds = isExhaustive ? 20 : 4;
 const clientsPerRound = 15;
 const appendClients = 5;
 const appendsPerClient = 5;

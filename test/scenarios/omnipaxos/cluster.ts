@@ -78,6 +78,7 @@ export class OmnipaxosCluster implements Observed {
       console.log(`  cuts are ${cluster.faults.mode === 'black-hole' ? 'silent' : 'noticed'}`);
       await body(cluster);
       cluster.check();
+      if (cluster.wasLate) console.log('  heartbeats were late');
     } finally {
       await cluster.close();
     }

@@ -21,9 +21,9 @@ const falls = repetitions(4);
 /** Number of clients of each kind. */
 const clientCount = 4;
 /** Calls answered between two restarts of all servers. */
-const callsBetween = 60;
+const callsBetween = repetitions(60);
 /** Calls answered while the former leader is still down. */
-const callsWithoutOne = 30;
+const callsWithoutOne = repetitions(30);
 /** The longest timeout of an impatient client. */
 const impatienceMs = 40;
 /** The longest pause of a client after a timeout. */

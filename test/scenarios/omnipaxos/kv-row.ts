@@ -95,7 +95,8 @@ export function row(title: RowTitle, options: RowOptions, body: (row: Row) => Pr
         `here ${perOperation.toFixed(1)}${samples === 1 ? '' : ` averaged over ${samples}`}`,
     );
     // Elections and retries that the machine has caused cost any number of RPCs.
-    if (!lateSamples.includes(true)) expect(perOperation, 'RPCs an operation').to.be.below(labPerOperation);
+    if (lateSamples.includes(true)) console.log('  heartbeats were late');
+    else expect(perOperation, 'RPCs an operation').to.be.below(labPerOperation);
   });
 }
 

@@ -13,6 +13,7 @@ const stableTimeouts = 6;
 const healTimeouts = 16 + recoveryTimeouts;
 
 type Body = (peers: OmnipaxosPeers, leader: number, follower: number) => Promise<void>;
+type Cut = (...roles: Parameters<Body>) => Promise<void> | void;
 
 /** Runs `body` on settled clusters with either kind of cut, at a random point of a heartbeat round. */
 async function onClusters(serverCount: number, electionTimeoutMs: number, body: Body): Promise<void> {
@@ -29,8 +30,8 @@ async function onClusters(serverCount: number, electionTimeoutMs: number, body: 
 }
 
 /** The cuts of figure 5 in the OmniPaxos paper, which test/scenarios/omnipaxos/partial-connectivity.ts describes. */
-const figures: readonly (readonly [string, number, Body])[] = [
-  ['5A', 5, (peers, _leader, hub) => Promise.resolve(peers.cut(peers.others(hub), peers.others(hub)))],
+const figures: readonly (readonly [string, number, Cut])[] = [
+  ['5A', 5, (peers, _leader, hub) => peers.cut(peers.others(hub), peers.others(hub))],
   [
     '5B',
     5,
@@ -40,7 +41,7 @@ const figures: readonly (readonly [string, number, Body])[] = [
       peers.cut(peers.others(hub), peers.others(hub));
     },
   ],
-  ['5C', 3, (peers, leader, end) => Promise.resolve(peers.cut([leader], [end]))],
+  ['5C', 3, (peers, leader, end) => peers.cut([leader], [end])],
 ];
 
 describe(`The timing of the OmniPaxos library, in election timeouts (seed ${seed})`, () => {
