@@ -63,8 +63,10 @@ describe('the listeners of a replica', () => {
 });
 
 describe('the listeners of a primary/backup server', () => {
-  const planOf = (...given: Parameters<typeof planPrimaryBackupListeners>) =>
-    Object.values(planPrimaryBackupListeners(...given));
+  const planOf = (...given: Parameters<typeof planPrimaryBackupListeners>) => {
+    const { listen, peerListen, isShared } = planPrimaryBackupListeners(...given);
+    return [listen, peerListen, isShared];
+  };
 
   it('both serve other servers, unless another address is set', () => {
     expect(planOf({ address: 'a:7101' }, {})).to.deep.equal(['a:7101', 'a:7201', true]);

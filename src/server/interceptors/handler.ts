@@ -1,4 +1,4 @@
-import { Metadata, type ServerInterceptor } from '@grpc/grpc-js';
+import { Metadata, status, type ServerInterceptor } from '@grpc/grpc-js';
 import type { MetadataEntry, MethodHandler, ServerCall, StreamReceiver } from '../../grpc-server/call.js';
 import { ReceivedMetadata, toFields } from '../../grpc-server/metadata.js';
 import { statusCode } from '../../grpc-server/status-code.js';
@@ -57,13 +57,18 @@ function metadataOf(entries: readonly MetadataEntry[] = []): Metadata {
   return metadata;
 }
 
+const statuses: ReadonlyMap<number, status> = new Map(
+  Object.values(status).flatMap((code) => (typeof code === 'number' ? [[code, code]] : [])),
+);
+const statusOf = (code: number): status => statuses.get(code) ?? status.UNKNOWN;
+
 /** The call as its handler sees it. An interceptor can hold one response at a time, so each waits until the one before is sent. */
 function callThrough(chain: Chain, method: Method, outer: ServerCall, metadata: Metadata): ServerCall {
   let sent = Promise.resolve();
   const inOrder = (send: (done: () => void) => void): void => {
     sent = sent
       .then(() => new Promise<void>(send))
-      .catch(() => chain.sendStatus({ code: statusCode.unknown, details: 'an interceptor failed' }));
+      .catch(() => chain.sendStatus({ code: status.UNKNOWN, details: 'an interceptor failed' }));
   };
   const call: ServerCall = {
     path: outer.path,
@@ -80,7 +85,7 @@ function callThrough(chain: Chain, method: Method, outer: ServerCall, metadata: 
     end: ({ code, message: details = '', metadata: trailers }) => {
       call.onCancel = undefined;
       outer.whenTaken(() =>
-        inOrder(() => chain.sendStatus({ code, details, metadata: metadataOf(trailers) })),
+        inOrder(() => chain.sendStatus({ code: statusOf(code), details, metadata: metadataOf(trailers) })),
       );
     },
     reply: (message, trailers = []) => {
