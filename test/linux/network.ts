@@ -5,6 +5,8 @@ const ip = (line: string): void => run('ip', ...line.split(' '));
 /** Ephemeral ports before and after `dropNewConnections`. */
 const [usualPorts, newPorts] = ['20000 39999', '40000 49999'];
 const portsAfterStranding = '50000 59999';
+/** Of the rules that `heal` deletes. Without it, the deletion of `from all` could match any rule. */
+const healablePriority = 100;
 
 /**
  * Hosts in network namespaces of their own, and this process, connected by a router. The router drops packets silently, as a
@@ -63,11 +65,13 @@ export class RoutedHosts {
   strandConnections(): void {
     const range = usualPorts.replace(' ', '-');
     this.#usePorts(portsAfterStranding);
-    for (const end of ['sport', 'dport']) ip(`-n router rule add ipproto tcp ${end} ${range} blackhole`);
+    for (const end of ['sport', 'dport'])
+      ip(`-n router rule add priority ${healablePriority + 1} ipproto tcp ${end} ${range} blackhole`);
   }
 
   heal(): void {
-    for (const rule of this.#drops.splice(0)) ip(`-n router rule del ${rule} blackhole`);
+    for (const rule of this.#drops.splice(0))
+      ip(`-n router rule del priority ${healablePriority} ${rule} blackhole`);
   }
 
   remove(): void {
@@ -78,7 +82,7 @@ export class RoutedHosts {
   }
 
   #drop(rule: string): void {
-    ip(`-n router rule add ${rule} blackhole`);
+    ip(`-n router rule add priority ${healablePriority} ${rule} blackhole`);
     this.#drops.push(rule);
   }
 

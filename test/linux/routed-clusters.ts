@@ -39,7 +39,7 @@ class Cluster {
     private readonly directory: string,
   ) {
     const addresses = network.hosts.map((host) => this.#address(host));
-    this.#clerk = new Clerk({ endpoints: addresses });
+    this.#clerk = new Clerk({ endpoints: addresses, timeoutMs: hangLimitMs });
     this.#endpoints = addresses.map((address) => new Endpoint(address));
   }
 

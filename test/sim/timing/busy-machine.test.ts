@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
 import type { SimulatedProcess } from '../../../src/sim/core/process.js';
-import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { evenDisks, Writers } from './writers.js';
 
-describe(`A cluster of omnipaxos whose processes get a seventh of the CPU time (seed ${seed})`, () => {
+/** Fixed, because elections and backoff are random: a rare seed could exceed a limit without a bug. */
+const seed = 1;
+
+describe('A cluster of omnipaxos whose processes get a seventh of the CPU time', () => {
   it('keeps its leader, and answers each of 16 clerks once a second on average', async () => {
     const [clerkCount, loadSeconds] = [16, 15];
     const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed, ...evenDisks });

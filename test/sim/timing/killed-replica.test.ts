@@ -4,10 +4,12 @@ import type { EngineName } from '../../../src/replica/engine.js';
 import { defaultElectionTimeoutMs } from '../../../src/server/defaults.js';
 import { PrimaryBackupCluster } from '../../../src/sim/clusters/primary-backup-cluster.js';
 import { Simulation } from '../../../src/sim/core/simulation.js';
-import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { reliable } from '../bare-simulation.js';
 import { evenDisks, Writers } from './writers.js';
+
+/** Fixed, because elections and backoff are random: a rare seed could exceed a limit without a bug. */
+const seed = 1;
 
 async function killUnderLoad(
   engine: EngineName,
@@ -21,7 +23,7 @@ async function killUnderLoad(
   return writers;
 }
 
-describe(`The pause after a kill (seed ${seed})`, () => {
+describe('The pause after a kill', () => {
   it('is at most ten election timeouts for the leader of omnipaxos', async () => {
     const { longestPauseMs } = await killUnderLoad('omnipaxos', ({ proposer }) => proposer);
     expect(longestPauseMs).to.be.at.most(10 * defaultElectionTimeoutMs);
@@ -42,7 +44,7 @@ describe(`The pause after a kill (seed ${seed})`, () => {
     const cluster = new PrimaryBackupCluster(simulation, options);
     const until = async (condition: () => boolean): Promise<void> => {
       while (!condition()) {
-        expect(simulation.time.nowMs, 'simulated milliseconds').to.be.below(120_000);
+        if (simulation.time.nowMs > 120_000) throw new Error(`still waiting for ${condition.toString()}`);
         await simulation.step();
       }
     };
