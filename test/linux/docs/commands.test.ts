@@ -29,7 +29,7 @@ describe('the commands in the documentation', () => {
     expect((await rejection(runSteps(stepsOf(commands)), Error)).message).to.include('exit code 64');
   });
 
-  for (const first of pages.filter((page) => !Object.values(continuations).includes(page))) {
+  for (const first of pages.filter((page) => !Object.values(continuations).flat().includes(page))) {
     const series = [first, continuations[first] ?? []].flat();
     const steps = series.flatMap((page) => stepsOf(commandsOf(page), rules[page]));
     if (steps.length > 0)

@@ -1,10 +1,11 @@
+import { isExhaustive } from '../../support/run-settings.js';
 import { failures } from './failures.js';
 import type { Rule } from './rule.js';
 
 const ready = /^ready: /m;
 const listening = /^replica \d+ pid /m;
 const all = [1, 2, 3];
-const shortCheck = { replace: { '1m': '2s' }, prints: /^linearizable/m };
+const shortCheck = { replace: { '1m': '1s' }, prints: /^linearizable/m };
 const shortSim: Rule = { command: 'make sim', append: 'SEEDS=1 JOBS=1 ENGINE=paxos' };
 const shortBench: Rule = {
   command: 'make bench',
@@ -67,7 +68,6 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     },
   ],
   'docs/etcd-api.md': [
-    { command: 'put greeting', before: 'dev --replicas 1' },
     { command: '--prefix gree', prints: /^hello$/m },
     {
       command: '--user shop',
@@ -76,7 +76,6 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
         synod serve --id 1 --peers 1=127.0.0.1:2479 --access access.json & serving 2379`,
     },
   ],
-  'docs/monitoring.md': [{ command: 'new Clerk', before: 'dev --replicas 1' }],
   'docs/operations.md': failures,
   'docs/performance.md': [
     { command: 'ARGS=--help', prints: /^Usage/m },
@@ -94,7 +93,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'certs tls', before: 'machines', after: 'cp tls/* .' },
     { command: 'synod serve', on: all, replace: { '--id 1': '--id $MACHINE' }, ready: listening },
     { command: 'get greeting', before: 'healthy 1', exitCode: 1, after: 'clean_up' },
-    { command: 'make fuzz', append: 'COUNT=50' },
+    { command: 'make fuzz', append: isExhaustive ? 'COUNT=50' : 'COUNT=50 ENGINE=omnipaxos' },
   ],
   'docs/simulation.md': [shortSim, { command: 'sim --totals', mention: true }],
   'docs/testing.md': [
@@ -118,5 +117,8 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'examples/README.md': [{ command: '', notRun: 'make interop runs the commands of this page' }],
 };
 
-/** Pages that continue in the shell of another page. */
-export const continuations: Readonly<Record<string, string>> = { 'docs/deployment.md': 'docs/operations.md' };
+/** Pages that continue in the shell of another page, and use its cluster. */
+export const continuations: Readonly<Record<string, readonly string[]>> = {
+  'docs/deployment.md': ['docs/operations.md'],
+  'docs/checker.md': ['docs/monitoring.md', 'docs/etcd-api.md'],
+};
