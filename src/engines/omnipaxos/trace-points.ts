@@ -9,7 +9,6 @@ function nameOf(message: Message): string | undefined {
     case 'promise':
     case 'accepted':
     case 'accept-sync':
-    case 'compacted':
       return message.kind;
     case 'accept-decide':
       return message.values.length > 0 ? 'accept' : 'decide';

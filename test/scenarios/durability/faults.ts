@@ -74,11 +74,13 @@ export const cutPower: Fault = async (cluster, random, workload) => {
   cluster.start(late);
 };
 
+export const repeated = (fault: Fault, rounds: number): Fault[] =>
+  Array.from({ length: rounds }, () => fault);
+
 export interface FaultRun {
   readonly engine: EngineName;
   readonly settings: ClusterSettings;
-  readonly fault: Fault;
-  readonly rounds: number;
+  readonly faults: readonly Fault[];
   /** Runs under load before the first fault. */
   readonly prepare?: (cluster: ProcessCluster, workload: Workload) => Promise<void>;
   readonly random: Random;
@@ -89,8 +91,7 @@ export interface FaultRun {
 export const runWithFaults = ({
   engine,
   settings,
-  fault,
-  rounds,
+  faults,
   random,
   observe,
   prepare,
@@ -98,7 +99,7 @@ export const runWithFaults = ({
   ProcessCluster.with({ ...checkedCluster(engine), ...settings }, (cluster) =>
     Workload.during(observe(cluster), random, async (workload) => {
       await prepare?.(cluster, workload);
-      for (let round = 0; round < rounds; round += 1) {
+      for (const fault of faults) {
         await workload.progress(callsBetween);
         await workload.runFor(random.below(pauseLimitMs));
         await fault(cluster, random, workload);

@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isExhaustive } from '../../support/run-settings.js';
 import { shuffled } from '../random-choices.js';
 import { onEachEngine } from './engines.js';
-import { killAll, runWithFaults, type Fault } from './faults.js';
+import { killAll, repeated, runWithFaults, type Fault } from './faults.js';
 import { isFullRun, roundCount } from './rounds.js';
 
 const killOne: Fault = async (cluster, random) => {
@@ -19,14 +20,24 @@ const pause: Fault = async (cluster, random) => {
   for (const id of ids) cluster.replica(id).signal('SIGCONT');
 };
 
+const faults = [
+  ['All replicas killed at once', killAll],
+  ['One replica killed at a time', killOne],
+  ['Replicas stopped and continued', pause],
+] as const;
+
 describe('durability', () => {
-  for (const [title, fault] of [
-    ['All replicas killed at once', killAll],
-    ['One replica killed at a time', killOne],
-    ['Replicas stopped and continued', pause],
-  ] as const) {
-    onEachEngine(title, ({ engine, random, observe }) =>
-      runWithFaults({ engine, settings: {}, fault, rounds: roundCount, random, observe }),
-    );
+  if (isExhaustive) {
+    for (const [title, fault] of faults) {
+      onEachEngine(title, ({ engine, random, observe }) =>
+        runWithFaults({ engine, settings: {}, faults: repeated(fault, roundCount), random, observe }),
+      );
+    }
+  } else {
+    // Starts of processes take most of the time, so the faults share a cluster.
+    onEachEngine('Replicas killed and stopped', ({ engine, random, observe }) => {
+      const each = shuffled(faults, random).map(([, fault]) => fault);
+      return runWithFaults({ engine, settings: {}, faults: each, random, observe });
+    });
   }
 });

@@ -53,10 +53,7 @@ export const pointKills: Readonly<Record<EngineName, readonly PointKill[]>> = {
     ...killsAt(replicationPoints, 'under load'),
     ...inBothRoles(killsAt([...requestPoints, ...storagePoints], 'under load')),
     ...killsAt(startPoints, 'after a restart'),
-    ...killsAt(
-      ['compacted-received', 'snapshot-renamed', 'snapshot-floor-synced', 'installed'],
-      'after its absence',
-    ),
+    ...killsAt(['snapshot-renamed', 'snapshot-floor-synced', 'installed'], 'after its absence'),
     ...inBothRoles(killsAt(['truncation-synced'], 'during the absence of another')),
   ],
 };

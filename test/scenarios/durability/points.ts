@@ -76,7 +76,7 @@ export const replicationPoints = [
 ] as const;
 
 /** Points of `omnipaxos` that need an absent replica. */
-const absencePoints = ['truncation-synced', 'compacted-received', 'snapshot-floor-synced'] as const;
+const absencePoints = ['truncation-synced', 'snapshot-floor-synced'] as const;
 
 const commonPoints = [...requestPoints, ...storagePoints, ...startPoints, 'installed'] as const;
 

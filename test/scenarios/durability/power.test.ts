@@ -4,14 +4,12 @@ import { segmentName } from '../../../src/storage/wal/segment-names.js';
 import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { onEachEngine } from './engines.js';
-import { cutPower, runWithFaults } from './faults.js';
+import { cutPower, repeated, runWithFaults, type Fault } from './faults.js';
 import type { ProcessCluster } from './process-cluster.js';
 import { isFullRun, roundCount } from './rounds.js';
 import { syncKinds } from './without-sync.js';
 import type { Workload } from './workload.js';
 
-/** Recovery writes a segment at the first restart, so the second power cut shows a missing sync of it. */
-const detectionRounds = 2;
 /** A directory that lacks data or is refused, as opposed to a timeout. */
 const detection = /LostData|StorageDamage/;
 
@@ -19,6 +17,17 @@ const detection = /LostData|StorageDamage/;
  * Disks with different speeds: when the power is cut, the first replica has synced records that the others have not.
  */
 const settings = { syncedOnly: true, syncDelaysMs: isFullRun ? [0, 20, 60] : [0, 5, 15] };
+
+/**
+ * Cuts the power under load, and again after a replica has recovered and preallocated a segment. It has no peers then, so no
+ * sync of a frame makes up for a missing one.
+ */
+const cutPowerTwice: Fault = async (cluster) => {
+  await cluster.kill(...cluster.ids);
+  cluster.start(1, { point: 'segment-preallocated', count: 1 });
+  await cluster.waitForKill(1);
+  for (const id of cluster.ids) cluster.start(id);
+};
 
 /** Waits until a replica has deleted its first segment, after which it depends on a snapshot. */
 async function waitForDeletedSegment(cluster: ProcessCluster, workload: Workload): Promise<void> {
@@ -30,7 +39,13 @@ async function waitForDeletedSegment(cluster: ProcessCluster, workload: Workload
 
 describe('durability', () => {
   onEachEngine('Power cuts', ({ engine, random, observe }) =>
-    runWithFaults({ engine, settings, fault: cutPower, rounds: roundCount, random, observe }),
+    runWithFaults({
+      engine,
+      settings,
+      faults: repeated(cutPower, isExhaustive ? roundCount : 1),
+      random,
+      observe,
+    }),
   );
 
   for (const withoutSync of isExhaustive ? syncKinds : (['frame'] as const)) {
@@ -39,8 +54,7 @@ describe('durability', () => {
         engine,
         settings: { ...settings, withoutSync, mustFail: true },
         ...(withoutSync === 'snapshot' ? { prepare: waitForDeletedSegment } : {}),
-        fault: cutPower,
-        rounds: detectionRounds,
+        faults: [cutPowerTwice],
         random,
         observe,
       }).then(

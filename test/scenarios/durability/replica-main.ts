@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
 import { pinoLogger } from '../../../src/cli/logger.js';
-import { startReplica } from '../../../src/index.js';
+import { startReplica } from '../../../src/server/start-replica.js';
 import type { Logger } from '../../../src/runtime/logger.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { SyncedOnlyDisk } from '../../support/synced-only-disk.js';

@@ -2,8 +2,12 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { KillAt, ReplicaSettings } from './replica-settings.js';
+import { isFullRun } from './rounds.js';
 
 const mainPath = fileURLToPath(new URL('./replica-main.js', import.meta.url));
+
+/** Most processes live for seconds, in which inlining costs more CPU time than it saves. */
+const nodeFlags = isFullRun ? [] : ['--no-turbo-inlining'];
 
 /** Exit code or signal of a process. */
 export type ExitStatus = number | NodeJS.Signals;
@@ -27,7 +31,7 @@ export class ReplicaProcess {
     readonly logPath: string,
   ) {
     const log = openSync(logPath, 'a');
-    this.#child = spawn(process.execPath, [mainPath, JSON.stringify(settings)], {
+    this.#child = spawn(process.execPath, [...nodeFlags, mainPath, JSON.stringify(settings)], {
       stdio: ['pipe', log, log],
     });
     closeSync(log);

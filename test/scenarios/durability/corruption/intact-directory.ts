@@ -58,6 +58,7 @@ export abstract class DirectoryBuilder {
   readonly random: Random;
   readonly chosen = new Map<Slot, Uint8Array>();
   readonly #entries = new Map<string, string>();
+  readonly #logLimits = { slots: 64, bytes: 64 * 1024 };
   #writes = 0;
 
   constructor(
@@ -65,7 +66,7 @@ export abstract class DirectoryBuilder {
     private readonly seed: number,
   ) {
     this.random = seededRandom(seed);
-    this.cluster = newCluster(engine, this.random.below(2 ** 31));
+    this.cluster = newCluster(engine, this.random.below(2 ** 31), this.#logLimits);
   }
 
   /** Records the decisions of a replica in `chosen`. */
@@ -108,6 +109,8 @@ export abstract class DirectoryBuilder {
     const hasSnapshot = async () =>
       (await cluster.machine(victim).disk.list()).some((name) => name.startsWith('snapshot-'));
     while (!(await hasSnapshot())) await cluster.run(this.write(10));
+    // A second snapshot would replace the log that follows. The limits apply from the next start.
+    Object.assign(this.#logLimits, { slots: 2 ** 20, bytes: 2 ** 30 });
     for (let start = 0; start < startCount; start += 1) {
       await cluster.run(this.#restartAll().then(() => this.write(writesBetweenStarts)));
     }

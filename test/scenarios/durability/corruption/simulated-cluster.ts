@@ -4,6 +4,7 @@ import type { EngineName } from '../../../../src/replica/engine.js';
 import type { OmnipaxosEngine } from '../../../../src/replica/omnipaxos-engine.js';
 import type { PaxosEngine } from '../../../../src/replica/paxos-engine.js';
 import type { Replica } from '../../../../src/replica/replica.js';
+import type { LogLimits } from '../../../../src/replica/snapshots/compactor.js';
 import { replicaId, type ReplicaId } from '../../../../src/replicated-log/ids.js';
 import type { SimulatedDisk } from '../../../../src/sim/disk/disk.js';
 import { SimulatedCluster } from '../../../support/simulated-cluster.js';
@@ -26,10 +27,11 @@ export const identityOf = (engine: EngineName, replica: ReplicaId): ExpectedIden
  * Creates a simulated cluster. Its invariants are not checked, because the monitors would miss votes from disk
  * images and votes requested directly by the test.
  */
-export function newCluster(engine: EngineName, seed: number): SimulatedCluster {
+export function newCluster(engine: EngineName, seed: number, logLimits?: LogLimits): SimulatedCluster {
   const cluster = new SimulatedCluster({
     engine,
     seed,
+    ...(logLimits === undefined ? {} : { logLimits }),
     network: { delayLimitMs: 20 },
     diskLatency: { syncLimitMs: 1, slowFraction: 0, slowSyncLimitMs: 1 },
   });
