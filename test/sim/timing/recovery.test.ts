@@ -33,19 +33,19 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
       [1, 2, 3],
       [2, 3],
     ]) {
-      it(`completes a write within 3 s after a power cut, when ${returning.length} of 3 replicas return`, async () => {
+      it(`completes a write within 1 s after a power cut, when ${returning.length} of 3 replicas return`, async () => {
         const cluster = await start(engine);
         const clerk = cluster.clerk();
         await write(cluster, keyCount);
         await cluster.run(clerk.put('key', 'before'));
         for (const id of cluster.ids) cluster.crash(id);
         cluster.boot(...returning);
-        expect(await durationMs(cluster, () => cluster.run(clerk.append('key', ' after')))).to.be.below(3000);
+        expect(await durationMs(cluster, () => cluster.run(clerk.append('key', ' after')))).to.be.below(1000);
         expect(await cluster.run(clerk.get('key'))).to.equal('before after');
       });
     }
 
-    it('bounds the logs during an absence, and the replica catches up by a snapshot within 3 s', async () => {
+    it('bounds the logs during an absence, and the replica catches up by a snapshot within 1 s', async () => {
       const cluster = await start(engine);
       cluster.crash(3);
       const held: number[] = [];
@@ -55,7 +55,7 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
       // The limit is 64 slots. A truncation waits for a snapshot, a checkpoint and the next check of the compactor.
       expect(Math.max(...held), 'slots in a log').to.be.at.most(2 * 64);
       cluster.boot(3);
-      expect(await durationMs(cluster, () => cluster.until(() => cluster.isConverged))).to.be.below(3000);
+      expect(await durationMs(cluster, () => cluster.until(() => cluster.isConverged))).to.be.below(1000);
       expect(cluster.simulation.counters.of('snapshot-installed'), 'installed snapshots').to.be.above(0);
     });
   });
