@@ -15,27 +15,34 @@ GRPCURL := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
 # Arguments for `make run`, `make mutants` and `make bench`, for instance ARGS='--replicas 5'.
 ARGS ?=
 
-# `make test`: how many test files run side by side, and the tests to run, for instance TEST=kv/sessions or TEST='engines/**'.
-TEST_JOBS ?= 4
+# The tests to run in place of a whole tier, for instance TEST=kv/sessions or TEST='engines/**'.
 TEST ?=
-# Slow files come first, so that the fast ones fill the end of the run.
-TEST_FILES := $(if $(TEST),'build/test/$(TEST).test.js','build/test/{engines,sim}/**/*.test.js' \
-  'build/test/{scenarios,processes}/**/*.test.js' 'build/test/!(engines|sim|scenarios|processes|linux|interop|page)/**/*.test.js' \
-  'build/test/*.test.js')
-# These hold limits of time, so they run alone.
-TIMED_TESTS := $(addprefix processes/,kill-replica kill-leader busy-machine greedy-clients members-changed kubernetes) \
-  $(addprefix scenarios/omnipaxos/,election-timeouts steady)
-# These run busy clusters on real disks, so only two of them run side by side in `make test-all`.
-CLUSTER_TESTS := processes/* scenarios/durability/* scenarios/omnipaxos/kv-persistence
-# These repeat or enumerate what the simulator, the contract suite and faster tests check. Only `make test-all` runs them.
-LONG_TESTS := $(TIMED_TESTS) scenarios/durability/* scenarios/omnipaxos/kv-* $(addprefix sim/,found-seeds impostor members) \
-  $(addprefix processes/,any-replica catch-up check dev-data dev-data-loss log-truncation members* primary-backup-* sim \
-  snapshot-restore tls viewd) $(addprefix storage/wal/,log-damage write-ahead-log-crashes) fuzz/fuzzer \
-  $(addprefix replica/,directory/data-directory-crashes impossible-messages) \
-  $(addprefix check/linearizable/,against-reference large-histories) server/monitoring/tracing
-compiled = $(foreach test,$(1),$(2)'build/test/$(test).test.js')
-MOCHA_PARALLEL = $(BIN)/mocha --parallel --reporter build/test/progress-reporter.js
-MOCHA_ISOLATED = unshare -rmn $(SHELL) -c 'ip link set lo up && exec "$$@"' - $(BIN)/mocha
+# SYNOD_EXHAUSTIVE=1 runs the full form of each test, and adds the files *.soak.test.ts.
+SYNOD_EXHAUSTIVE ?=
+# The random choices of tests follow from the content of the commit, so that a second run repeats the first.
+ifndef SYNOD_SEED
+SYNOD_SEED := $(shell echo $$((0x$$(git rev-parse --quiet --verify 'HEAD^{tree}' 2> /dev/null | head -c 7 || true)0 / 16)))
+endif
+export SYNOD_EXHAUSTIVE SYNOD_SEED
+
+# The folder or the name of a test file determines its tier; see docs/testing.md.
+tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts), \
+  $(sort $(shell find $(addsuffix /,$(addprefix test/,$(1))) -name '*.test.ts'))))
+SEPARATE_TESTS = $(call tests_in,linux page interop differential compatibility/releases)
+OTHER_TESTS = $(filter-out $(SEPARATE_TESTS),$(subst /./,/,$(call tests_in,.)))
+LAB_TESTS = $(call tests_in,$(addprefix scenarios/,omnipaxos primary-backup kvpaxos paxos view))
+REAL_TESTS = $(filter build/test/scenarios/% build/test/processes/% %.real.test.js %.real.soak.test.js,$(OTHER_TESTS))
+DETERMINISTIC_TESTS = $(filter-out $(REAL_TESTS),$(OTHER_TESTS))
+# Moves the files of the given folders to the front: slow files start first, so that fast ones fill the end of a run.
+slow_first = $(foreach folder,$(1),$(filter build/test/$(folder)/%,$(2))) $(filter-out $(1:%=build/test/%/%),$(2))
+NAMED_TESTS = 'build/test/$(TEST)?(.real)?(.soak).test.js'
+
+CORES = $(shell node -p 'os.availableParallelism()')
+# Tests with real clocks mostly wait, so more of them than there are cores run side by side.
+LAB_JOBS ?= 4
+REAL_JOBS ?= 3
+MOCHA = $(BIN)/mocha --parallel --reporter build/test/progress-reporter.js
+ISOLATED = unshare -rmn $(SHELL) -c 'ip link set lo up && exec "$$@"' -
 
 # `make scenarios`: runs of each suite, one suite (default: all), and runs side by side.
 RUNS ?= 20
@@ -57,7 +64,7 @@ SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if 
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build build-tests package typecheck run test test-all test-linux test-page interop scenarios sim sim-long mutants fuzz bench lint format gen clean
+.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-page interop scenarios sim sim-long mutants fuzz bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
@@ -104,17 +111,31 @@ run: build ## run a cluster of three replicas on this machine
 	@if [ -t 0 ]; then set -m; node build/src/cli/main.js dev $(ARGS); exit $$?; fi; \
 	  exec node build/src/cli/main.js dev $(ARGS)
 
-# Inlining by V8 costs short tests more processor time than it saves.
-test: build-tests ## run the tests, long scenarios in a short form
-	$(MOCHA_PARALLEL) --jobs $(TEST_JOBS) --node-option no-turbo-inlining $(TEST_FILES) $(if $(TEST),,$(call compiled,$(LONG_TESTS),--ignore ))
+# Inlining by V8 costs short tests more CPU time than it saves.
+test: build-tests ## run the deterministic tests, and then the lab scenarios over gRPC
+	@echo 'SYNOD_SEED=$(SYNOD_SEED)'
+ifdef TEST
+	$(MOCHA) --jobs $(CORES) $(NAMED_TESTS)
+else
+	@$(MOCHA) --jobs $(CORES) --node-option no-turbo-inlining --require ./build/test/no-sockets.js \
+	  $(call slow_first,sim contract check engines storage,$(DETERMINISTIC_TESTS))
+	@$(MOCHA) --jobs $(LAB_JOBS) --node-option no-turbo-inlining $(LAB_TESTS)
+endif
 
-test-all: build-tests ## run all tests in full, and the scenarios of the Paxos labs on disks
-	SYNOD_EXHAUSTIVE=1 $(MOCHA_PARALLEL) --jobs $(TEST_JOBS) $(TEST_FILES) $(call compiled,$(TIMED_TESTS) $(CLUSTER_TESTS),--ignore )
-	SYNOD_EXHAUSTIVE=1 $(MOCHA_PARALLEL) --jobs 2 $(call compiled,$(CLUSTER_TESTS)) $(call compiled,$(TIMED_TESTS),--ignore )
-	$(BIN)/mocha $(call compiled,$(TIMED_TESTS))
-	SYNOD_ENGINE=omnipaxos $(MOCHA_PARALLEL) --jobs 2 build/test/scenarios/durability/{away,kill,power,restart}.test.js
+test-real: build-tests ## run the other tests with real clocks, sockets, disks and processes
+	@$(MOCHA) --jobs $(REAL_JOBS) --node-option no-turbo-inlining \
+	  $(call slow_first,compatibility scenarios processes,$(filter-out $(LAB_TESTS),$(REAL_TESTS)))
+
+test-all: build-tests ## run all tests in full with a new seed, and all mutants; needs what test-linux, test-page and interop need
+	$(MAKE) --keep-going test test-real test-labs-on-disks test-linux test-page interop mutants SYNOD_EXHAUSTIVE=1 \
+	  SYNOD_SEED=$(if $(filter file,$(origin SYNOD_SEED)),$$(node -p 'crypto.randomInt(2 ** 31)'),$(SYNOD_SEED))
+
+test-labs-on-disks: build-tests
 	$(SCENARIOS) --runs 1 --suite paxos --disk real
 	$(SCENARIOS) --runs 1 --suite kvpaxos --disk real --reads log
+
+compat: build-tests ## upgrade clusters of each release, and run its examples; needs the git history
+	$(BIN)/mocha --timeout 15m $(call tests_in,compatibility/releases)
 
 # The tests of test-linux have no network, so everything that they install is downloaded first.
 build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt test/interop/node/package-lock.json
@@ -127,18 +148,17 @@ build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt te
 	@touch $@
 
 test-linux: build-tests build/linux/.downloaded ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/testing.md for what it needs
-	$(MOCHA_ISOLATED) 'build/test/$(or $(TEST),linux/*).test.js'
-	$(if $(TEST),,$(MOCHA_ISOLATED) --parallel --jobs 2 'build/test/linux/*/*.test.js')
+	@$(ISOLATED) $(MOCHA) --jobs $(REAL_JOBS) $(if $(TEST),$(NAMED_TESTS),$(call tests_in,linux))
 
 test-page: build-tests ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
-	$(BIN)/mocha 'build/test/page/*.test.js'
+	@$(MOCHA) --jobs 2 $(call tests_in,page)
 
-# Each command does nothing if the pinned version is there already.
-interop: build-tests ## call clusters from other languages and by etcdctl, and test the gRPC server; needs Go, Python 3, Maven, curl and etcdctl 3.4
+build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '*.ts')
 	@mkdir -p build/interop
 	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
+	cd bench/etcd && go build -o $(CURDIR)/build/interop/etcd/etcd .
 	cp -R test/interop/node build/interop/ && npm ci --silent --prefix build/interop/node
 	mvn --quiet --file test/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
 	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/interop/java/src/*.java
@@ -147,7 +167,10 @@ interop: build-tests ## call clusters from other languages and by etcdctl, and t
 	GOBIN=$(CURDIR)/build/interop/grpc go install google.golang.org/grpc/interop/client@v1.85.0
 	python3 -m venv build/interop/venv
 	build/interop/venv/bin/pip install --quiet --disable-pip-version-check -r test/interop/python/requirements.txt
-	$(BIN)/mocha 'build/test/interop/*.test.js'
+	@touch $@
+
+interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl and etcdctl 3.4
+	@$(MOCHA) --jobs 2 $(call tests_in,interop differential)
 
 scenarios: build-tests ## run the lab scenarios again and again; continues an interrupted series
 	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(ENGINE)"

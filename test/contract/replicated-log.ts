@@ -12,8 +12,8 @@ import { seededRandom, type Random } from '../../src/runtime/random.js';
 import { turns } from '../support/fake-clock.js';
 import { rejection } from '../support/rejection.js';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../support/simulated-cluster.js';
+import { seed as firstSeed } from '../support/run-settings.js';
 
-const firstSeed = Number(process.env['SYNOD_SEED'] ?? 1);
 const never = (): AbortSignal => new AbortController().signal;
 
 /** The result of a proposal or read as a text: its kind, or the kind and reason of its failure. */

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { SimulatedCluster } from '../support/simulated-cluster.js';
-
-const seed = Number(process.env['SYNOD_SEED'] ?? 1);
+import { seed } from '../support/run-settings.js';
 
 describe('a replica that restarts without its promises', () => {
   let cluster: SimulatedCluster;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { simulate } from '../../src/sim/simulate.js';
+import { seed as firstSeed } from '../support/run-settings.js';
 
-const firstSeed = Number(process.env['SYNOD_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
 const seedCount = Number(process.env['SYNOD_SEEDS'] ?? 15);
 
 describe('simulated clusters that receive impossible messages in the name of their replicas', () => {

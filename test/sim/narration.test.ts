@@ -8,9 +8,10 @@ import { narrate } from '../../src/sim/narration/narrate.js';
 import { PaxosNarrator } from '../../src/sim/narration/paxos.js';
 import { simulatedEngines } from '../../src/sim/seed-result.js';
 import { simulate, type Outcome } from '../../src/sim/simulate.js';
+import { isExhaustive } from '../support/run-settings.js';
 
 /** The voters change in every seventh seed. */
-const seeds = process.env['SYNOD_EXHAUSTIVE'] === undefined ? [1] : [1, 2, 7];
+const seeds = isExhaustive ? [1, 2, 7] : [1];
 
 /** Checks that the sentences of the engine `paxos` follow from those before them. */
 function expectSoundPaxos({ steps }: RunDiagram): void {

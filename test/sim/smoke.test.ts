@@ -7,9 +7,9 @@ import { describeFault } from '../../src/sim/faults/fault.js';
 import { seedResultOf, simulatedEngines } from '../../src/sim/seed-result.js';
 import { simulate, type Outcome } from '../../src/sim/simulate.js';
 import { addSeed, emptyTotals } from '../../src/sim/totals.js';
+import { isExhaustive, seed as firstSeed } from '../support/run-settings.js';
 
-const firstSeed = Number(process.env['SYNOD_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
-const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (process.env['SYNOD_EXHAUSTIVE'] === '1' ? 45 : 14));
+const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (isExhaustive ? 45 : 14));
 /** Far more than a seed takes on a busy machine. */
 const seedLimitMs = 20_000;
 
