@@ -40,7 +40,8 @@ function callRegardless(address: Address, { identity, ca }: Required<CredentialP
       checkServerIdentity: () => undefined,
     },
   );
-  return callOn(new Client(formatAddress(address), secure));
+  // grpc-js would send the IP address as the server name, which Node.js 26 rejects.
+  return callOn(new Client(formatAddress(address), secure, { 'grpc.ssl_target_name_override': 'localhost' }));
 }
 
 const problemOf = async (failing: Promise<unknown>): Promise<string> => {
