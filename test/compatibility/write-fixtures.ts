@@ -11,7 +11,9 @@ import { saveSnapshot } from '../../src/server/snapshot-save-restore.js';
 import { startReplica } from '../../src/server/start-replica.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { until } from '../support/until.js';
+import { writeClusterFixture } from './cluster-fixture.js';
 import { backupFile, fixturesDirectory, members, pack, votingEngines, writeValues } from './fixture.js';
+import { current } from './software.js';
 
 const generation = process.argv[2];
 if (generation === undefined) throw new RangeError('name the folder to write: format-N');
@@ -42,6 +44,7 @@ for (const engine of votingEngines) {
   }
   await replica.close();
   await pack(dataDirectory, join(target, engine));
+  await writeClusterFixture(generation, engine, current);
 }
 await copyFile('build/descriptors.binpb', join(target, 'descriptors.binpb'));
 await rm(scratch, { recursive: true });

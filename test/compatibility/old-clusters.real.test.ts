@@ -1,0 +1,30 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { isExhaustive, seed } from '../support/run-settings.js';
+import { readClusterFixture } from './cluster-fixture.js';
+import { fixturesDirectory, votingEngines } from './fixture.js';
+import { expectRestorable, goOnLiving } from './life.js';
+import { current } from './software.js';
+
+/** The short form of `make compat`, which needs no git history. */
+describe('a killed cluster with a state of many chunks', () => {
+  const formats = readdirSync(fixturesDirectory).filter((name) => name.startsWith('format-'));
+  for (const [index, format] of formats.entries()) {
+    const engines = votingEngines.filter((_, at) => isExhaustive || at === (seed + index) % 2);
+    for (const engine of engines) {
+      it(`opens whole and stays usable, and so does its backup: ${format}, ${engine}`, async () => {
+        const directory = await temporaryDirectory();
+        const { cluster, contents, backup } = await readClusterFixture(format, engine, directory.path);
+        try {
+          await expectRestorable(backup, engine, join(directory.path, 'from the fixture'), contents);
+          await cluster.start(current);
+          await goOnLiving(cluster, contents);
+        } finally {
+          await cluster.stop('SIGKILL');
+          await directory.remove();
+        }
+      });
+    }
+  }
+});
