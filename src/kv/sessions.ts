@@ -119,7 +119,7 @@ export class Sessions {
    * the least recently used one. So a client that only opens sessions does not end those in use.
    * @param idOffset added to the counter of ids if this was never done in this cluster. It is random, so no other cluster
    * issues the same ids, not even one restored from the same backup. Default: 0, as in state version 1.
-   * @param endsUnusedFirst false before state version 3: always ends the least recently used session
+   * @param endsUnusedFirst false before state version 4: always ends the least recently used session
    */
   open(idOffset = 0, endsUnusedFirst = true): ClientId {
     if (this.#firstClientId === 0 && idOffset > 0) {

@@ -296,7 +296,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
           kind: 'session-opened',
           clientId: this.#sessions.open(
             this.#stateVersion > 1 ? command.idOffset : 0,
-            this.#stateVersion > 2,
+            this.#stateVersion >= versionedStoreSince,
           ),
         };
       case 'close-session':
@@ -367,7 +367,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   #writeText(store: Store, { session, operation, value }: HashedWrite): Result {
-    const identity = writeIdentity(operation, value);
+    const identity = this.#identityOf(operation, value);
     const repeated = this.#repeated(session, identity);
     if (repeated !== undefined) return repeated;
     // PutHash returns the previous value, whose hash the store has already.
@@ -393,10 +393,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return result;
   }
 
-  #identityOf(operation: WriteOperation): WriteIdentity {
-    return this.#store instanceof VersionedTexts
+  #identityOf(operation: WriteOperation, value?: HashedText): WriteIdentity {
+    return this.#stateVersion > 2
       ? new BytesWriteIdentity(bytesWriteOf(operation))
-      : writeIdentity(operation, hashText(operation.value));
+      : writeIdentity(operation, value ?? hashText(operation.value));
   }
 
   #raiseVersion(version: number): Result {

@@ -15,7 +15,7 @@ export interface WriteIdentity {
   hasHash(recorded: Hash64): boolean;
 }
 
-/** Hash of kind, key and value up to state version 3. */
+/** Hash of kind, key and value up to state version 2. */
 export const hashWrite = ({ kind, key }: WriteOperation, value: HashedText): Hash64 =>
   new Hasher()
     .number(kindNumbers[kind])
@@ -33,7 +33,7 @@ export const identityOf = (hash: Hash64): WriteIdentity => ({
 export const writeIdentity = (operation: WriteOperation, value: HashedText): WriteIdentity =>
   identityOf(hashWrite(operation, value));
 
-/** Identity from state version 4 on. Recognizes copies of writes that were recorded before. */
+/** Identity from state version 3 on. Recognizes copies of writes that were recorded before. */
 export class BytesWriteIdentity implements WriteIdentity {
   readonly hash: Hash64;
 

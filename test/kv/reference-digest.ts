@@ -48,13 +48,30 @@ const kinds = ['put', 'append', 'put-hash', 'refused'];
 const writeHash = ({ kind, key, value }: WriteOperation): Hash64 =>
   hashWords([...number(kinds.indexOf(kind) + 1), ...units(key), ...number(key.length), ...textWords(value)]);
 
-const replyHash = ({ sequence, result, write }: ReferenceReply): Hash64 => {
+/** The words of UTF-8: those of its groups of four bytes, and those of the rest and the length. */
+function byteWords(text: string): readonly [groups: bigint[], rest: bigint[]] {
+  const bytes = Buffer.from(text);
+  const groups = Array.from({ length: bytes.length >> 2 }, (_, at) => BigInt(bytes.readUInt32LE(4 * at)));
+  return [groups, [BigInt(`0x0${bytes.toString('hex', 4 * groups.length)}`), BigInt(bytes.length)]];
+}
+
+function bytesWriteHash({ kind, key, value }: WriteOperation): Hash64 {
+  const [groups, rest] = byteWords(value);
+  return hashWords([
+    ...byteWords(key).flat(),
+    ...update(initialHash, groups),
+    ...rest,
+    BigInt(kinds.indexOf(kind) + 1),
+  ]);
+}
+
+const replyHash = ({ sequence, result, write, isHashedAsBytes }: ReferenceReply): Hash64 => {
   const { kind, previousValue } = { previousValue: '', ...result } as { kind: string; previousValue: string };
   const kindNumber = kinds.indexOf(kind) + 1;
   return hashWords([
     ...[sequence, kindNumber].flatMap(number),
     ...textWords(previousValue),
-    ...(write === undefined ? [] : writeHash(write)),
+    ...(write === undefined ? [] : (isHashedAsBytes ? bytesWriteHash : writeHash)(write)),
   ]);
 };
 

@@ -11,6 +11,8 @@ export interface ReferenceReply {
   readonly bytes: number;
   /** Undefined if it was applied in state version 1. */
   readonly write: WriteOperation | undefined;
+  /** From state version 3 on. */
+  readonly isHashedAsBytes: boolean;
 }
 
 export interface ReferenceSession {
@@ -94,7 +96,7 @@ export class ReferenceState {
 
   #endOneSession(): void {
     const unused = this.sessions.filter(({ acknowledged, replies }) => acknowledged + replies.length === 0);
-    const endsUnused = this.stateVersion > 2 && 2 * unused.length > this.parameters.sessionLimit;
+    const endsUnused = this.stateVersion > 3 && 2 * unused.length > this.parameters.sessionLimit;
     const [ended] = endsUnused ? unused : this.sessions;
     this.sessions = this.sessions.filter((session) => session !== ended);
   }
@@ -121,7 +123,13 @@ export class ReferenceState {
     const result = this.#run(operation, previous);
     const text = operation.kind === 'put-hash' ? previous : '';
     const write = this.stateVersion > 1 ? operation : undefined;
-    session.replies.push({ sequence, result, bytes: 64 + Buffer.byteLength(text), write });
+    session.replies.push({
+      sequence,
+      result,
+      bytes: 64 + Buffer.byteLength(text),
+      write,
+      isHashedAsBytes: this.stateVersion > 2,
+    });
     while (this.repliesBytes > this.parameters.repliesLimitBytes) this.sessions.shift();
     return result;
   }

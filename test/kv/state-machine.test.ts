@@ -250,7 +250,7 @@ describe('state version 4', () => {
   const upgraded = (...before: Command[]): KeyValueStateMachine => {
     const machine = new KeyValueStateMachine({
       sessionParameters: defaultSessionParameters,
-      initialStateVersion: 3,
+      initialStateVersion: 2,
     });
     applyAll(machine, [{ kind: 'open-session', idOffset: 0 }, ...before], 1);
     applyNext(machine, { kind: 'raise-version', stateVersion: 4 });

@@ -19,6 +19,7 @@ import {
   type SnapshotHeader,
 } from './format.js';
 import { SnapshotReader } from './reader.js';
+import { digestOfThree, hasVersionsOfThree, textsOfThree } from './version-three.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 import { snapshotChecksum, toHex } from './writer.js';
 
@@ -50,10 +51,10 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
       `its state version is ${header.stateVersion}; this version applies ${minimum} to ${maximum}`,
     );
   }
-  if (
-    header.formatVersion !== formatVersionOf(header.stateVersion) ||
-    (header.formatVersion === 1) !== (header.revisions === undefined)
-  ) {
+  const isOwnFormat =
+    header.formatVersion === formatVersionOf(header.stateVersion) &&
+    (header.formatVersion === 1) === (header.revisions === undefined);
+  if (!isOwnFormat && !hasVersionsOfThree(header)) {
     throw new InvalidSnapshot(
       `its format version is ${header.formatVersion}, but its state version ${header.stateVersion}`,
     );
@@ -122,18 +123,19 @@ export class StateBuilder implements SnapshotBuilder {
       if (completed === undefined) throw new InvalidSnapshot('it has no footer');
       const { stateVersion, through, membership } = completed.header;
       const [sessions, requests] = [this.#sessions, this.#requests];
-      const digest = digestOf({ store: this.#store, sessions, requests, stateVersion, membership });
+      const rest = { sessions, requests, stateVersion, membership };
+      const isConverted = hasVersionsOfThree(completed.header);
+      const digest = (isConverted ? digestOfThree : digestOf)({ store: this.#store, ...rest });
       const checksum = snapshotChecksum(digest, this.#hash);
       if (Buffer.compare(checksum, completed.checksum) !== 0) {
         throw new InvalidSnapshot(
           `its digest and hash are ${toHex(completed.checksum)}; those of the content are ${toHex(checksum)}`,
         );
       }
-      this.#phase = {
-        kind: 'finished',
-        state: { store: this.#finishStore(), sessions, requests, stateVersion, through, membership },
-      };
-      return { through, digest };
+      const built = this.#finishStore();
+      const texts = isConverted && built instanceof VersionedTexts ? textsOfThree(built) : undefined;
+      this.#phase = { kind: 'finished', state: { store: texts ?? built, ...rest, through } };
+      return { through, digest: texts === undefined ? digest : digestOf({ store: texts, ...rest }) };
     });
   }
 
