@@ -80,8 +80,10 @@ function checkKeys(operations: readonly TransactionOperation[]): ChangedKeys {
   const addPuts = (added: readonly PutOperation[]): void => {
     if (added.some((put) => keys.has(put.key) || isDeleted(put, deletions)))
       throw requestErrors.duplicateKey();
-    for (const { key } of added) keys.add(key);
-    puts.push(...added);
+    for (const put of added) {
+      keys.add(put.key);
+      puts.push(put);
+    }
   };
   for (const operation of operations) if (operation.kind === 'delete') deletions.push(operation.range);
   for (const operation of operations) {
