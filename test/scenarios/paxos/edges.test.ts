@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { scenario, timeoutMs } from '../report.js';
+import { eventually } from '../wait-until.js';
 import { PaxosCluster } from './cluster.js';
 
 const suite = 'paxos';
@@ -58,10 +59,11 @@ describe('paxos', () => {
       cluster.faults.heal();
       await cluster.waitForMin(2);
       for (const peer of cluster.peers) expect(peer.status(0)).to.deep.equal({ kind: 'forgotten' });
-      const held = cluster.peers.map((peer) => peer.heldInstances);
-      expect(held, 'slots 2 and 3 only, and none at the peer that never received them').to.deep.equal([
-        0, 2, 2,
-      ]);
+      // On a disk, a peer releases instances only after it has recorded the truncation.
+      await eventually(
+        'the peers hold slots 2 and 3 only, and none at the peer that never received them',
+        () => cluster.peers.map((peer) => peer.heldInstances).join() === '0,2,2',
+      );
       await cluster.expectSilence();
     }),
   );

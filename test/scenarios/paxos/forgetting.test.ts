@@ -10,6 +10,12 @@ const suite = 'paxos';
 
 const mins = (cluster: PaxosCluster): number[] => cluster.peers.map((peer) => peer.min());
 
+/** On a disk, a peer releases forgotten instances only after it has recorded the truncation. */
+const waitForRelease = (cluster: PaxosCluster): Promise<void> =>
+  eventually('the peers release the forgotten instances', () =>
+    cluster.peers.every((peer) => peer.floor >= peer.min()),
+  );
+
 const letters = 'abcdefghijklmnopqrstuvwxyz';
 const randomText = (random: Random, length: number): string => {
   const codes = Buffer.alloc(length);
@@ -83,6 +89,7 @@ describe('paxos', () => {
         ),
       );
       await cluster.expectSilence();
+      await waitForRelease(cluster);
       for (let slot = 0; slot < slotCount; slot += 1) cluster.decidedCount(slot);
       for (const peer of cluster.peers) {
         expect(peer.min()).to.be.at.most(Math.min(...highestDone) + 1);
@@ -110,6 +117,7 @@ describe('paxos', () => {
       for (const peer of cluster.peers) peer.done(10);
       for (const index of cluster.indices) cluster.propose(index, 11 + index, 'z');
       await cluster.waitForMin(11);
+      await waitForRelease(cluster);
       await cluster.waitForCalls();
       const freedBytes = await settledHeapBytes();
       const [grownBytes, leftBytes] = [fullBytes - emptyBytes, freedBytes - emptyBytes];
