@@ -36,6 +36,3 @@ export function readPointCounts(directory: string): PointCounts {
   }
   return sums;
 }
-
-export const formatPointCounts = (counts: PointCounts, shown: readonly Point[]): string =>
-  shown.map((point) => `    ${point.padEnd(26)} ${String(counts[point]).padStart(9)}`).join('\n');

@@ -30,6 +30,10 @@ export const titleOf = ({ point, situation, role }: PointKill): string =>
 /** A log is truncated during an absence only after a checkpoint, which takes a thousand slots. */
 export const isSlow = ({ situation }: PointKill): boolean => situation.includes('absence');
 
+/** Snapshots become rarer as the state grows, so only a young cluster reaches these points soon. */
+export const needsSnapshot = (kill: PointKill): boolean =>
+  isSlow(kill) || /snapshot|first-segment-recorded|segment-dropped/.test(kill.point);
+
 const isRare = (point: Point): boolean => /snapshot|segment|round-synced|decide-/.test(point);
 
 const killsAt = (points: readonly Point[], situation: Situation): PointKill[] =>

@@ -1,12 +1,13 @@
 import { expect } from 'chai';
+import type { EngineName } from '../../../src/replica/engine.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { isExhaustive } from '../../support/run-settings.js';
 import { shuffled } from '../random-choices.js';
+import type { Scenario } from '../report.js';
 import { onEachEngine } from './engines.js';
 import { checkedCluster } from './faults.js';
 import { killAndRestart } from './kill-at-point.js';
-import { formatPointCounts } from './point-counts.js';
-import { isSlow, pointKills, titleOf, type PointKill } from './point-kills.js';
+import { isSlow, needsSnapshot, pointKills, titleOf, type PointKill } from './point-kills.js';
 import { pointsOf } from './points.js';
 import { ProcessCluster } from './process-cluster.js';
 import { Workload } from './workload.js';
@@ -17,26 +18,41 @@ function sampleOf(kills: readonly PointKill[], random: Random): PointKill[] {
   return [...new Map(quick.map((kill) => [`${kill.situation} ${kill.role}`, kill])).values()];
 }
 
-describe('durability', () => {
-  onEachEngine('Killed at named points', ({ engine, random, observe }) =>
-    ProcessCluster.with({ ...checkedCluster(engine), syncedOnly: true }, (cluster) =>
-      Workload.during(observe(cluster), random, async (workload) => {
-        const all = pointKills[engine];
-        expect([...new Set(all.map(({ point }) => point))]).to.have.members([...pointsOf(engine)]);
-        const kills = isExhaustive ? all : sampleOf(all, random);
-        for (const kill of kills) {
-          try {
-            await killAndRestart(kill, cluster, workload, random);
-            // The short run verifies once, at the end.
-            if (isExhaustive) await workload.verify();
-          } catch (error) {
-            throw new Error(`killed at ${titleOf(kill)}: ${String(error)}`, { cause: error });
-          }
+/** Assigns the kills to clusters. Those that need a snapshot come first in their cluster. */
+function groupsOf(kills: readonly PointKill[]): PointKill[][] {
+  const early = kills.filter(needsSnapshot);
+  const groups: PointKill[][] = [];
+  while (early.length > 2) groups.push(early.splice(0, 2));
+  return [...groups, [...early, ...kills.filter((kill) => !needsSnapshot(kill))]];
+}
+
+const killInOneCluster = (
+  kills: readonly PointKill[],
+  engine: EngineName,
+  { random, observe }: Scenario,
+): Promise<void> =>
+  ProcessCluster.with({ ...checkedCluster(engine), syncedOnly: true }, (cluster) =>
+    Workload.during(observe(cluster), random, async (workload) => {
+      for (const kill of kills) {
+        try {
+          await killAndRestart(kill, cluster, workload, random);
+          // The short run verifies once, at the end.
+          if (isExhaustive) await workload.verify();
+        } catch (error) {
+          throw new Error(`killed at ${titleOf(kill)}: ${String(error)}`, { cause: error });
         }
-        const counts = cluster.pointCounts();
-        if (isExhaustive) console.log(formatPointCounts(counts, pointsOf(engine)));
-        for (const { point } of kills) expect(counts[point], point).to.be.above(0);
-      }),
-    ),
+      }
+      const counts = cluster.pointCounts();
+      for (const { point } of kills) expect(counts[point], point).to.be.above(0);
+    }),
   );
+
+describe('durability', () => {
+  onEachEngine('Killed at named points', async (scenario) => {
+    const { engine, random } = scenario;
+    const all = pointKills[engine];
+    expect([...new Set(all.map(({ point }) => point))]).to.have.members([...pointsOf(engine)]);
+    for (const kills of groupsOf(isExhaustive ? all : sampleOf(all, random)))
+      await killInOneCluster(kills, engine, scenario);
+  });
 });
