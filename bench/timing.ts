@@ -45,9 +45,10 @@ async function underLoad({ addresses }: DevCluster): Promise<Figures> {
     for (; performance.now() < endMs; writeCount += 1) await clerk.put(key, 'value');
   };
   const watchLeader = async (): Promise<void> => {
-    for (; performance.now() < endMs; await sleep(100)) {
+    while (performance.now() < endMs) {
       const status = await client.getStatus({ timeoutMs: hangLimitMs });
       if (status.reachable && status.leader) ballots.add(status.leader.ballot);
+      await sleep(100);
     }
   };
   try {

@@ -14,7 +14,6 @@ import { silentLogger } from '../../src/runtime/logger.js';
 import { rawMethod } from '../support/raw-method.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
-import { until } from '../support/until.js';
 
 const fixture = (name: string): Buffer => readFileSync(`test/fixtures/tls/${name}.pem`);
 const trusted = { cert: fixture('certificate'), key: fixture('key') };

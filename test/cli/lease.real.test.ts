@@ -3,7 +3,6 @@ import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { longTtlSeconds, untilRenewalExtends, withRenewals } from '../support/renewals.js';
 import { runClient } from '../support/run-client.js';
-import { until } from '../support/until.js';
 import { FakeTerminal, nothingPrinted } from './fake-terminal.js';
 import { documentedFields } from './interface-page.js';
 

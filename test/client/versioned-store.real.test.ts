@@ -102,7 +102,7 @@ describe('a clerk', () => {
       const clerk = newClerk();
       const lease = await clerk.lease(longTtlSeconds);
       await clerk.transaction({ then: [{ put: 'leased', value: 'v', leaseId: lease.id }] });
-      await untilRenewalExtends(renew, async () => (await clerk.leases.find(lease.id))!.remainingSeconds);
+      await untilRenewalExtends(renew, async () => (await clerk.leases.find(lease.id)).remainingSeconds);
       expect(await clerk.find('leased')).to.equal('v');
       expect(lease.ended.aborted).to.equal(false);
       await lease.end();

@@ -16,7 +16,9 @@ const resourceCount = isExhaustive ? 200 : 20;
 const objectsPerResource = 50;
 const objectBytes = 4096;
 const writerCount = isExhaustive ? 32 : 4;
-const killCount = Number(process.env['SYNOD_ROUNDS'] || (isExhaustive ? 10 : 3));
+const roundsText = process.env['SYNOD_ROUNDS'] ?? '';
+const defaultKillCount = isExhaustive ? 10 : 3;
+const killCount = roundsText === '' ? defaultKillCount : Number(roundsText);
 const listLimit = 30n;
 /** Without reports of progress, a watch without changes would go on from a revision that is compacted. */
 const progressIntervalMs = 500;
@@ -157,7 +159,8 @@ class Compactor {
   count = 0;
 
   async run(endpoints: Endpoints, caches: readonly WatchCache[], isOver: () => boolean): Promise<void> {
-    for (let compacted = 0n; !isOver(); await sleep(progressIntervalMs)) {
+    for (let compacted = 0n; !isOver();) {
+      await sleep(progressIntervalMs);
       const revision = BigInt(Math.min(...caches.map((cache) => Number(cache.revision))));
       if (revision <= compacted) continue;
       await endpoints.call((client) => client.compact({ revision, physical: false })).catch(ignoreCompacted);

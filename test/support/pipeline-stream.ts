@@ -7,7 +7,6 @@ import {
   type PipelineResponse,
 } from '../../gen/synod/kv/v1/kv.js';
 import { hangLimitMs } from './run-settings.js';
-import { until } from './until.js';
 
 /** One operation of a frame. Omitted fields have defaults. */
 export type FrameOperation = Partial<PipelineRequest['operations'][number]>;

@@ -2,7 +2,6 @@ import { expect } from 'chai';
 import { Lease } from '../../../src/client/lease.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { FakeClock } from '../../support/fake-clock.js';
-import { until } from '../../support/until.js';
 
 describe('A lease of a clerk', () => {
   it('is renewed three times in its time to live, until it is ended', async () => {
