@@ -23,13 +23,14 @@ for (const engine of ['paxos', 'omnipaxos'] as const) {
     });
 
     it('has truncated all logs 1 s after the last put', async () => {
-      const logLimits = { slots: 32, bytes: 64 * 1024 };
+      // No snapshot is due, so only the progress of the other replicas can truncate a log.
+      const logLimits = { slots: 1024, bytes: 1024 * 1024 };
       const cluster = await SimulatedCluster.start({ engine, seed, logLimits, ...evenDisks });
       await fillSlots(cluster);
       await cluster.pass(1000);
       for (const id of cluster.ids) {
         const { applied = Infinity, min } = cluster.replica(id).status().log;
-        expect(applied - min, `slots of replica ${id}`).to.be.at.most(2 * logLimits.slots);
+        expect(applied - min, `slots of replica ${id}`).to.be.at.most(64);
       }
     });
   });
