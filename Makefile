@@ -48,8 +48,8 @@ ISOLATED = unshare -rmn $(SHELL) -c 'ip link set lo up && exec "$$@"' -
 RUNS ?= 20
 SUITE ?=
 JOBS ?= 1
-# DISK=real gives the servers of paxos and kvpaxos a disk; READS=log makes kvpaxos read through the log; ENGINE=omnipaxos runs
-# the suite durability on that engine.
+# DISK=real gives the servers of paxos and kvpaxos a disk; READS=log makes kvpaxos read through the log; ENGINE= runs the suite
+# durability on one engine instead of both.
 DISK ?= none
 READS ?= barrier
 ENGINE ?= paxos
@@ -173,7 +173,7 @@ interop: build-tests build/interop/.built ## call clusters from other languages,
 	@$(MOCHA) --jobs 2 $(call tests_in,interop differential)
 
 scenarios: build-tests ## run the lab scenarios again and again; continues an interrupted series
-	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(ENGINE)"
+	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(if $(filter file,$(origin ENGINE)),,$(ENGINE))"
 
 sim: build ## simulate clusters under random faults
 	node build/src/cli/main.js sim $(SIM_FLAGS) --seeds "$(SEEDS)" --from "$(FROM)"
