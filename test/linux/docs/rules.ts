@@ -99,6 +99,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/testing.md': [
     { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* passing/ },
     { command: /^make (test|interop)/, notRun: 'CI consists of these' },
+    { command: 'make compat', notRun: 'it builds each release; make test-real runs its short form' },
     shortSim,
     shortBench,
     {

@@ -1,4 +1,3 @@
-import { until } from '../../support/until.js';
 # Prepares the shell that runs the commands of one page, and defines the functions for rules.ts. It has network, mount and process
 # namespaces of its own. Its working directory looks like a built clone, and is inside the writable folder $SANDBOX.
 set -e
