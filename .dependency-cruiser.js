@@ -86,7 +86,7 @@ const testPrograms = [
   '^bench/[^/]+\\.ts$',
   '^test/interop/node/client\\.js$',
   '^test/linux/docs/expiring-certificate\\.ts$',
-  '^test/(progress-reporter|scenarios/run|compatibility/write-fixtures)\\.ts$',
+  '^test/(setup|no-sockets|progress-reporter|scenarios/run|compatibility/(write-fixtures|surface-write))\\.ts$',
   '^test/mutants/(run|subject|substitution-hook)\\.ts$',
   '^test/(fuzz/run|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/(many-calls|collect-garbage)|scenarios/durability/(replica-main|slow-sync))\\.ts$',
 ];

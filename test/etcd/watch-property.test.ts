@@ -58,6 +58,8 @@ interface Known {
   /** Number of expected events received. */
   received: number;
   isOpen: boolean;
+  /** Ended by a compaction. As in etcd, its cancellation by the client still gets a response. */
+  awaitsCancel?: boolean;
 }
 
 /** Checks each response against the events that the reference has seen. */
@@ -128,9 +130,10 @@ class CheckedClient {
       return;
     }
     const watch = this.#watches.get(Number(watchId))!;
-    expect(watch.isOpen).to.equal(true);
+    expect(watch.isOpen || (watch.awaitsCancel && canceled && compactRevision === 0n)).to.equal(true);
     if (canceled) {
       watch.isOpen = false;
+      watch.awaitsCancel = compactRevision !== 0n;
       this.seen.add(compactRevision === 0n ? 'cancelled' : 'compacted');
       // The client can go on from this revision.
       expect(Number(compactRevision)).to.be.at.most(this.reference.compacted);

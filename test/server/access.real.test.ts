@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { TxnRequest, WatchRequest, WatchResponse } from '../../gen/etcdserverpb/rpc.js';
 import { CloseSessionRequest, PipelineRequest, PipelineResponse } from '../../gen/synod/kv/v1/kv.js';
 import { ProclaimRequest } from '../../gen/v3electionpb/v3election.js';
+import { LockRequest } from '../../gen/v3lockpb/v3lock.js';
 import { hashToken } from '../../src/access/policy.js';
 import { Clerk } from '../../src/client/clerk.js';
 import { ClerkError } from '../../src/client/errors.js';
@@ -55,6 +56,8 @@ const requests = new Map<string, Uint8Array>([
     `/etcdserverpb.Lease/Lease${method}`,
     leaseRequest,
   ]),
+  // With the name that Campaign gets, one of the two would wait for the lease of the other.
+  ['/v3lockpb.Lock/Lock', LockRequest.encode({ name: Buffer.from('lock'), lease: 0n }).finish()],
   ['/v3electionpb.Election/Proclaim', leaderRequest],
   ['/v3electionpb.Election/Resign', leaderRequest],
   ['/etcdserverpb.KV/Txn', TxnRequest.encode({ compare: [], success: [deletion], failure: [] }).finish()],

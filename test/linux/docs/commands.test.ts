@@ -29,10 +29,28 @@ describe('the commands in the documentation', () => {
     expect((await rejection(runSteps(stepsOf(commands)), Error)).message).to.include('exit code 64');
   });
 
-  for (const first of pages.filter((page) => !Object.values(continuations).flat().includes(page))) {
-    const series = [first, continuations[first] ?? []].flat();
-    const steps = series.flatMap((page) => stepsOf(commandsOf(page), rules[page]));
-    if (steps.length > 0)
-      it(`run: ${steps.length} of ${series.join(' and ')}`, () => runSteps(steps)).timeout(900_000);
-  }
+  const allSeries = pages
+    .filter((page) => !Object.values(continuations).flat().includes(page))
+    .map((first) => [first, continuations[first] ?? []].flat())
+    .map((series) => ({ series, steps: series.flatMap((page) => stepsOf(commandsOf(page), rules[page])) }))
+    .filter(({ steps }) => steps.length > 0)
+    .sort((one, other) => other.steps.length - one.steps.length);
+
+  // Each series has namespaces of its own, and mostly waits. The first test starts all of them in two queues.
+  let runs: Promise<void>[] | undefined;
+  const startAll = (): Promise<void>[] => {
+    const free = [Promise.resolve(), Promise.resolve()];
+    let last: Promise<unknown> = Promise.resolve();
+    return allSeries.map(({ steps }) => {
+      const turn = last.then(() => Promise.race(free.map((done, queue) => done.then(() => queue))));
+      const run = turn.then(() => runSteps(steps));
+      last = turn.then((queue) => void (free[queue] = run.catch(() => undefined)));
+      return run;
+    });
+  };
+
+  for (const [index, { series, steps }] of allSeries.entries())
+    it(`run: ${steps.length} of ${series.join(' and ')}`, () => (runs ??= startAll())[index]).timeout(
+      900_000,
+    );
 });

@@ -2,7 +2,7 @@ import type { ReplicaId, Slot } from '../../../../src/replicated-log/ids.js';
 import type { SimulatedCluster } from '../../../support/simulated-cluster.js';
 import { Contradiction } from './contradiction.js';
 import type { Image } from './image-disk.js';
-import type { StoredCluster } from './intact-directory.js';
+import type { StoredCluster } from './stored-cluster.js';
 import {
   appliedAt,
   isStopped,

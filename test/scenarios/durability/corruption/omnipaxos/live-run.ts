@@ -1,5 +1,5 @@
 import type { ReplicaId } from '../../../../../src/replicated-log/ids.js';
-import type { StoredCluster } from '../intact-directory.js';
+import type { StoredCluster } from '../stored-cluster.js';
 import { LiveRun } from '../live-run.js';
 import { omnipaxosPeer, victim } from '../simulated-cluster.js';
 import { onDecisions } from './decisions.js';

@@ -5,7 +5,7 @@ import type { Ballot } from '../../../../../src/replicated-log/ballot.js';
 import type { Envelope } from '../../../../../src/replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../../../../src/replicated-log/ids.js';
 import { Contradiction } from '../contradiction.js';
-import type { StoredCluster } from '../intact-directory.js';
+import type { StoredCluster } from '../stored-cluster.js';
 import { LiveRun } from '../live-run.js';
 import { isStopped, paxosReplica, peers, until, victim } from '../simulated-cluster.js';
 import type { AcceptorHistory } from './acceptor-history.js';
