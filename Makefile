@@ -64,7 +64,7 @@ SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if 
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop scenarios sim sim-long mutants fuzz bench lint format gen clean
+.PHONY: help build build-tests package typecheck eslint lint-others run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop scenarios sim sim-long mutants fuzz bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
@@ -206,7 +206,10 @@ bench: build-tests ## compare the speed of Synod and etcd; ARGS=--quick for a sh
 typecheck: $(INSTALLED) ## check the types
 	for project in . src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project; done
 
-lint: typecheck ## check types, style, layers and the compatibility of proto/
+# eslint takes as long as all other checks together, so make -j runs it beside them.
+lint: eslint lint-others ## check types, style, layers and the compatibility of proto/
+
+lint-others: typecheck
 	$(BIN)/buf lint
 	$(BIN)/buf format --diff --exit-code --path proto/synod
 	@rm -rf build/gen-fresh && $(BIN)/buf generate -o build/gen-fresh && \
@@ -214,8 +217,10 @@ lint: typecheck ## check types, style, layers and the compatibility of proto/
 	@diff -r gen build/gen-fresh/gen || { echo 'gen/ differs from what proto/ generates: run make gen and commit it' >&2; exit 1; }
 	for old in test/fixtures/*/descriptors.binpb; do $(BIN)/buf breaking --against "$$old"; done
 	$(BIN)/depcruise src test bench --config .dependency-cruiser.js --output-type err
-	$(BIN)/eslint .
 	$(BIN)/prettier --check --log-level warn .
+
+eslint: $(INSTALLED)
+	$(BIN)/eslint .
 
 format: $(INSTALLED) ## format all files
 	$(BIN)/buf format --write --path proto/synod

@@ -84,7 +84,7 @@ export async function createCluster(cluster: MixedCluster, software: Software): 
   await withClerk(cluster, software, async (clerk) => {
     await putAll(clerk, contents, numberedEntries('after the snapshot', 50, 1000));
     await clerk.append('key/7', ' appended', limits);
-    contents.values['key/7'] += ' appended';
+    contents.values['key/7'] = `${contents.values['key/7']} appended`;
   });
   return contents;
 }

@@ -7,9 +7,13 @@ import { fixturesDirectory, votingEngines } from './fixture.js';
 import { expectRestorable, goOnLiving } from './life.js';
 import { current } from './software.js';
 
+const unreleasedFormats = ['format-2', 'format-3'];
+
 /** The short form of `make compat`, which needs no git history. */
 describe('a killed cluster with a state of many chunks', () => {
-  const formats = readdirSync(fixturesDirectory).filter((name) => name.startsWith('format-'));
+  const formats = readdirSync(fixturesDirectory).filter(
+    (name) => name.startsWith('format-') && (isExhaustive || !unreleasedFormats.includes(name)),
+  );
   for (const [index, format] of formats.entries()) {
     const engines = votingEngines.filter((_, at) => isExhaustive || at === (seed + index) % 2);
     for (const engine of engines) {

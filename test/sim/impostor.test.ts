@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { simulate } from '../../src/sim/simulate.js';
-import { seed as firstSeed } from '../support/run-settings.js';
+import { isExhaustive, seed as firstSeed } from '../support/run-settings.js';
 
-const seedCount = Number(process.env['SYNOD_SEEDS'] ?? 15);
+const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (isExhaustive ? 15 : 6));
 
 describe('simulated clusters that receive impossible messages in the name of their replicas', () => {
   for (const engine of ['paxos', 'omnipaxos'] as const) {

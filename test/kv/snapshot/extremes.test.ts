@@ -61,7 +61,7 @@ const put = (key: string, value: string) =>
   storeWrite({ kind: 'put', key, value, lease: undefined, keepsLease: false });
 
 describe('a snapshot at the limits of the state', () => {
-  for (let version = stateVersions.minimum; version < versionedStoreSince; version += 1) {
+  for (let version: number = stateVersions.minimum; version < versionedStoreSince; version += 1) {
     it(`separates the keys of state version ${version}, which share one revision after the upgrade`, () => {
       const state = new State(version);
       const keys = Array.from({ length: 1200 }, (_, index) => `key ${index}`);
