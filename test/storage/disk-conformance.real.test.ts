@@ -124,7 +124,7 @@ for (const [description, makeFixture] of Object.entries(fixtures)) {
 
     it('opens an existing file without truncating it', async () => {
       await create('log', 'kept');
-      const file = await disk.open('log');
+      const file = await opened('log');
       expect(text(await file.read(0, 100))).to.equal('kept');
       await file.write(4, Buffer.from('!'));
       expect(await contentOf('log')).to.equal('kept!');
