@@ -135,7 +135,7 @@ test-labs-on-disks: build-tests
 	$(SCENARIOS) --runs 1 --suite kvpaxos --disk real --reads log
 
 compat: build-tests ## upgrade clusters of each release, and run its examples; needs the git history
-	$(BIN)/mocha --timeout 15m $(call tests_in,compatibility/releases)
+	$(BIN)/mocha $(call tests_in,compatibility/releases)
 
 # The tests of test-linux have no network, so everything that they install is downloaded first.
 build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt test/interop/node/package-lock.json

@@ -52,7 +52,8 @@ describe('a clerk with real replicas', () => {
   it('opens another session when its own was evicted, without executing a write twice', async () => {
     const sessionParameters = { ...defaultSessionParameters, sessionLimit: 2 };
     await withCluster(
-      { sessionParameters, attemptTimeoutMs: longTimeoutMs },
+      // This engine has no elections, after which a clerk would open a session twice.
+      { engine: 'paxos', sessionParameters, attemptTimeoutMs: longTimeoutMs },
       async ({ endpoints, replicas }, clerk) => {
         let count = 0;
         let firstId: number | undefined;
