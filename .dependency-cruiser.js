@@ -10,24 +10,22 @@ const layers = {
   'grpc-server': [],
   tls: ['runtime'],
   rpc: ['grpc-server', 'tls', 'replicated-log', 'runtime'],
-  mvcc: ['runtime'],
-  kv: ['mvcc', 'replicated-log', 'runtime'],
-  access: ['kv', 'mvcc', 'rpc', 'grpc-server', 'runtime'],
+  'state/mvcc': ['runtime'],
+  state: ['replicated-log', 'runtime'],
   'engines/paxos': ['storage', 'replicated-log', 'rpc', 'runtime'],
   'engines/omnipaxos': ['storage', 'replicated-log', 'rpc', 'runtime'],
   'engines/primary-backup': ['replicated-log', 'rpc', 'runtime'],
-  replica: ['engines', 'kv', 'mvcc', 'storage', 'replicated-log', 'rpc', 'runtime'],
-  etcd: ['replica', 'kv', 'mvcc', 'rpc', 'runtime'],
+  replica: ['engines', 'state', 'storage', 'replicated-log', 'rpc', 'runtime'],
+  api: ['replica', 'state', 'storage', 'replicated-log', 'rpc', 'grpc-server', 'runtime'],
   status: ['rpc', 'runtime'],
-  page: ['status', 'etcd', 'access', 'replica', 'mvcc', 'rpc', 'runtime'],
+  page: ['status', 'api', 'replica', 'state', 'rpc', 'runtime'],
   server: [
     'page',
     'status',
-    'etcd',
-    'access',
+    'api',
     'replica',
     'engines',
-    'kv',
+    'state',
     'storage',
     'nodejs',
     'replicated-log',
@@ -36,18 +34,17 @@ const layers = {
     'tls',
     'runtime',
   ],
-  client: ['kv', 'rpc', 'nodejs', 'runtime'],
-  check: ['client', 'kv', 'mvcc', 'runtime'],
+  client: ['state', 'rpc', 'nodejs', 'runtime'],
+  check: ['client', 'state', 'runtime'],
   diagram: ['runtime'],
   sim: [
     'diagram',
     'check',
     'client',
-    'etcd',
+    'api',
     'replica',
     'engines',
-    'kv',
-    'mvcc',
+    'state',
     'storage',
     'replicated-log',
     'rpc',
@@ -61,7 +58,7 @@ const layers = {
     'server',
     'page',
     'status',
-    'access',
+    'api',
     'replica',
     'storage',
     'nodejs',
@@ -72,11 +69,11 @@ const layers = {
 };
 
 /** Folders whose code receives clock, randomness, network and disk from its caller. */
-const deterministic = '^src/(runtime|replicated-log|storage|mvcc|kv|engines|replica|etcd|client|check|sim)/';
+const deterministic = '^src/(runtime|replicated-log|storage|state|engines|replica|api|client|check|sim)/';
 
 /** Files in these folders that connect the code to gRPC, to Node.js or to generated messages. */
-const adapters = ['/(service|[a-z-]+-service)\\.ts$', '^src/client/clerk\\.ts$'];
-const codecs = ['/wire\\.ts$', '/[a-z]+-wire\\.ts$', '^src/kv/command\\.ts$', '^src/etcd/'];
+const adapters = ['/(service|[a-z-]+-service)\\.ts$', '^src/client/clerk\\.ts$', '^src/api/access/'];
+const codecs = ['/wire\\.ts$', '/[a-z]+-wire\\.ts$', '^src/state/codec/', '^src/api/'];
 
 /** Programs and workers, which nothing imports. */
 const programs =

@@ -15,7 +15,7 @@ GRPCURL := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
 # Arguments for `make run`, `make mutants` and `make bench`, for instance ARGS='--replicas 5'.
 ARGS ?=
 
-# The tests to run in place of a whole tier, for instance TEST=kv/sessions or TEST='engines/**'.
+# The tests to run in place of a whole tier, for instance TEST=state/sessions or TEST='engines/**'.
 TEST ?=
 # SYNOD_EXHAUSTIVE=1 runs the full form of each test, and adds the files *.soak.test.ts.
 SYNOD_EXHAUSTIVE ?=

@@ -4,8 +4,8 @@ import tseslint from 'typescript-eslint';
 const deterministic = [
   'replicated-log',
   'storage',
-  'mvcc',
-  'kv',
+  'state',
+  'api',
   'engines',
   'replica',
   'client',
@@ -18,6 +18,7 @@ const adapters = [
   'src/engines/*/service.ts',
   'src/engines/*/*-service.ts',
   'src/client/clerk.ts',
+  'src/api/access/access-file.ts',
   'src/sim/core/virtual-time.ts',
   'src/sim/core/trace.ts',
 ];

@@ -1,8 +1,8 @@
 import { parseArgs } from 'node:util';
-import { encodeCommand } from '../src/kv/command.js';
-import { defaultSessionParameters } from '../src/kv/limits.js';
-import type { ClientId } from '../src/kv/operation.js';
-import { KeyValueStateMachine } from '../src/kv/state-machine.js';
+import { encodeCommand } from '../src/state/codec/command.js';
+import { defaultSessionParameters } from '../src/state/limits.js';
+import type { ClientId } from '../src/state/operation.js';
+import { KeyValueStateMachine } from '../src/state/machine.js';
 import { seededRandom } from '../src/runtime/random.js';
 
 /**

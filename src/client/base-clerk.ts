@@ -1,6 +1,6 @@
-import { ClientSession, sessionFor, type OpenedSession } from '../kv/client-session.js';
-import type { ClientId, Operation, Request, Result, WriteOperation } from '../kv/operation.js';
-import { operationProblem } from '../kv/validate.js';
+import { ClientSession, sessionFor, type OpenedSession } from '../state/client-session.js';
+import type { ClientId, Operation, Request, Result, WriteOperation } from '../state/operation.js';
+import { operationProblem } from '../state/validate.js';
 import { shareable, withDeadline } from '../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';

@@ -1,7 +1,7 @@
 import { KVServiceService as definition } from '../../gen/synod/kv/v1/kv.js';
 import { ViewServiceService as viewDefinition } from '../../gen/synod/view/v1/view.js';
-import { defaultSessionParameters } from '../kv/limits.js';
-import { clientId, type Request, type Result } from '../kv/operation.js';
+import { defaultSessionParameters } from '../state/limits.js';
+import { clientId, type Request, type Result } from '../state/operation.js';
 import { backgroundClock, realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { formatAddress, parseAddress } from '../rpc/address.js';

@@ -1,4 +1,4 @@
-import type { Request } from '../kv/operation.js';
+import type { Request } from '../state/operation.js';
 import type { Call, CallOptions } from '../rpc/call.js';
 import { CallError } from '../rpc/call-error.js';
 import type { Clock } from '../runtime/clock.js';

@@ -1,4 +1,4 @@
-import type { Request, Result } from '../kv/operation.js';
+import type { Request, Result } from '../state/operation.js';
 import type { Call } from '../rpc/call.js';
 import type { EndpointFailure } from './errors.js';
 import type { RetryableFailure } from './retry-policy.js';

@@ -1,6 +1,6 @@
-import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../kv/limits.js';
-import type { Operation, Session } from '../kv/operation.js';
-import type { OperationFrame, TaggedOperation } from '../kv/pipeline-frame.js';
+import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../state/limits.js';
+import type { Operation, Session } from '../state/operation.js';
+import type { OperationFrame, TaggedOperation } from '../state/pipeline-frame.js';
 
 export interface UnsentOperation {
   readonly tag: number;

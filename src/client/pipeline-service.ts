@@ -4,10 +4,10 @@ import {
   PipelineResponse,
   type OperationResult,
 } from '../../gen/synod/kv/v1/kv.js';
-import type { Result } from '../kv/operation.js';
-import type { OperationFrame, ResultFrame } from '../kv/pipeline-frame.js';
-import { encodeOperationFrame, readResultFrame } from '../kv/pipeline-wire.js';
-import { operationResultFromWire } from '../kv/wire.js';
+import type { Result } from '../state/operation.js';
+import type { OperationFrame, ResultFrame } from '../state/pipeline-frame.js';
+import { encodeOperationFrame, readResultFrame } from '../state/codec/pipeline-wire.js';
+import { operationResultFromWire } from '../state/codec/wire.js';
 import { fromRpcStatus } from '../rpc/status.js';
 
 const outcomeFromWire = (result: OperationResult['result']): Result | Error =>

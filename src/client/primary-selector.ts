@@ -1,4 +1,4 @@
-import type { Request, Result } from '../kv/operation.js';
+import type { Request, Result } from '../state/operation.js';
 import type { CallOptions } from '../rpc/call.js';
 import { CallError, toCallError } from '../rpc/call-error.js';
 import { isAborted } from '../runtime/abort.js';

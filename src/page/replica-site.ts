@@ -1,7 +1,7 @@
 import type { Client } from '@grpc/grpc-js';
 import type { RequestListener } from 'node:http';
 import type { GetStatusRequest, GetStatusResponse } from '../../gen/synod/inspect/v1/inspect.js';
-import type { AccessControl } from '../access/access-control.js';
+import type { AccessControl } from '../api/access/access-control.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import { clusterView } from './cluster-view.js';
 import type { EventLog } from './events.js';

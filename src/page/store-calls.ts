@@ -1,12 +1,12 @@
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { z } from 'zod';
-import type { AccessControl } from '../access/access-control.js';
-import { KeySet } from '../access/key-set.js';
-import { run } from '../etcd/kv.js';
-import { oneKey, withPrefix } from '../mvcc/key-range.js';
-import type { VersionedStore } from '../mvcc/store.js';
-import type { Transaction } from '../mvcc/transaction.js';
+import type { AccessControl } from '../api/access/access-control.js';
+import { KeySet } from '../api/access/key-set.js';
+import { run } from '../api/etcd/kv.js';
+import { oneKey, withPrefix } from '../state/mvcc/key-range.js';
+import type { VersionedStore } from '../state/mvcc/store.js';
+import type { Transaction } from '../state/mvcc/transaction.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
 import { CallError, toCallError } from '../rpc/call-error.js';

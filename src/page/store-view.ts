@@ -1,7 +1,7 @@
-import type { User } from '../access/policy.js';
-import { endOf, oneKey, unlimited, withPrefix, type KeyRange } from '../mvcc/key-range.js';
-import type { VersionedStore } from '../mvcc/store.js';
-import { isTombstone, type LeaseId, type Version } from '../mvcc/version.js';
+import type { User } from '../api/access/policy.js';
+import { endOf, oneKey, unlimited, withPrefix, type KeyRange } from '../state/mvcc/key-range.js';
+import type { VersionedStore } from '../state/mvcc/store.js';
+import { isTombstone, type LeaseId, type Version } from '../state/mvcc/version.js';
 import type { KeyChange, KeyDetail, KeyRow, LeaseView, StoreQuery, StoreView } from './protocol.js';
 
 export type Rights = Pick<User, 'read' | 'write'>;

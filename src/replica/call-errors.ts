@@ -1,4 +1,4 @@
-import type { RecordedRefusal, Result, SessionRefusal } from '../kv/operation.js';
+import type { RecordedRefusal, Result, SessionRefusal } from '../state/operation.js';
 import { LogError, type LogFailure, type RefusalReason } from '../replicated-log/errors.js';
 import { CallError, type CallErrorDetails } from '../rpc/call-error.js';
 

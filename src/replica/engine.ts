@@ -1,4 +1,4 @@
-import type { Result } from '../kv/operation.js';
+import type { Result } from '../state/operation.js';
 import type { Ballot } from '../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';

@@ -1,8 +1,8 @@
 import sortedBTree from 'sorted-btree';
-import type { LeaseCommand } from '../kv/operation.js';
-import type { Lease, Leases } from '../mvcc/leases.js';
-import type { VersionedStore } from '../mvcc/store.js';
-import type { LeaseId } from '../mvcc/version.js';
+import type { LeaseCommand } from '../state/operation.js';
+import type { Lease, Leases } from '../state/mvcc/leases.js';
+import type { VersionedStore } from '../state/mvcc/store.js';
+import type { LeaseId } from '../state/mvcc/version.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import type { Listeners } from '../runtime/events.js';
 

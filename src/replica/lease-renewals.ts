@@ -1,5 +1,5 @@
-import type { LeaseCommand, Result } from '../kv/operation.js';
-import type { LeaseId } from '../mvcc/version.js';
+import type { LeaseCommand, Result } from '../state/operation.js';
+import type { LeaseId } from '../state/mvcc/version.js';
 import type { Clock } from '../runtime/clock.js';
 
 interface Batch {

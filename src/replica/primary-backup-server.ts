@@ -1,10 +1,10 @@
 import { serverAddress, type ServerAddress, type ServerIncarnation } from '../engines/primary-backup/ids.js';
 import type { BackupLink, ViewLink } from '../engines/primary-backup/messages.js';
 import { PrimaryBackupReplica } from '../engines/primary-backup/replica.js';
-import type { SessionParameters } from '../kv/limits.js';
-import type { Result } from '../kv/operation.js';
-import { coversEarlierCopies, decodeResult, encodeResult } from '../kv/result-wire.js';
-import { KeyValueStateMachine, type ApplyObserver } from '../kv/state-machine.js';
+import type { SessionParameters } from '../state/limits.js';
+import type { Result } from '../state/operation.js';
+import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/result-wire.js';
+import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { Listeners } from '../runtime/events.js';
 import type { Clock } from '../runtime/clock.js';

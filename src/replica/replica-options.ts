@@ -1,6 +1,6 @@
-import type { HistoryLimits } from '../mvcc/history.js';
-import type { SessionParameters } from '../kv/limits.js';
-import type { ApplyObserver } from '../kv/state-machine.js';
+import type { HistoryLimits } from '../state/mvcc/history.js';
+import type { SessionParameters } from '../state/limits.js';
+import type { ApplyObserver } from '../state/machine.js';
 import type { Incarnation, ReplicaId } from '../replicated-log/ids.js';
 import type { Member, PeerRegistry } from '../replicated-log/peer-registry.js';
 import type { Clock } from '../runtime/clock.js';

@@ -1,10 +1,10 @@
-import { encodeCommand } from '../kv/command.js';
-import { stateVersions } from '../kv/limits.js';
-import type { LeaseCommand, Result } from '../kv/operation.js';
-import { KeyValueStateMachine } from '../kv/state-machine.js';
-import { VersionedTexts } from '../kv/versioned-texts.js';
-import type { VersionedStore } from '../mvcc/store.js';
-import type { LeaseId } from '../mvcc/version.js';
+import { encodeCommand } from '../state/codec/command.js';
+import { stateVersions } from '../state/limits.js';
+import type { LeaseCommand, Result } from '../state/operation.js';
+import { KeyValueStateMachine } from '../state/machine.js';
+import { VersionedTexts } from '../state/versioned-texts.js';
+import type { VersionedStore } from '../state/mvcc/store.js';
+import type { LeaseId } from '../state/mvcc/version.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
 import { includesMajority, type Membership } from '../replicated-log/membership.js';
 import { PeerRegistry } from '../replicated-log/peer-registry.js';

@@ -1,8 +1,12 @@
-import { ClientSession, sessionFor, type OpenedSession } from '../kv/client-session.js';
-import { encodeCommand, openSessionCommand } from '../kv/command.js';
-import { encodeWriteCommand, type EncodedStoreOperation, type EncodedWrite } from '../kv/encoded-write.js';
-import type { SessionParameters } from '../kv/limits.js';
-import type { Result } from '../kv/operation.js';
+import { ClientSession, sessionFor, type OpenedSession } from '../state/client-session.js';
+import { encodeCommand, openSessionCommand } from '../state/codec/command.js';
+import {
+  encodeWriteCommand,
+  type EncodedStoreOperation,
+  type EncodedWrite,
+} from '../state/codec/encoded-write.js';
+import type { SessionParameters } from '../state/limits.js';
+import type { Result } from '../state/operation.js';
 import { LogError } from '../replicated-log/errors.js';
 import type { ReplicatedLog } from '../replicated-log/replicated-log.js';
 import { CallError } from '../rpc/call-error.js';

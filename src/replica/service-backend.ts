@@ -1,7 +1,7 @@
-import type { Result } from '../kv/operation.js';
-import type { ReceivedRequest } from '../kv/wire.js';
-import type { VersionedStore } from '../mvcc/store.js';
-import type { LeaseId } from '../mvcc/version.js';
+import type { Result } from '../state/operation.js';
+import type { ReceivedRequest } from '../state/codec/wire.js';
+import type { VersionedStore } from '../state/mvcc/store.js';
+import type { LeaseId } from '../state/mvcc/version.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
 import type { MemberOperations } from './membership/operations.js';

@@ -1,4 +1,4 @@
-import type { KeyValueStateMachine } from '../kv/state-machine.js';
+import type { KeyValueStateMachine } from '../state/machine.js';
 import type { Incarnation, ReplicaId, Slot } from '../replicated-log/ids.js';
 import { isSettled, latestEpoch, leavingReplicas, type Membership } from '../replicated-log/membership.js';
 import type { PeerRegistry, RefusalCause } from '../replicated-log/peer-registry.js';

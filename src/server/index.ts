@@ -26,7 +26,7 @@ export { JoinError } from './join.js';
 export { ListenError } from '../rpc/server.js';
 export type { Logger } from '../runtime/logger.js';
 export { version } from './defaults.js';
-export { AccessFileError } from '../access/access-file.js';
+export { AccessFileError } from '../api/access/access-file.js';
 export { UnusableDirectory } from '../nodejs/directory.js';
 export { DirectoryInUse } from '../nodejs/directory-lock.js';
 export { DirectoryMismatch } from '../replica/directory/identity.js';

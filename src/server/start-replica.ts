@@ -1,6 +1,6 @@
 import type { Interceptor } from '@grpc/grpc-js';
-import { openAccessControl } from '../access/access-control.js';
-import type { SessionParameters } from '../kv/limits.js';
+import { openAccessControl } from '../api/access/access-control.js';
+import type { SessionParameters } from '../state/limits.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import type { EngineName } from '../replica/engine.js';

@@ -1,4 +1,4 @@
-import { defaultSessionParameters, type SessionParameters } from '../kv/limits.js';
+import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
 import { realClock } from '../nodejs/clock.js';
 import { openDirectory } from '../nodejs/directory.js';
 import { lockDirectory } from '../nodejs/directory-lock.js';

@@ -3,7 +3,7 @@ import { HistoryRecorder } from '../check/history/recorder.js';
 import { callClerk } from '../check/load/call-clerk.js';
 import { Workload, workloadKeys } from '../check/load/workload.js';
 import { ClerkError } from '../client/errors.js';
-import type { Operation } from '../kv/operation.js';
+import type { Operation } from '../state/operation.js';
 import type { CallReason } from '../rpc/call-error.js';
 import type { Random } from '../runtime/random.js';
 import { clientConnection } from './clusters/client-connection.js';

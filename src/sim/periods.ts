@@ -1,6 +1,6 @@
 import type { History, HistoryEntry } from '../check/history/history.js';
 import type { WitnessOrder } from '../check/linearizable/witness.js';
-import type { WriteOperation } from '../kv/operation.js';
+import type { WriteOperation } from '../state/operation.js';
 import type { ApplyOrder } from './monitors/apply-order.js';
 import type { StoreChanges } from './monitors/store-changes.js';
 

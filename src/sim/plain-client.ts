@@ -3,7 +3,7 @@ import type { ReplicaConnection } from '../client/endpoint-selector.js';
 import { ClerkError } from '../client/errors.js';
 import type { CallLimits } from '../client/retry-loop.js';
 import { retryDecision } from '../client/retry-policy.js';
-import type { Operation, Result } from '../kv/operation.js';
+import type { Operation, Result } from '../state/operation.js';
 import { toCallError, type CallError } from '../rpc/call-error.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Random } from '../runtime/random.js';

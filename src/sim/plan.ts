@@ -1,4 +1,4 @@
-import type { SessionParameters } from '../kv/limits.js';
+import type { SessionParameters } from '../state/limits.js';
 import type { AnyEngineName } from '../replica/engine.js';
 import type { LogLimits } from '../replica/snapshots/compactor.js';
 import { seededRandom, type Random } from '../runtime/random.js';

@@ -1,4 +1,4 @@
-import { stateVersions } from '../kv/limits.js';
+import { stateVersions } from '../state/limits.js';
 import type { History } from '../check/history/history.js';
 import { checkLinearizable } from '../check/linearizable/linearizable.js';
 import { Clients } from './clients.js';

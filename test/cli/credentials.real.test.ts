@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hashToken } from '../../src/access/policy.js';
+import { hashToken } from '../../src/api/access/policy.js';
 import { tokenVariable } from '../../src/cli/credentials.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { nothingPrinted, runCommandLine } from './fake-terminal.js';

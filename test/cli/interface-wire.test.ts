@@ -2,13 +2,13 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
-import { permissionDenied, unauthenticated } from '../../src/access/access-control.js';
+import { permissionDenied, unauthenticated } from '../../src/api/access/access-control.js';
 import {
   pipelineFrameLimitBytes,
   pipelineFrameLimitOperations,
   keyLimitBytes,
   valueLimitBytes,
-} from '../../src/kv/limits.js';
+} from '../../src/state/limits.js';
 import {
   invalidArgument,
   logCallError,
@@ -17,7 +17,7 @@ import {
   wrongCluster,
 } from '../../src/replica/call-errors.js';
 import { membersNotReady, membersRefused } from '../../src/replica/membership/operations.js';
-import { memberErrors, refusalError as storeRefusalError } from '../../src/etcd/errors.js';
+import { memberErrors, refusalError as storeRefusalError } from '../../src/api/etcd/errors.js';
 import { LogError } from '../../src/replicated-log/errors.js';
 import { CallError, toCallError, type CallReason } from '../../src/rpc/call-error.js';
 import { toCallStatus } from '../../src/rpc/status.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ClerkError } from '../../src/client/errors.js';
-import { keyLimitBytes, valueLimitBytes } from '../../src/kv/limits.js';
+import { keyLimitBytes, valueLimitBytes } from '../../src/state/limits.js';
 import { rejection } from '../support/rejection.js';
 import { clerkFixture, Watched, type ClerkFixture } from './clerk-fixture.js';
 import { callError, type Answer, type FakeEndpoint } from './fake-store.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { clientId } from '../../src/kv/operation.js';
+import { clientId } from '../../src/state/operation.js';
 import { ClerkError } from '../../src/client/errors.js';
 import { rejection } from '../support/rejection.js';
 import { clerkFixture, type ClerkFixture } from './clerk-fixture.js';

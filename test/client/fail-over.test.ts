@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { BaseClerk } from '../../src/client/base-clerk.js';
 import type { ReplicaConnection } from '../../src/client/endpoint-selector.js';
 import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
-import { clientId } from '../../src/kv/operation.js';
+import { clientId } from '../../src/state/operation.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { FakeClock } from '../support/fake-clock.js';

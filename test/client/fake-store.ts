@@ -1,5 +1,11 @@
 import type { ReplicaConnection } from '../../src/client/endpoint-selector.js';
-import { clientId, type Operation, type Request, type Result, type Session } from '../../src/kv/operation.js';
+import {
+  clientId,
+  type Operation,
+  type Request,
+  type Result,
+  type Session,
+} from '../../src/state/operation.js';
 import { wrongCluster } from '../../src/replica/call-errors.js';
 import type { CallOptions } from '../../src/rpc/call.js';
 import { CallError, type CallErrorDetails } from '../../src/rpc/call-error.js';

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { framesOf, type UnsentOperation } from '../../src/client/frames.js';
-import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../../src/kv/limits.js';
-import { clientId, type Operation } from '../../src/kv/operation.js';
+import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../../src/state/limits.js';
+import { clientId, type Operation } from '../../src/state/operation.js';
 
 const megabyte = 1024 * 1024;
 const bytesOf = (operation: Operation | undefined): number =>

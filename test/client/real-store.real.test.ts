@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Clerk, ClerkError } from '../../src/index.js';
-import { defaultSessionParameters } from '../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';

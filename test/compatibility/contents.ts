@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { LeaseService } from '../../gen/etcdserverpb/rpc.js';
-import { valueLimitBytes, versionedStoreSince } from '../../src/kv/limits.js';
+import { valueLimitBytes, versionedStoreSince } from '../../src/state/limits.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { openChannel, unaryCall } from '../../src/rpc/channel.js';
-import { EtcdClient, put, range, remove } from '../etcd/etcd-client.js';
+import { EtcdClient, put, range, remove } from '../api/etcd/etcd-client.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import type { MixedCluster } from './cluster.js';
 import type { AnyClerk, Software } from './software.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { membershipSince, valueLimitBytes, versionedStoreSince } from '../../src/kv/limits.js';
+import { membershipSince, valueLimitBytes, versionedStoreSince } from '../../src/state/limits.js';
 import type { ReachableStatus } from '../../src/status/report.js';
 import { runCommandLine } from '../cli/fake-terminal.js';
 import { rejection } from '../support/rejection.js';

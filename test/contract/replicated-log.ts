@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import type { BaseClerk } from '../../src/client/base-clerk.js';
 import { ClerkError } from '../../src/client/errors.js';
-import { encodeCommand } from '../../src/kv/command.js';
-import { chainHash } from '../../src/kv/fnv.js';
-import type { ClientId, Result } from '../../src/kv/operation.js';
+import { encodeCommand } from '../../src/state/codec/command.js';
+import { chainHash } from '../../src/state/fnv.js';
+import type { ClientId, Result } from '../../src/state/operation.js';
 import type { EngineName } from '../../src/replica/engine.js';
 import { LogError } from '../../src/replicated-log/errors.js';
 import { limits } from '../../src/replicated-log/limits.js';

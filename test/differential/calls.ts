@@ -12,7 +12,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from '../../gen/etcdserverpb/rpc.js';
-import { describeError, type EtcdClient } from '../etcd/etcd-client.js';
+import { describeError, type EtcdClient } from '../api/etcd/etcd-client.js';
 
 /** The TTLs of the test are multiples of this, so no lease expires, and a remaining TTL can be rounded up. */
 export const ttlUnitSeconds = 10_000n;

@@ -1,7 +1,7 @@
 import { AssertionError } from 'chai';
 import type { WatchRequest, WatchResponse } from '../../gen/etcdserverpb/rpc.js';
 import { errorMessage } from '../../src/runtime/errors.js';
-import { range } from '../etcd/etcd-client.js';
+import { range } from '../api/etcd/etcd-client.js';
 import { isLocal, send, show, type Call, type Exchange } from './calls.js';
 import { memberCount, type Server } from './servers.js';
 import { WatchStream, type Received } from './watch-stream.js';

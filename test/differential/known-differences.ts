@@ -5,7 +5,7 @@ import {
   RangeRequest_SortTarget as SortTarget,
   type DeleteRangeRequest,
 } from '../../gen/etcdserverpb/rpc.js';
-import { compareNumber, put, puts, range, reads, removes, txn } from '../etcd/etcd-client.js';
+import { compareNumber, put, puts, range, reads, removes, txn } from '../api/etcd/etcd-client.js';
 import { operationsOf, type Call } from './calls.js';
 import { valuesOf, type KnownState } from './requests.js';
 

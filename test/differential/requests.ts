@@ -14,7 +14,7 @@ import {
 } from '../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import type { Random } from '../../src/runtime/random.js';
-import { compareNumber, nested, put, puts, range, reads, removes, txn } from '../etcd/etcd-client.js';
+import { compareNumber, nested, put, puts, range, reads, removes, txn } from '../api/etcd/etcd-client.js';
 import { ttlUnitSeconds, type Call } from './calls.js';
 
 /** What etcd has reported of its state. Requests are drawn near it, so that they hit the boundaries. */

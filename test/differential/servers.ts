@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { StartReplicaOptions } from '../../src/server/start-replica.js';
-import { EtcdClient, failure, range } from '../etcd/etcd-client.js';
+import { EtcdClient, failure, range } from '../api/etcd/etcd-client.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster } from '../support/local-cluster.js';
 import { hangLimitMs } from '../support/run-settings.js';

@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events';
 import { WatchCreateRequest, type WatchRequest, type WatchResponse } from '../../gen/etcdserverpb/rpc.js';
 import type { Event } from '../../gen/mvccpb/kv.js';
-import { describeError, type EtcdClient } from '../etcd/etcd-client.js';
+import { describeError, type EtcdClient } from '../api/etcd/etcd-client.js';
 import { hangLimitMs } from '../support/run-settings.js';
 
 /** The events of one revision that arrived in one response. */

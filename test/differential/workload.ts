@@ -1,6 +1,6 @@
 import { WatchCreateRequest, type WatchRequest, type WatchResponse } from '../../gen/etcdserverpb/rpc.js';
 import type { Random } from '../../src/runtime/random.js';
-import { put, range } from '../etcd/etcd-client.js';
+import { put, range } from '../api/etcd/etcd-client.js';
 import type { Call } from './calls.js';
 import type { Comparison } from './comparison.js';
 import { Coverage, type OpenWatch } from './coverage.js';

@@ -10,7 +10,7 @@ export const logMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/state-machine.js',
+        file: 'state/machine.js',
         find: 'sessions: this.#sessions.view(),',
         replace: `sessions: {
                 ...this.#sessions.view(),
@@ -27,7 +27,7 @@ export const logMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/snapshot/writer.js',
+        file: 'state/snapshot/writer.js',
         find: 'nextClientId: view.sessions.nextClientId,',
         replace: 'nextClientId: view.sessions.size + 1,',
       },
@@ -39,7 +39,7 @@ export const logMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'mvcc/restore.js',
+        file: 'state/mvcc/restore.js',
         find: 'history.begin(this.historyRevision + position);',
         replace: '',
       },
@@ -51,7 +51,7 @@ export const logMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/write-identity.js',
+        file: 'state/write-identity.js',
         find: 'sameHash(recorded, this.hash) || sameHash(recorded, earlierHashOf(this.write))',
         replace: 'sameHash(recorded, this.hash)',
       },

@@ -84,7 +84,7 @@ export const membershipMutants: readonly Mutant[] = [
     changesMembers: true,
     setting: [shortDistance],
     edits: [
-      { file: 'kv/state-machine.js', find: 'slot <= (this.#applied ?? -1) + distance ?', replace: 'true ?' },
+      { file: 'state/machine.js', find: 'slot <= (this.#applied ?? -1) + distance ?', replace: 'true ?' },
     ],
   },
   {
@@ -215,7 +215,7 @@ export const membershipMutants: readonly Mutant[] = [
     scenario: 'snapshot-during-change',
     edits: [
       {
-        file: 'kv/state-machine.js',
+        file: 'state/machine.js',
         find: 'this.#founders(membership.nextId) : membership;',
         replace:
           'this.#founders(membership.nextId) : { ...membership, epochs: membership.epochs.slice(-1) };',

@@ -26,7 +26,7 @@ export interface Mutant {
   readonly changesMembers?: boolean;
   /** Runs in place of random faults. */
   readonly scenario?: keyof typeof memberScenarios;
-  /** A deterministic test file that runs in place of the simulation, for instance `kv/sessions`. */
+  /** A deterministic test file that runs in place of the simulation, for instance `state/sessions`. */
   readonly detectedBy?: string;
   /** Further changes that are correct but make the bug visible more often. */
   readonly setting?: readonly Edit[];

@@ -39,7 +39,7 @@ export const primaryBackupMutants: readonly Mutant[] = [
     ],
     edits: [
       {
-        file: 'kv/result-wire.js',
+        file: 'state/codec/result-wire.js',
         find: "export const coversEarlierCopies = (result) => result.kind !== 'refused' || coversAllCopies[result.refusal];",
         replace: 'export const coversEarlierCopies = () => true;',
       },

@@ -107,7 +107,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     // Values reach their limit, and clerks retry early.
     setting: [
-      { file: 'kv/limits.js', find: 'valueLimitBytes = 1024 * 1024', replace: 'valueLimitBytes = 20' },
+      { file: 'state/limits.js', find: 'valueLimitBytes = 1024 * 1024', replace: 'valueLimitBytes = 20' },
       {
         file: 'sim/clusters/voting-cluster.js',
         find: 'attemptTimeoutMs = 1000',
@@ -116,7 +116,7 @@ export const readMutants: readonly Mutant[] = [
     ],
     edits: [
       {
-        file: 'kv/state-machine.js',
+        file: 'state/machine.js',
         find: 'this.#sessions.record(',
         replace: "if (result.kind !== 'refused') this.#sessions.record(",
       },
@@ -128,7 +128,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/state-machine.js',
+        file: 'state/machine.js',
         find: 'this.#sessions.record(',
         replace: "if (result.kind !== 'append') this.#sessions.record(",
       },
@@ -138,7 +138,7 @@ export const readMutants: readonly Mutant[] = [
     name: 'request-id-not-recorded',
     rule: 'R8: the result of a write with a request id is recorded, so that no copy of it runs',
     engine,
-    edits: [{ file: 'kv/recent-requests.js', find: 'this.#replies.set(id, reply);', replace: '' }],
+    edits: [{ file: 'state/recent-requests.js', find: 'this.#replies.set(id, reply);', replace: '' }],
   },
   {
     name: 'request-ids-missing-in-snapshots',
@@ -146,7 +146,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/state-machine.js',
+        file: 'state/machine.js',
         find: 'this.#requests = requests;',
         replace: 'this.#requests = new RecentRequests();',
       },
@@ -173,7 +173,7 @@ export const readMutants: readonly Mutant[] = [
         return this.#log.propose(command, signal);`,
       },
       {
-        file: 'kv/state-machine.js',
+        file: 'state/machine.js',
         find: 'return decision.result;',
         replace: 'return this.#store.write(operation, value);',
       },
@@ -185,7 +185,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/client-session.js',
+        file: 'state/client-session.js',
         find: 'return this.#acknowledgedThrough;',
         replace: 'return this.#last - this.#open.size;',
       },
@@ -197,7 +197,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/session-entry.js',
+        file: 'state/session-entry.js',
         find: 'sequence = before + 1; sequence <= through; sequence += 1',
         replace: 'sequence = before + 1; sequence <= through + 1; sequence += 1',
       },
@@ -209,7 +209,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/sessions.js',
+        file: 'state/sessions.js',
         find: 'if (sequence <= entry.acknowledgedThrough) {',
         replace: 'if (sequence < 0) {',
       },
@@ -219,7 +219,7 @@ export const readMutants: readonly Mutant[] = [
     name: 'session-ids-repeat-after-restore',
     rule: 'R8: no two clusters issue the same session id, not even from the same backup',
     engine,
-    edits: [{ file: 'kv/sessions.js', find: 'this.#nextClientId += idOffset;', replace: '' }],
+    edits: [{ file: 'state/sessions.js', find: 'this.#nextClientId += idOffset;', replace: '' }],
   },
   {
     name: 'sent-again-to-the-restored-cluster',
@@ -253,7 +253,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'kv/sessions.js',
+        file: 'state/sessions.js',
         find: `const id = clientId(this.#nextClientId);
         this.#nextClientId += 1;`,
         replace: `let id = clientId(this.#nextClientId);

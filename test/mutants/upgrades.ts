@@ -6,14 +6,14 @@ export const upgradeMutants: readonly Mutant[] = [
     name: 'converted-keys-joined',
     rule: 'R12: keys that an upgrade has converted stay apart in a snapshot, although they share their revision',
     engine: 'omnipaxos',
-    edits: [{ file: 'kv/snapshot/reader.js', find: ' && one.key.text === other.key.text', replace: '' }],
+    edits: [{ file: 'state/snapshot/reader.js', find: ' && one.key.text === other.key.text', replace: '' }],
   },
   {
     name: 'start-of-key-dropped',
     rule: 'R12: a snapshot holds a key that exceeds a chunk',
     engine: 'omnipaxos',
-    detectedBy: 'kv/snapshot/extremes',
-    edits: [{ file: 'kv/snapshot/reader.js', find: 'this.#keyStart += chunk.text;', replace: '' }],
+    detectedBy: 'state/snapshot/extremes',
+    edits: [{ file: 'state/snapshot/reader.js', find: 'this.#keyStart += chunk.text;', replace: '' }],
   },
   {
     name: 'state-version-not-held',

@@ -22,7 +22,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'etcd/kv.js',
+        file: 'api/etcd/kv.js',
         find: "await execute({ kind: 'read', ranges: [range], isSerializable: request.serializable });",
         replace: '',
       },
@@ -33,7 +33,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     rule: 'R8: a copy of a transaction is recognized by its request id',
     engine,
     edits: [
-      { file: 'kv/state-machine.js', find: 'this.#runOnce(requestId, identity, write)', replace: 'write()' },
+      { file: 'state/machine.js', find: 'this.#runOnce(requestId, identity, write)', replace: 'write()' },
     ],
   },
   {
@@ -42,7 +42,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'mvcc/transaction.js',
+        file: 'state/mvcc/transaction.js',
         find: 'return [...versionsOf(store, operation.range, now)];',
         replace: 'return [...versionsOf(store, operation.range)];',
       },
@@ -54,7 +54,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'mvcc/transaction.js',
+        file: 'state/mvcc/transaction.js',
         find: 'isTombstone(change) && contains(operation.range, change.key)',
         replace: 'true',
       },
@@ -66,7 +66,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'mvcc/transaction.js',
+        file: 'state/mvcc/transaction.js',
         find: `for (const operation of taken)
         run(store, operation);
     const changes = store.commit();`,
@@ -97,7 +97,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     ],
     edits: [
       {
-        file: 'etcd/watch.js',
+        file: 'api/etcd/watch.js',
         find: 'const revision = this.api.feed.progressOf(watches);',
         replace: 'const { revision } = this.api.store;',
       },
@@ -108,7 +108,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     rule: 'watches: all changes of a revision are in one response, because a watch resumes at the next revision',
     engine,
     edits: [
-      { file: 'etcd/watch-feed.js', find: 'if (!isNewRevision || !isFull) {', replace: 'if (!isFull) {' },
+      { file: 'api/etcd/watch-feed.js', find: 'if (!isNewRevision || !isFull) {', replace: 'if (!isFull) {' },
     ],
   },
   {
@@ -117,7 +117,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'etcd/watch-feed.js',
+        file: 'api/etcd/watch-feed.js',
         find: 'events[0]?.change.modRevision ?? through + 1',
         replace: 'through + 1',
       },
@@ -138,7 +138,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
       { file: 'sim/plan.js', find: 'slots: 12 + random.below(25)', replace: 'slots: 4 + random.below(4)' },
     ],
     edits: [
-      { file: 'etcd/watch-feed.js', find: 'if (watcher.next >= historyRevision)', replace: 'if (true)' },
+      { file: 'api/etcd/watch-feed.js', find: 'if (watcher.next >= historyRevision)', replace: 'if (true)' },
     ],
   },
   {
@@ -147,7 +147,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'mvcc/history.js',
+        file: 'state/mvcc/history.js',
         find: 'yield { change, before: isCompacted ? undefined : live(chunk.superseded[position]) };',
         replace: `if (!isCompacted || !isTombstone(change))
                     yield { change, before: isCompacted ? undefined : live(chunk.superseded[position]) };`,
@@ -162,7 +162,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     setting: [{ file: 'client/lease.js', find: 'ttlMs / 3', replace: 'ttlMs - 60' }],
     edits: [
       {
-        file: 'mvcc/operation.js',
+        file: 'state/mvcc/operation.js',
         find: 'if (store.leases.get(id)?.renewal !== renewal)',
         replace: 'if (store.leases.get(id) === undefined)',
       },

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hashToken } from '../../src/access/policy.js';
+import { hashToken } from '../../src/api/access/policy.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitFlags } from '../support/run-client.js';

@@ -5,7 +5,7 @@ import type { WatchResponse } from '../../gen/etcdserverpb/rpc.js';
 import { Event_EventType as EventType, type Event, type KeyValue } from '../../gen/mvccpb/kv.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { compareNumber, EtcdClient, put, puts, range, reads, removes, txn } from '../etcd/etcd-client.js';
+import { compareNumber, EtcdClient, put, puts, range, reads, removes, txn } from '../api/etcd/etcd-client.js';
 import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, RunningCommand } from './command.js';

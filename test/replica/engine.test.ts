@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { PaxosLink } from '../../src/engines/paxos/messages.js';
 import type { RecoveredPaxos } from '../../src/engines/paxos/recovery.js';
-import { defaultSessionParameters } from '../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
 import type { Engine, EngineFactory } from '../../src/replica/engine.js';
 import type { Hello } from '../../src/replica/membership/handshake.js';
 import { MembershipStore } from '../../src/replica/membership/membership-store.js';

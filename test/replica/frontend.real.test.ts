@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { decodeCommand } from '../../src/kv/command.js';
-import { defaultSessionParameters } from '../../src/kv/limits.js';
-import { clientId, type Command, type Request, type Result } from '../../src/kv/operation.js';
+import { decodeCommand } from '../../src/state/codec/command.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
+import { clientId, type Command, type Request, type Result } from '../../src/state/operation.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { KeyValueFrontend } from '../../src/replica/frontend.js';
 import { LogError } from '../../src/replicated-log/errors.js';

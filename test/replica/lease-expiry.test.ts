@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../src/kv/command.js';
-import { defaultSessionParameters } from '../../src/kv/limits.js';
-import type { Command, LeaseCommand } from '../../src/kv/operation.js';
-import { KeyValueStateMachine } from '../../src/kv/state-machine.js';
-import { VersionedTexts } from '../../src/kv/versioned-texts.js';
-import type { VersionedStore } from '../../src/mvcc/store.js';
+import { encodeCommand } from '../../src/state/codec/command.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
+import type { Command, LeaseCommand } from '../../src/state/operation.js';
+import { KeyValueStateMachine } from '../../src/state/machine.js';
+import { VersionedTexts } from '../../src/state/versioned-texts.js';
+import type { VersionedStore } from '../../src/state/mvcc/store.js';
 import { LeaseExpiry } from '../../src/replica/lease-expiry.js';
 import { session } from '../support/commands.js';
 import { FakeClock, turns } from '../support/fake-clock.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { LeaseCommand, Result } from '../../src/kv/operation.js';
+import type { LeaseCommand, Result } from '../../src/state/operation.js';
 import { LeaseRenewals } from '../../src/replica/lease-renewals.js';
 import { FakeClock, turns } from '../support/fake-clock.js';
 import { rejection } from '../support/rejection.js';

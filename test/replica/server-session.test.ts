@@ -1,9 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import { expect } from 'chai';
-import { decodeCommand } from '../../src/kv/command.js';
-import { encodeWrite } from '../../src/kv/encoded-write.js';
-import { defaultSessionParameters } from '../../src/kv/limits.js';
-import { clientId, type Result } from '../../src/kv/operation.js';
+import { decodeCommand } from '../../src/state/codec/command.js';
+import { encodeWrite } from '../../src/state/codec/encoded-write.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
+import { clientId, type Result } from '../../src/state/operation.js';
 import { ServerSession } from '../../src/replica/server-session.js';
 import { LogError } from '../../src/replicated-log/errors.js';
 import { CallError } from '../../src/rpc/call-error.js';

@@ -9,7 +9,7 @@ import { TxnRequest, WatchRequest, WatchResponse } from '../../gen/etcdserverpb/
 import { CloseSessionRequest, PipelineRequest, PipelineResponse } from '../../gen/synod/kv/v1/kv.js';
 import { ProclaimRequest } from '../../gen/v3electionpb/v3election.js';
 import { LockRequest } from '../../gen/v3lockpb/v3lock.js';
-import { hashToken } from '../../src/access/policy.js';
+import { hashToken } from '../../src/api/access/policy.js';
 import { Clerk } from '../../src/client/clerk.js';
 import { ClerkError } from '../../src/client/errors.js';
 import { parseAddress } from '../../src/rpc/address.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { PutRequest } from '../../gen/synod/kv/v1/kv.js';
-import { valueLimitBytes } from '../../src/kv/limits.js';
+import { valueLimitBytes } from '../../src/state/limits.js';
 import { CallError, type CallCode, type CallReason } from '../../src/rpc/call-error.js';
 import { untilLogsAreIdle } from '../support/all-serve.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';

@@ -5,7 +5,7 @@ import { Clerk, JoinError, startReplica, type RunningReplica } from '../../src/i
 import { DirectoryMismatch } from '../../src/replica/directory/identity.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { EtcdClient } from '../etcd/etcd-client.js';
+import { EtcdClient } from '../api/etcd/etcd-client.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { rejection } from '../support/rejection.js';

@@ -7,7 +7,7 @@ import { parseAddress } from '../../src/rpc/address.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { openChannel } from '../../src/rpc/channel.js';
 import { fromServiceError } from '../../src/rpc/status.js';
-import { EtcdClient, failure, put, puts, range, reads, txn } from '../etcd/etcd-client.js';
+import { EtcdClient, failure, put, puts, range, reads, txn } from '../api/etcd/etcd-client.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { RawClient, callOptions } from '../support/raw-client.js';
 import { rejection } from '../support/rejection.js';

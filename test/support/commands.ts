@@ -1,8 +1,8 @@
 import fc from 'fast-check';
-import { oneKey } from '../../src/mvcc/key-range.js';
-import type { TransactionOperation } from '../../src/mvcc/transaction.js';
-import type { LeaseId } from '../../src/mvcc/version.js';
-import { clientId, type Command, type Session, type WriteOperation } from '../../src/kv/operation.js';
+import { oneKey } from '../../src/state/mvcc/key-range.js';
+import type { TransactionOperation } from '../../src/state/mvcc/transaction.js';
+import type { LeaseId } from '../../src/state/mvcc/version.js';
+import { clientId, type Command, type Session, type WriteOperation } from '../../src/state/operation.js';
 import { memberCommands } from './member-commands.js';
 
 export const session = (id: number, sequence: number, acknowledgedThrough = 0): Session => ({

@@ -1,7 +1,7 @@
 import type { PaxosLink } from '../../src/engines/paxos/messages.js';
-import { encodeCommand } from '../../src/kv/command.js';
-import { defaultSessionParameters } from '../../src/kv/limits.js';
-import { KeyValueStateMachine } from '../../src/kv/state-machine.js';
+import { encodeCommand } from '../../src/state/codec/command.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../src/state/machine.js';
 import {
   openDataDirectory,
   type DataDirectory,

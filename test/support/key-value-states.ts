@@ -1,7 +1,7 @@
-import { encodeCommand } from '../../src/kv/command.js';
-import type { SessionParameters } from '../../src/kv/limits.js';
-import type { Command, Result } from '../../src/kv/operation.js';
-import { KeyValueStateMachine, type KeyValueStateOptions } from '../../src/kv/state-machine.js';
+import { encodeCommand } from '../../src/state/codec/command.js';
+import type { SessionParameters } from '../../src/state/limits.js';
+import type { Command, Result } from '../../src/state/operation.js';
+import { KeyValueStateMachine, type KeyValueStateOptions } from '../../src/state/machine.js';
 import { membersOf } from './registries.js';
 
 /** Small enough to reach every limit with a short log. */

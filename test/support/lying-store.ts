@@ -1,6 +1,6 @@
-import { clientId, type Result, type WriteOperation } from '../../src/kv/operation.js';
-import { Store } from '../../src/kv/store.js';
-import type { KeyValueRequest } from '../../src/kv/wire.js';
+import { clientId, type Result, type WriteOperation } from '../../src/state/operation.js';
+import { Store } from '../../src/state/store.js';
+import type { KeyValueRequest } from '../../src/state/codec/wire.js';
 import { serveKeyValue } from '../../src/server/services/kv.js';
 import { withDecodedArguments } from './received-request.js';
 import { serve, type Served } from './served.js';

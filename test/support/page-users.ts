@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hashToken } from '../../src/access/policy.js';
+import { hashToken } from '../../src/api/access/policy.js';
 
 /** Writes an access file in which the token and the role of each user are its name. Returns its path. */
 export async function writeUsers(directory: string, names = ['root', 'shop']): Promise<string> {

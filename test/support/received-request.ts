@@ -1,6 +1,6 @@
 import { PutRequest } from '../../gen/synod/kv/v1/kv.js';
-import type { Request } from '../../src/kv/operation.js';
-import type { KeyValueRequest } from '../../src/kv/wire.js';
+import type { Request } from '../../src/state/operation.js';
+import type { KeyValueRequest } from '../../src/state/codec/wire.js';
 
 /** Decodes the arguments of a write, for servers that execute requests themselves. */
 export function withDecodedArguments(request: KeyValueRequest): Request {

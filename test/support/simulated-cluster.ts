@@ -1,5 +1,5 @@
 import type { BaseClerk } from '../../src/client/base-clerk.js';
-import { defaultSessionParameters } from '../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
 import type { EngineName } from '../../src/replica/engine.js';
 import type { Replica } from '../../src/replica/replica.js';
 import type { Clock } from '../../src/runtime/clock.js';

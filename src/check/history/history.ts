@@ -1,4 +1,4 @@
-import type { Operation, Result, WriteResult } from '../../kv/operation.js';
+import type { Operation, Result, WriteResult } from '../../state/operation.js';
 
 /** Result of an operation that was executed. */
 export type Answer = Extract<Result, { kind: 'get' }> | Exclude<WriteResult, { kind: 'refused' }>;

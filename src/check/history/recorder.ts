@@ -1,5 +1,5 @@
 import { ClerkError } from '../../client/errors.js';
-import type { Operation } from '../../kv/operation.js';
+import type { Operation } from '../../state/operation.js';
 import type { Clock } from '../../runtime/clock.js';
 import {
   entryProblem,

@@ -1,5 +1,5 @@
-import { chainHash } from '../../kv/fnv.js';
-import type { Operation } from '../../kv/operation.js';
+import { chainHash } from '../../state/fnv.js';
+import type { Operation } from '../../state/operation.js';
 import type { Answer } from '../history/history.js';
 import { emptyState, impossibleState, missingState, type State, type StateTable } from './state-table.js';
 

@@ -1,4 +1,4 @@
-import type { WriteOperation } from '../../kv/operation.js';
+import type { WriteOperation } from '../../state/operation.js';
 import { KeyModel, type KeyOperation } from './model.js';
 import { missingState, StateTable, type State } from './state-table.js';
 import type { TimedOperation } from './timed-operations.js';

@@ -1,6 +1,6 @@
 import type { BaseClerk } from '../../client/base-clerk.js';
 import type { CallLimits } from '../../client/retry-loop.js';
-import type { Operation } from '../../kv/operation.js';
+import type { Operation } from '../../state/operation.js';
 import type { Answer } from '../history/history.js';
 
 /**

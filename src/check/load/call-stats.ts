@@ -1,4 +1,4 @@
-import type { Operation } from '../../kv/operation.js';
+import type { Operation } from '../../state/operation.js';
 import type { Clock } from '../../runtime/clock.js';
 
 export interface Latencies {

@@ -1,5 +1,5 @@
-import { keyLimitBytes } from '../../kv/limits.js';
-import type { Operation } from '../../kv/operation.js';
+import { keyLimitBytes } from '../../state/limits.js';
+import type { Operation } from '../../state/operation.js';
 import type { Random } from '../../runtime/random.js';
 import { itemAt } from '../linearizable/arrays.js';
 

@@ -1,6 +1,11 @@
-import type { KeyRange } from '../../mvcc/key-range.js';
-import type { Compare, StoreRefusal, Transaction, TransactionOperation } from '../../mvcc/transaction.js';
-import type { LeaseId } from '../../mvcc/version.js';
+import type { KeyRange } from '../../state/mvcc/key-range.js';
+import type {
+  Compare,
+  StoreRefusal,
+  Transaction,
+  TransactionOperation,
+} from '../../state/mvcc/transaction.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
 
 /** A key with its present value. Texts have one code unit for each byte. */
 export interface ReferenceValue {

@@ -1,10 +1,10 @@
 import type { Bytes, Condition, Keys, Step, Transaction } from '../../client/store.js';
-import { oneKey, withPrefix, type KeyRange } from '../../mvcc/key-range.js';
+import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
 import type {
   Compare,
   Transaction as StoreTransaction,
   TransactionOperation,
-} from '../../mvcc/transaction.js';
+} from '../../state/mvcc/transaction.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 
 /** Translates the requests of clients for the `ReferenceStore`. */

@@ -1,4 +1,4 @@
-import { openAccessFile } from '../../access/access-file.js';
+import { openAccessFile } from '../../api/access/access-file.js';
 import { silentLogger } from '../../runtime/logger.js';
 import { openTls } from '../../server/tls.js';
 import { givenFlags } from '../engine-flags.js';

@@ -1,4 +1,4 @@
-import { AccessFileError } from '../../access/access-file.js';
+import { AccessFileError } from '../../api/access/access-file.js';
 import { UnusableDirectory } from '../../nodejs/directory.js';
 import { DirectoryInUse } from '../../nodejs/directory-lock.js';
 import { DirectoryMismatch } from '../../replica/directory/identity.js';

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { stateVersions } from '../../kv/limits.js';
+import { stateVersions } from '../../state/limits.js';
 import { incarnation, replicaId, type Incarnation, type ReplicaId } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import { readChecksummedFile } from '../../storage/checksummed-file.js';

@@ -1,5 +1,5 @@
-import { UnsupportedSnapshot } from '../../kv/snapshot/format.js';
-import type { KeyValueStateMachine } from '../../kv/state-machine.js';
+import { UnsupportedSnapshot } from '../../state/snapshot/format.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Logger } from '../../runtime/logger.js';
 import { StorageDamage } from '../../storage/errors.js';

@@ -1,4 +1,4 @@
-import { KeyValueStateMachine } from '../../kv/state-machine.js';
+import { KeyValueStateMachine } from '../../state/machine.js';
 import { compareBallots } from '../../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { epochOfSlot } from '../../replicated-log/membership.js';

@@ -1,4 +1,4 @@
-import { describeSessionParameters, type SessionParameters } from '../../kv/limits.js';
+import { describeSessionParameters, type SessionParameters } from '../../state/limits.js';
 import type { Envelope } from '../../replicated-log/header.js';
 import type { Incarnation, ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { LogPosition } from '../../replicated-log/log-position.js';

@@ -2,7 +2,7 @@ import type {
   JoinRequest as JoinRequestMessage,
   JoinResponse as JoinResponseMessage,
 } from '../../../gen/synod/peer/v1/peer.js';
-import { stateVersions } from '../../kv/limits.js';
+import { stateVersions } from '../../state/limits.js';
 import { incarnation, replicaId, type Incarnation } from '../../replicated-log/ids.js';
 import { isWildcard, parseAddress } from '../../rpc/address.js';
 import { addressFromWire, memberFromWire, memberToWire } from './handshake-wire.js';

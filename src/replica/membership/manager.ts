@@ -1,7 +1,7 @@
-import { encodeCommand } from '../../kv/command.js';
-import { membershipSince } from '../../kv/limits.js';
-import type { Result } from '../../kv/operation.js';
-import type { KeyValueStateMachine } from '../../kv/state-machine.js';
+import { encodeCommand } from '../../state/codec/command.js';
+import { membershipSince } from '../../state/limits.js';
+import type { Result } from '../../state/operation.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import {
   epochOfSlot,

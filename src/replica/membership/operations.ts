@@ -1,4 +1,4 @@
-import type { Result } from '../../kv/operation.js';
+import type { Result } from '../../state/operation.js';
 import type { Incarnation, ReplicaId, Slot } from '../../replicated-log/ids.js';
 import {
   changeDistanceSlots,

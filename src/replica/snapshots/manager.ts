@@ -1,4 +1,4 @@
-import type { KeyValueStateMachine } from '../../kv/state-machine.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';

@@ -1,5 +1,5 @@
-import { encodeCommand } from '../../kv/command.js';
-import type { KeyValueStateMachine } from '../../kv/state-machine.js';
+import { encodeCommand } from '../../state/codec/command.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Envelope } from '../../replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { PeerRefusal, type PeerRegistry } from '../../replicated-log/peer-registry.js';

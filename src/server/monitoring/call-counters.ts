@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import type { CallObserver } from '../../grpc-server/call.js';
-import type { OperationObserver } from '../../replica/pipeline.js';
+import type { OperationObserver } from '../../api/kv/pipeline.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { durationBoundsMs, Histogram } from '../../runtime/histogram.js';
 

@@ -12,8 +12,8 @@ import {
 } from '@opentelemetry/api';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CallObserver, RequestMetadata } from '../../grpc-server/call.js';
-import type { Result } from '../../kv/operation.js';
-import type { ReceivedRequest } from '../../kv/wire.js';
+import type { Result } from '../../state/operation.js';
+import type { ReceivedRequest } from '../../state/codec/wire.js';
 import { toCallError } from '../../rpc/call-error.js';
 import type { CallContext } from '../../rpc/handlers.js';
 import { requestedCluster } from '../../rpc/status.js';

@@ -1,5 +1,5 @@
-import type { AccessControl } from '../../access/access-control.js';
-import type { UrlScheme } from '../../etcd/cluster.js';
+import type { AccessControl } from '../../api/access/access-control.js';
+import type { UrlScheme } from '../../api/etcd/cluster.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { realClock } from '../../nodejs/clock.js';
 import { realRandom } from '../../nodejs/random.js';

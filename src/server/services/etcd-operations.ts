@@ -3,11 +3,11 @@ import {
   ClusterService as clusterDefinition,
   MaintenanceService as maintenanceDefinition,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { AccessControl } from '../../access/access-control.js';
-import { AuthApi } from '../../etcd/auth.js';
-import { ClusterApi, type UrlSchemes } from '../../etcd/cluster.js';
-import { toEtcdError } from '../../etcd/errors.js';
-import { MaintenanceApi } from '../../etcd/maintenance.js';
+import type { AccessControl } from '../../api/access/access-control.js';
+import { AuthApi } from '../../api/etcd/auth.js';
+import { ClusterApi, type UrlSchemes } from '../../api/etcd/cluster.js';
+import { toEtcdError } from '../../api/etcd/errors.js';
+import { MaintenanceApi } from '../../api/etcd/maintenance.js';
 import { logCallError } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { serveReplyStream, serveUnary, type HandlerHooks, type ServedMethod } from '../../rpc/handlers.js';

@@ -7,20 +7,20 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { ElectionService as electionDefinition } from '../../../gen/v3electionpb/v3election.js';
 import { LockService as lockDefinition } from '../../../gen/v3lockpb/v3lock.js';
-import { ElectionApi } from '../../etcd/election.js';
-import { toEtcdError, toLockError } from '../../etcd/errors.js';
-import { KeyChanges } from '../../etcd/key-changes.js';
-import { KeyValueApi, type Execute } from '../../etcd/kv.js';
-import { LeaderRequirement } from '../../etcd/leader-requirement.js';
-import { KeepAliveStream, LeaseApi, leaseIdOf } from '../../etcd/lease.js';
-import { LockQueue } from '../../etcd/lock-queue.js';
-import { LockApi } from '../../etcd/lock.js';
-import type { EncodedReply } from '../../etcd/range-encoding.js';
-import { readKeyRequest, readPutRequest } from '../../etcd/short-requests.js';
-import { readTransactionRequest } from '../../etcd/transaction-request.js';
-import { encodeWatchReply, type WatchReply } from '../../etcd/watch-wire.js';
-import { WatchApi } from '../../etcd/watch.js';
-import type { ReceivedRequest } from '../../kv/wire.js';
+import { ElectionApi } from '../../api/etcd/election.js';
+import { toEtcdError, toLockError } from '../../api/etcd/errors.js';
+import { KeyChanges } from '../../api/etcd/key-changes.js';
+import { KeyValueApi, type Execute } from '../../api/etcd/kv.js';
+import { LeaderRequirement } from '../../api/etcd/leader-requirement.js';
+import { KeepAliveStream, LeaseApi, leaseIdOf } from '../../api/etcd/lease.js';
+import { LockQueue } from '../../api/etcd/lock-queue.js';
+import { LockApi } from '../../api/etcd/lock.js';
+import type { EncodedReply } from '../../api/etcd/range-encoding.js';
+import { readKeyRequest, readPutRequest } from '../../api/etcd/short-requests.js';
+import { readTransactionRequest } from '../../api/etcd/transaction-request.js';
+import { encodeWatchReply, type WatchReply } from '../../api/etcd/watch-wire.js';
+import { WatchApi } from '../../api/etcd/watch.js';
+import type { ReceivedRequest } from '../../state/codec/wire.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import {
   serveReplyStream,

@@ -1,6 +1,6 @@
-import type { AccessControl } from '../../access/access-control.js';
-import type { Result } from '../../kv/operation.js';
-import type { ReceivedRequest } from '../../kv/wire.js';
+import type { AccessControl } from '../../api/access/access-control.js';
+import type { Result } from '../../state/operation.js';
+import type { ReceivedRequest } from '../../state/codec/wire.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CallContext } from '../../rpc/handlers.js';
 import { requestedCluster, requestIdKey } from '../../rpc/status.js';

@@ -1,6 +1,6 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { KVServiceService as definition, type PutRequest } from '../../../gen/synod/kv/v1/kv.js';
-import { clientId, type Request, type Result, type WriteOperation } from '../../kv/operation.js';
+import { clientId, type Request, type Result, type WriteOperation } from '../../state/operation.js';
 import {
   encodeGetResponse,
   readGetRequest,
@@ -8,7 +8,7 @@ import {
   sessionFromWire,
   type KeyValueRequest,
   type WriteRequest,
-} from '../../kv/wire.js';
+} from '../../state/codec/wire.js';
 import { parseField } from '../../rpc/decoding.js';
 import { serveUnary, type CallContext } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';

@@ -2,7 +2,7 @@ import type { Client } from '@grpc/grpc-js';
 import { statfs } from 'node:fs/promises';
 import type { RequestListener } from 'node:http';
 import type { Activity, GetStatusRequest, GetStatusResponse } from '../../../gen/synod/inspect/v1/inspect.js';
-import type { AccessControl } from '../../access/access-control.js';
+import type { AccessControl } from '../../api/access/access-control.js';
 import { ActivityRecord, currentSecond } from '../../page/activity.js';
 import { EventLog, healthFact, leaderFacts, memberFacts, type Fact } from '../../page/events.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';

@@ -5,10 +5,10 @@ import {
   PipelineRequest,
   PutHashResponse,
 } from '../../../gen/synod/kv/v1/kv.js';
-import { clientId, type Result } from '../../kv/operation.js';
-import type { ReceivedFrame, ResultFrame } from '../../kv/pipeline-frame.js';
-import { resultTags, responseTags } from '../../kv/pipeline-wire.js';
-import { encodeGetResponse, operationFromWire } from '../../kv/wire.js';
+import { clientId, type Result } from '../../state/operation.js';
+import type { ReceivedFrame, ResultFrame } from '../../state/pipeline-frame.js';
+import { resultTags, responseTags } from '../../state/codec/pipeline-wire.js';
+import { encodeGetResponse, operationFromWire } from '../../state/codec/wire.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { toRpcStatus } from '../../rpc/status.js';
 import {

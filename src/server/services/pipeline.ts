@@ -1,8 +1,8 @@
-import { readOperationFrame } from '../../kv/pipeline-wire.js';
-import { PipelineServer, type OperationObserver } from '../../replica/pipeline.js';
+import { readOperationFrame } from '../../state/codec/pipeline-wire.js';
+import { PipelineServer, type OperationObserver } from '../../api/kv/pipeline.js';
 import { serveStream, type HandlerHooks } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
-import type { KeyValueRequest } from '../../kv/wire.js';
+import type { KeyValueRequest } from '../../state/codec/wire.js';
 import type { ExecuteFor } from './execute.js';
 import { pipelineMethod } from './pipeline-wire.js';
 

@@ -1,5 +1,5 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { apiVersion } from '../../etcd/maintenance.js';
+import { apiVersion } from '../../api/etcd/maintenance.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
 

@@ -1,8 +1,8 @@
 import type { ReplicaConnection } from '../../client/endpoint-selector.js';
 import { Pipeline, type OpenPipeline } from '../../client/pipeline.js';
-import type { Request, Result } from '../../kv/operation.js';
-import type { OperationFrame, ResultFrame } from '../../kv/pipeline-frame.js';
-import { PipelineServer } from '../../replica/pipeline.js';
+import type { Request, Result } from '../../state/operation.js';
+import type { OperationFrame, ResultFrame } from '../../state/pipeline-frame.js';
+import { PipelineServer } from '../../api/kv/pipeline.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Duplex, DuplexEvents } from '../../rpc/call.js';
 import { Cancellation } from '../../runtime/cancellation.js';

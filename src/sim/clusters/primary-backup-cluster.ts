@@ -4,7 +4,7 @@ import type { EndpointSelector } from '../../client/endpoint-selector.js';
 import { PrimarySelector } from '../../client/primary-selector.js';
 import { RoundRobinSelector } from '../../client/round-robin-selector.js';
 import { serverAddress, serverIncarnation, type ServerAddress } from '../../engines/primary-backup/ids.js';
-import type { SessionParameters } from '../../kv/limits.js';
+import type { SessionParameters } from '../../state/limits.js';
 import { PrimaryBackupServer } from '../../replica/primary-backup-server.js';
 import { InvariantViolation } from '../../replicated-log/errors.js';
 import type { LogEvent, Logger } from '../../runtime/logger.js';

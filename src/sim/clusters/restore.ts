@@ -1,5 +1,5 @@
-import { KeyValueStateMachine, type KeyValueStateOptions } from '../../kv/state-machine.js';
-import type { WriteOperation } from '../../kv/operation.js';
+import { KeyValueStateMachine, type KeyValueStateOptions } from '../../state/machine.js';
+import type { WriteOperation } from '../../state/operation.js';
 import { openDataDirectory, type DirectoryOptions } from '../../replica/directory/data-directory.js';
 import type { Replica } from '../../replica/replica.js';
 import type { SimulatedProcess } from '../core/process.js';

@@ -10,12 +10,12 @@ import {
   transactionToWire,
   watchToWire,
 } from '../../client/store-wire.js';
-import { toEtcdError } from '../../etcd/errors.js';
-import { KeyValueApi, type Execute } from '../../etcd/kv.js';
-import { LeaderRequirement } from '../../etcd/leader-requirement.js';
-import { LeaseApi, leaseIdOf } from '../../etcd/lease.js';
-import { encodeWatchReply } from '../../etcd/watch-wire.js';
-import { WatchApi } from '../../etcd/watch.js';
+import { toEtcdError } from '../../api/etcd/errors.js';
+import { KeyValueApi, type Execute } from '../../api/etcd/kv.js';
+import { LeaderRequirement } from '../../api/etcd/leader-requirement.js';
+import { LeaseApi, leaseIdOf } from '../../api/etcd/lease.js';
+import { encodeWatchReply } from '../../api/etcd/watch-wire.js';
+import { WatchApi } from '../../api/etcd/watch.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Call, CallOptions, Duplex, DuplexEvents, StreamCall } from '../../rpc/call.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';

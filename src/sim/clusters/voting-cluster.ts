@@ -1,7 +1,7 @@
 import { BaseClerk } from '../../client/base-clerk.js';
 import { inOneCluster } from '../../client/cluster-binding.js';
 import { RoundRobinSelector } from '../../client/round-robin-selector.js';
-import { stateVersions, type SessionParameters } from '../../kv/limits.js';
+import { stateVersions, type SessionParameters } from '../../state/limits.js';
 import { openDataDirectory, type DataDirectory } from '../../replica/directory/data-directory.js';
 import type { EngineName } from '../../replica/engine.js';
 import { RemovedFromCluster } from '../../replica/membership/admission.js';

@@ -1,7 +1,7 @@
 import type { WitnessOrder } from '../../check/linearizable/witness.js';
-import { decodeCommand } from '../../kv/command.js';
-import type { Result, WriteOperation } from '../../kv/operation.js';
-import type { ApplyObserver } from '../../kv/state-machine.js';
+import { decodeCommand } from '../../state/codec/command.js';
+import type { Result, WriteOperation } from '../../state/operation.js';
+import type { ApplyObserver } from '../../state/machine.js';
 import type { Slot } from '../../replicated-log/ids.js';
 
 /** Commands of one slot with their results. */

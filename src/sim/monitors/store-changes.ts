@@ -1,8 +1,8 @@
 import type { Sighting, WatchRecord } from '../../check/versioned/history.js';
 import { Entry, type Change } from '../../client/store.js';
-import type { StoreEvent } from '../../mvcc/history.js';
-import { withPrefix } from '../../mvcc/key-range.js';
-import { isTombstone, type Version } from '../../mvcc/version.js';
+import type { StoreEvent } from '../../state/mvcc/history.js';
+import { withPrefix } from '../../state/mvcc/key-range.js';
+import { isTombstone, type Version } from '../../state/mvcc/version.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 

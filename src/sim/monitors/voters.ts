@@ -1,5 +1,5 @@
-import { decodeCommand } from '../../kv/command.js';
-import type { ApplyObserver } from '../../kv/state-machine.js';
+import { decodeCommand } from '../../state/codec/command.js';
+import type { ApplyObserver } from '../../state/machine.js';
 import { epochOfBallot, type Ballot } from '../../replicated-log/ballot.js';
 import { majorityOf, type ReplicaId, type Slot } from '../../replicated-log/ids.js';
 

@@ -1,7 +1,7 @@
 import type { SlotRange } from '../../diagram/run.js';
-import { decodeCommand } from '../../kv/command.js';
-import type { Operation, Request, Result } from '../../kv/operation.js';
-import type { OperationFrame, ResultFrame } from '../../kv/pipeline-frame.js';
+import { decodeCommand } from '../../state/codec/command.js';
+import type { Operation, Request, Result } from '../../state/operation.js';
+import type { OperationFrame, ResultFrame } from '../../state/pipeline-frame.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { TimedEvent } from '../core/recording.js';
 import { only, operationText, shortValue, type MessageNote } from './words.js';

@@ -1,7 +1,7 @@
 import { formatValue } from '../../check/report/explanation.js';
 import type { SlotRange, Step } from '../../diagram/run.js';
-import { decodeCommand } from '../../kv/command.js';
-import type { Command, Operation } from '../../kv/operation.js';
+import { decodeCommand } from '../../state/codec/command.js';
+import type { Command, Operation } from '../../state/operation.js';
 
 /** A step without its time and lane. */
 export type Note = Omit<Step, 'atMs' | 'lane'>;

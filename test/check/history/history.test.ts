@@ -4,7 +4,7 @@ import { parseHistory, serializeHistory } from '../../../src/check/history/json-
 import { HistoryRecorder } from '../../../src/check/history/recorder.js';
 import { callClerk } from '../../../src/check/load/call-clerk.js';
 import { ClerkError } from '../../../src/client/errors.js';
-import type { Operation } from '../../../src/kv/operation.js';
+import type { Operation } from '../../../src/state/operation.js';
 import { ScriptedClient } from '../../support/history-entries.js';
 
 const clockOf = (...times: number[]) => ({ now: () => times.shift() ?? NaN });

@@ -7,7 +7,7 @@ import { checkLinearizable } from '../../../src/check/linearizable/linearizable.
 import { exhaustiveRules, Search } from '../../../src/check/linearizable/search.js';
 import { timedOperations } from '../../../src/check/linearizable/timed-operations.js';
 import { matchesWitnessOrder, type WitnessOrder } from '../../../src/check/linearizable/witness.js';
-import type { WriteOperation } from '../../../src/kv/operation.js';
+import type { WriteOperation } from '../../../src/state/operation.js';
 import { shuffled } from '../../scenarios/random-choices.js';
 import { randomFor, seed } from '../../scenarios/report.js';
 import { ScriptedClient } from '../../support/history-entries.js';

@@ -3,8 +3,8 @@ import { checkLinearizable } from '../../../src/check/linearizable/linearizable.
 import { LoadRun, type LoadRunOptions } from '../../../src/check/load/load-run.js';
 import { ClerkError } from '../../../src/client/errors.js';
 import type { CallLimits } from '../../../src/client/retry-loop.js';
-import type { WriteOperation } from '../../../src/kv/operation.js';
-import { Store } from '../../../src/kv/store.js';
+import type { WriteOperation } from '../../../src/state/operation.js';
+import { Store } from '../../../src/state/store.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { randomFor, seed } from '../../scenarios/report.js';
 import { FakeClock } from '../../support/fake-clock.js';

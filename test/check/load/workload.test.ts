@@ -6,9 +6,9 @@ import {
   Workload,
   workloadKeys,
 } from '../../../src/check/load/workload.js';
-import type { Operation, WriteOperation } from '../../../src/kv/operation.js';
-import { Store } from '../../../src/kv/store.js';
-import { operationProblem } from '../../../src/kv/validate.js';
+import type { Operation, WriteOperation } from '../../../src/state/operation.js';
+import { Store } from '../../../src/state/store.js';
+import { operationProblem } from '../../../src/state/validate.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { randomFor, seed } from '../../scenarios/report.js';
 

@@ -1,4 +1,4 @@
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { DataDirectory } from '../../../src/replica/directory/data-directory.js';
 import { omnipaxosEngine, type OmnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
 import { Replica } from '../../../src/replica/replica.js';

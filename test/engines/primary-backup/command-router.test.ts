@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { ClerkError } from '../../../src/client/errors.js';
-import type { Request, Result } from '../../../src/kv/operation.js';
-import { coversEarlierCopies, decodeResult, encodeResult } from '../../../src/kv/result-wire.js';
-import { clientId } from '../../../src/kv/operation.js';
+import type { Request, Result } from '../../../src/state/operation.js';
+import { coversEarlierCopies, decodeResult, encodeResult } from '../../../src/state/codec/result-wire.js';
+import { clientId } from '../../../src/state/operation.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { rejection } from '../../support/rejection.js';
 import { InMemoryCluster } from './in-memory-cluster.js';

@@ -8,7 +8,7 @@ import {
 } from '../../../src/engines/primary-backup/ids.js';
 import type { BackupLink } from '../../../src/engines/primary-backup/messages.js';
 import { ViewServer } from '../../../src/engines/primary-backup/view-server.js';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { PrimaryBackupServer } from '../../../src/replica/primary-backup-server.js';
 import type { Call } from '../../../src/rpc/call.js';
 import { CallError } from '../../../src/rpc/call-error.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
-import { KeyValueStateMachine } from '../../../src/kv/state-machine.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { DirectoryMismatch } from '../../../src/replica/directory/identity.js';
 import { recoverReplica } from '../../../src/replica/directory/recovery.js';
 import { paxosEngine } from '../../../src/replica/paxos-engine.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { decodeChunk, encodeChunk } from '../../../src/kv/snapshot/wire.js';
+import { decodeChunk, encodeChunk } from '../../../src/state/snapshot/wire.js';
 import type { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { writeChecksummedFile } from '../../../src/storage/checksummed-file.js';
 import { StorageDamage } from '../../../src/storage/errors.js';

@@ -9,7 +9,7 @@ import {
   type RunningReplica,
   type StartReplicaOptions,
 } from '../../../src/index.js';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { UnknownIncarnation } from '../../../src/replica/membership/admission.js';
 import type { RefusalCause } from '../../../src/replicated-log/peer-registry.js';
 import { silentLogger, type Logger } from '../../../src/runtime/logger.js';

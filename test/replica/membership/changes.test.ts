@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/kv/command.js';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
-import { KeyValueStateMachine } from '../../../src/kv/state-machine.js';
+import { encodeCommand } from '../../../src/state/codec/command.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { MembershipChanges } from '../../../src/replica/membership/changes.js';
 import { incarnation, replicaId, type ReplicaId } from '../../../src/replicated-log/ids.js';
 import { isSettled, type MemberCommand } from '../../../src/replicated-log/membership.js';

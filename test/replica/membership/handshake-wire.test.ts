@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { Hello } from '../../../src/replica/membership/handshake.js';
 import { helloCodec } from '../../../src/replica/membership/handshake-wire.js';
 import { thrown } from '../../support/rejection.js';

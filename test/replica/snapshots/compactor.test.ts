@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/kv/command.js';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
-import { KeyValueStateMachine } from '../../../src/kv/state-machine.js';
+import { encodeCommand } from '../../../src/state/codec/command.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { LogCompactor, type CompactorStorage } from '../../../src/replica/snapshots/compactor.js';
 import type { LogStatus } from '../../../src/replicated-log/replicated-log.js';
 import { silentLogger } from '../../../src/runtime/logger.js';

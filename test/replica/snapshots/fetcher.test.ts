@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { crc32 } from 'node:zlib';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
-import { KeyValueStateMachine } from '../../../src/kv/state-machine.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { SnapshotFetcher } from '../../../src/replica/snapshots/fetcher.js';
 import type { PullRequest, SnapshotLink, TransferChunk } from '../../../src/replica/snapshots/transfer.js';
 import type { Envelope } from '../../../src/replicated-log/header.js';

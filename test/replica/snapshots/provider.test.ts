@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { crc32 } from 'node:zlib';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
-import { KeyValueStateMachine } from '../../../src/kv/state-machine.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import type { TransferChunk } from '../../../src/replica/snapshots/transfer.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { PeerRefusal } from '../../../src/replicated-log/peer-registry.js';

@@ -1,6 +1,6 @@
-import { encodeCommand } from '../../../src/kv/command.js';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
-import { KeyValueStateMachine } from '../../../src/kv/state-machine.js';
+import { encodeCommand } from '../../../src/state/codec/command.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { SnapshotProvider } from '../../../src/replica/snapshots/provider.js';
 import type { TransferChunk } from '../../../src/replica/snapshots/transfer.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { Clerk } from '../../../src/client/clerk.js';
 import { CallCounters } from '../../../src/server/monitoring/call-counters.js';
 import { serveKeyValue } from '../../../src/server/services/kv.js';
-import { clientId, type Result } from '../../../src/kv/operation.js';
-import type { KeyValueRequest } from '../../../src/kv/wire.js';
+import { clientId, type Result } from '../../../src/state/operation.js';
+import type { KeyValueRequest } from '../../../src/state/codec/wire.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';
 import { serve } from '../../support/served.js';
 

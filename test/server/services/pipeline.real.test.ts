@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { expect } from 'chai';
-import { valueLimitBytes } from '../../../src/kv/limits.js';
+import { valueLimitBytes } from '../../../src/state/limits.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { errorOf, getOf, writeOf } from '../../support/pipeline-stream.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';

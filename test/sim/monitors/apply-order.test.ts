@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/kv/command.js';
-import { clientId, type Result, type WriteOperation } from '../../../src/kv/operation.js';
+import { encodeCommand } from '../../../src/state/codec/command.js';
+import { clientId, type Result, type WriteOperation } from '../../../src/state/operation.js';
 import { ApplyOrder } from '../../../src/sim/monitors/apply-order.js';
 
 const write = (value: string): WriteOperation => ({ kind: 'put', key: 'k', value });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { defaultSessionParameters } from '../../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { EngineName } from '../../../src/replica/engine.js';
 import { defaultElectionTimeoutMs } from '../../../src/server/defaults.js';
 import { PrimaryBackupCluster } from '../../../src/sim/clusters/primary-backup-cluster.js';

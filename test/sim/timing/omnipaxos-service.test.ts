@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { Request } from '../../../src/kv/operation.js';
+import type { Request } from '../../../src/state/operation.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { rejection } from '../../support/rejection.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { KeyValueStateMachine } from '../../../../src/kv/state-machine.js';
+import { KeyValueStateMachine } from '../../../../src/state/machine.js';
 import { openDataDirectory } from '../../../../src/replica/directory/data-directory.js';
 import type { ExpectedIdentity } from '../../../../src/replica/directory/identity.js';
 import { recoverReplica, type RecoveredReplica } from '../../../../src/replica/directory/recovery.js';

@@ -1,4 +1,4 @@
-import { defaultSessionParameters } from '../../../../src/kv/limits.js';
+import { defaultSessionParameters } from '../../../../src/state/limits.js';
 import type { ExpectedIdentity } from '../../../../src/replica/directory/identity.js';
 import type { EngineName } from '../../../../src/replica/engine.js';
 import type { OmnipaxosEngine } from '../../../../src/replica/omnipaxos-engine.js';

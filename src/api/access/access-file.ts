@@ -1,0 +1,78 @@
+import { readFile } from 'node:fs/promises';
+import { errorMessage } from '../../runtime/errors.js';
+import type { Logger } from '../../runtime/logger.js';
+import type { Policy } from './policy.js';
+import { parsePolicy } from './policy-document.js';
+
+/** The access file cannot be read, or its content is not valid. */
+export class AccessFileError extends Error {
+  readonly code = 'SYNOD_INVALID_ACCESS_FILE';
+
+  constructor(path: string, cause: unknown) {
+    super(`access file ${path}: ${errorMessage(cause)}`, { cause });
+    this.name = 'AccessFileError';
+  }
+}
+
+const checkIntervalMs = 1000;
+
+/**
+ * The access file of a replica. It is read again every second, because notifications of the operating system miss replaced files
+ * and changed symbolic links. A version that is not valid changes nothing.
+ */
+export class AccessFile {
+  policy: Policy;
+  /** The text that was read last, valid or not. Undefined if the file could not be read. */
+  private text: string | undefined;
+  private timer: NodeJS.Timeout | undefined;
+  private isClosed = false;
+
+  /** @throws Error if the text is not valid */
+  constructor(
+    private readonly path: string,
+    text: string,
+    private readonly logger: Logger,
+  ) {
+    this.policy = parsePolicy(text);
+    this.text = text;
+  }
+
+  /** Starts to read the file again and again. */
+  watch(): void {
+    this.timer = setTimeout(() => {
+      void this.check().finally(() => {
+        if (!this.isClosed) this.watch();
+      });
+    }, checkIntervalMs).unref();
+  }
+
+  close(): void {
+    this.isClosed = true;
+    clearTimeout(this.timer);
+  }
+
+  private async check(): Promise<void> {
+    const before = this.text;
+    try {
+      this.text = undefined;
+      this.text = await readFile(this.path, 'utf8');
+      if (this.text === before) return;
+      this.policy = parsePolicy(this.text);
+      this.logger.info('access-changed', 'the access file has changed and is in force', { path: this.path });
+    } catch (error) {
+      // Reported once for each version.
+      if (this.text === before) return;
+      const { message } = new AccessFileError(this.path, error);
+      this.logger.error('access-file-invalid', 'the earlier access rules stay in force', { error: message });
+    }
+  }
+}
+
+/** @throws AccessFileError */
+export async function openAccessFile(path: string, logger: Logger): Promise<AccessFile> {
+  try {
+    return new AccessFile(path, await readFile(path, 'utf8'), logger);
+  } catch (error) {
+    throw new AccessFileError(path, error);
+  }
+}

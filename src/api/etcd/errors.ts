@@ -1,0 +1,147 @@
+import type { StoreRefusal } from '../../state/mvcc/transaction.js';
+import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
+
+const invalid = (message: string): CallError =>
+  new CallError({ code: 'INVALID_ARGUMENT', reason: 'BAD_REQUEST', message });
+
+/** The error of what Synod does not offer. */
+export const notOffered = (message: string): CallError =>
+  new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message });
+const tooMany = 'etcdserver: too many requests';
+
+/** Errors of invalid requests. Clients of etcd compare codes and texts. */
+export const requestErrors = {
+  emptyKey: () => invalid('etcdserver: key is not provided'),
+  emptyOperation: () => invalid('etcdserver: key not found'),
+  valueProvided: () => invalid('etcdserver: value is provided'),
+  leaseProvided: () => invalid('etcdserver: lease is provided'),
+  tooManyOperations: () => invalid('etcdserver: too many operations in txn request'),
+  duplicateKey: () => invalid('etcdserver: duplicate key given in txn request'),
+  invalidSortOption: () => invalid('etcdserver: invalid sort option'),
+  invalidCompare: () => invalid('etcdserver: invalid compare'),
+  tooManyRequests: () =>
+    new CallError({ code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', message: tooMany }),
+  ttlTooLarge: () =>
+    new CallError({
+      code: 'OUT_OF_RANGE',
+      reason: 'BAD_REQUEST',
+      message: 'etcdserver: too large lease TTL',
+    }),
+  streamOrder: () => notOffered('RangeStream does not support custom sort orders'),
+  streamFilters: () => notOffered('RangeStream does not support revision filters'),
+} as const;
+
+const refused = (code: CallCode, message: string): CallError =>
+  new CallError({ code, reason: 'BAD_REQUEST', message });
+
+/** Errors of requests that name members. */
+export const memberErrors = {
+  notFound: () => refused('NOT_FOUND', 'etcdserver: member not found'),
+  notLearner: () => refused('FAILED_PRECONDITION', 'etcdserver: can only promote a learner member'),
+  urlsExist: () => refused('FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists'),
+  invalidUrls: () => invalid('etcdserver: given member URLs are invalid'),
+  badTransferee: () => refused('FAILED_PRECONDITION', 'etcdserver: bad leader transferee'),
+} as const;
+
+/** Errors of clients that log in. */
+export const authErrors = {
+  /** The official Go client goes on without a token. */
+  notEnabled: () => refused('FAILED_PRECONDITION', 'etcdserver: authentication is not enabled'),
+  wrongPassword: () => invalid('etcdserver: authentication failed, invalid user ID or password'),
+} as const;
+
+const refusals: Record<StoreRefusal, CallErrorDetails> = {
+  'key-not-found': {
+    code: 'INVALID_ARGUMENT',
+    reason: 'KEY_NOT_FOUND',
+    message: 'etcdserver: key not found',
+  },
+  'lease-not-found': {
+    code: 'NOT_FOUND',
+    reason: 'LEASE_NOT_FOUND',
+    message: 'etcdserver: requested lease not found',
+  },
+  'lease-exists': {
+    code: 'FAILED_PRECONDITION',
+    reason: 'LEASE_EXISTS',
+    message: 'etcdserver: lease already exists',
+  },
+  'revision-compacted': {
+    code: 'OUT_OF_RANGE',
+    reason: 'REVISION_COMPACTED',
+    message: 'etcdserver: mvcc: required revision has been compacted',
+  },
+  'revision-in-future': {
+    code: 'OUT_OF_RANGE',
+    reason: 'REVISION_IN_FUTURE',
+    message: 'etcdserver: mvcc: required revision is a future revision',
+  },
+  'not-available': {
+    code: 'UNIMPLEMENTED',
+    reason: 'NOT_AVAILABLE',
+    message:
+      'the cluster has no versioned store until all replicas are upgraded and run without --hold-state-version',
+  },
+};
+
+/** The error of an operation that the store refused. */
+export const refusalError = (refusal: StoreRefusal): CallError => new CallError(refusals[refusal]);
+
+/** The outcome of a write that was not seen decided. Clients of etcd do not repeat a write with this text. */
+const outcomeUnknownText = 'etcdserver: request timed out';
+
+export const outcomeUnknown = (): CallError =>
+  new CallError({ code: 'UNAVAILABLE', reason: 'OUTCOME_UNKNOWN', message: outcomeUnknownText });
+
+export const noLeader = (): CallError =>
+  new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: 'etcdserver: no leader' });
+
+/**
+ * The text for a request that was certainly not executed. The official Go client repeats a write only with this text or the like.
+ */
+const notExecuted = 'there is no connection available';
+
+/** Translates an error of the replica into what clients of etcd expect. Code and reason stay, except where these clients need others. */
+export function toEtcdError(error: unknown): unknown {
+  if (!(error instanceof CallError)) return error;
+  const translated = (details: Partial<CallErrorDetails>) =>
+    new CallError({
+      ...{ code: error.code, reason: error.reason, message: error.message },
+      ...(error.retryAfterMs === undefined ? {} : { retryAfterMs: error.retryAfterMs }),
+      ...(error.leader === undefined ? {} : { leader: error.leader }),
+      ...details,
+    });
+  switch (error.reason) {
+    case 'OUTCOME_UNKNOWN':
+      return translated({ code: 'UNAVAILABLE', message: outcomeUnknownText });
+    case 'NOT_PROPOSED':
+      return translated({ code: 'UNAVAILABLE', message: notExecuted });
+    case 'MEMBERS_NOT_READY':
+      return translated({
+        message: 'etcdserver: can only promote a learner member which is in sync with leader',
+      });
+    case 'REQUEST_TOO_LARGE':
+      return translated({ message: 'etcdserver: request is too large' });
+    case 'QUEUE_FULL':
+    case 'REPLIES_FULL':
+      return translated({ message: tooMany });
+    case 'DISK_FULL':
+      return translated({ message: 'etcdserver: mvcc: database space exceeded' });
+    case 'ACCESS_DENIED':
+      return translated({ message: 'etcdserver: permission denied' });
+    case 'INVALID_CREDENTIALS':
+      return translated({ message: 'etcdserver: invalid auth token' });
+    default:
+      return error;
+  }
+}
+
+const accessReasons: ReadonlySet<CallReason> = new Set(['ACCESS_DENIED', 'INVALID_CREDENTIALS']);
+
+/** The same for locks and elections: etcd passes on the text of an error, but not its code. Refused access keeps it here. */
+export function toLockError(error: unknown): unknown {
+  const translated = toEtcdError(error);
+  if (!(translated instanceof CallError) || accessReasons.has(translated.reason)) return translated;
+  const { reason, message } = translated;
+  return new CallError({ code: 'UNKNOWN', reason, message });
+}

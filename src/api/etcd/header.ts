@@ -1,0 +1,60 @@
+import { ResponseHeader } from '../../../gen/etcdserverpb/rpc.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import { Hasher } from '../../runtime/hash.js';
+import { numberFieldBytes, writeNumberField } from '../../runtime/protobuf.js';
+
+/** A number of 64 bits that identifies a text. Never 0, which means "none" to clients of etcd. */
+function numberOf(text: string): bigint {
+  const { first, second } = new Hasher().text(text).finish();
+  return (BigInt(first >>> 0) << 32n) | BigInt(second >>> 0) || 1n;
+}
+
+/** The number by which etcd clients know a cluster, derived from its id. */
+export const clusterNumber = (clusterId: string): bigint => numberOf(clusterId);
+
+/** The number by which etcd clients know a replica. Small numbers stay unknown, as in etcd. */
+export const memberNumber = (clusterId: string, replica: number): bigint =>
+  numberOf(`${clusterId}/${replica}`);
+
+/** Tags of `ResponseHeader`, after the numbers of cluster and member. */
+const tags = { revision: 0x18, raftTerm: 0x20 } as const;
+
+/** Headers of responses. */
+export class Headers {
+  #clusterId = '';
+  #ids = { clusterId: 0n, memberId: 0n };
+  #encodedIds = new Uint8Array();
+
+  constructor(private readonly backend: Pick<ServiceBackend, 'identity'>) {}
+
+  at(revision: number): ResponseHeader {
+    const round = this.#currentRound();
+    return { ...this.#ids, revision: BigInt(revision), raftTerm: BigInt(round) };
+  }
+
+  /** The bytes of `at(revision)`. */
+  encodedAt(revision: number): Uint8Array {
+    const round = this.#currentRound();
+    const ids = this.#encodedIds;
+    const header = Buffer.allocUnsafe(ids.length + numberFieldBytes(revision) + numberFieldBytes(round));
+    header.set(ids);
+    writeNumberField(
+      header,
+      tags.raftTerm,
+      round,
+      writeNumberField(header, tags.revision, revision, ids.length),
+    );
+    return header;
+  }
+
+  /** Updates the numbers of cluster and member, and returns the round of the leader. */
+  #currentRound(): number {
+    const { clusterId, replica, round } = this.backend.identity;
+    if (clusterId !== this.#clusterId) {
+      this.#clusterId = clusterId;
+      this.#ids = { clusterId: clusterNumber(clusterId), memberId: memberNumber(clusterId, replica) };
+      this.#encodedIds = ResponseHeader.encode({ ...this.#ids, revision: 0n, raftTerm: 0n }).finish();
+    }
+    return round;
+  }
+}

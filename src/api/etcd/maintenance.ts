@@ -1,0 +1,155 @@
+import {
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmType,
+  DowngradeRequest_DowngradeAction as DowngradeAction,
+  type AlarmMember,
+  type AlarmRequest,
+  type AlarmResponse,
+  type DefragmentResponse,
+  type DowngradeRequest,
+  type DowngradeResponse,
+  type HashKVRequest,
+  type HashKVResponse,
+  type HashResponse,
+  type MoveLeaderRequest,
+  type MoveLeaderResponse,
+  type StatusResponse,
+} from '../../../gen/etcdserverpb/rpc.js';
+import { revisionRefusal } from '../../state/mvcc/transaction.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ReplicaStatus } from '../../replica/status.js';
+import type { Clock } from '../../runtime/clock.js';
+import { Hasher, HashSum } from '../../runtime/hash.js';
+import { memberErrors, notOffered, refusalError } from './errors.js';
+import { Headers, memberNumber } from './header.js';
+import { TimeSlices } from './time-slices.js';
+
+/**
+ * The version of etcd whose API this is. Clients compare it with the versions that have the features they need; the version of Synod
+ * is in `InspectService`.
+ */
+export const apiVersion = '3.7.0';
+
+/** Replicas without contact for longer do not count as the leader of an engine without one. */
+const contactLimitMs = 1000;
+
+/**
+ * The id of the leader. Clients of etcd wait for a leader, so an engine without one names the reachable replica with the lowest id.
+ * Undefined if writes cannot be agreed on.
+ */
+function leaderOf({ id, leader, peers, serving }: ReplicaStatus): number | undefined {
+  if (leader !== undefined) return leader.replica;
+  if (!serving) return undefined;
+  return peers.find((peer) => peer.id === id || (peer.lastHeardMsAgo ?? Infinity) <= contactLimitMs)?.id;
+}
+
+/** Data on disk, or of a replica in memory, its log and history. All of it is in use: nothing waits for `Defragment`. */
+const dataBytes = ({ storage, log }: ReplicaStatus, historyBytes: number): bigint =>
+  BigInt(storage === undefined ? log.heldBytes + historyBytes : storage.logBytes + storage.snapshotBytes);
+
+/** Slots count from 0, and 0 means "none" to clients of etcd. */
+const indexOf = (slot: number | undefined): bigint => BigInt((slot ?? -1) + 1);
+
+/** The service `etcdserverpb.Maintenance` without `Snapshot`, and without its transport. */
+export class MaintenanceApi {
+  readonly #headers: Headers;
+
+  constructor(
+    private readonly backend: Pick<ServiceBackend, 'identity' | 'versions' | 'status'>,
+    private readonly clock: Clock,
+  ) {
+    this.#headers = new Headers(backend);
+  }
+
+  /** Answers from local state alone. */
+  status(): StatusResponse {
+    const status = this.backend.status();
+    const header = this.#header;
+    const leader = leaderOf(status);
+    const size = dataBytes(status, this.backend.versions?.historyBytes ?? 0);
+    return {
+      header,
+      version: apiVersion,
+      dbSize: size,
+      dbSizeInUse: size,
+      dbSizeQuota: 0n,
+      leader: leader === undefined ? 0n : memberNumber(status.clusterId, leader),
+      raftIndex: indexOf(status.log.max),
+      raftAppliedIndex: indexOf(status.log.applied),
+      raftTerm: header.raftTerm,
+      errors: [
+        ...(leader === undefined ? ['etcdserver: no leader'] : []),
+        ...this.#alarms().map(({ memberID }) => `memberID:${memberID} alarm:NOSPACE`),
+      ],
+      isLearner: false,
+      storageVersion: '',
+      downgradeInfo: { enabled: false, targetVersion: '' },
+    };
+  }
+
+  /** An alarm ends by itself when its cause does, so there is nothing to deactivate. */
+  alarm({ action }: AlarmRequest): AlarmResponse {
+    if (action === AlarmAction.ACTIVATE) throw notOffered('Synod raises alarms by itself');
+    return { header: this.#header, alarms: action === AlarmAction.GET ? this.#alarms() : [] };
+  }
+
+  /** Synod frees space by itself. */
+  defragment(): DefragmentResponse {
+    return { header: undefined };
+  }
+
+  async hash(): Promise<HashResponse> {
+    const { header, hash } = await this.hashKv({ revision: 0n });
+    return { header, hash };
+  }
+
+  /** Costs little for recent revisions. Equal on all replicas with the same revision and compaction. */
+  async hashKv({ revision }: HashKVRequest): Promise<HashKVResponse> {
+    const { versions } = this.backend;
+    if (versions === undefined) throw refusalError('not-available');
+    const at = revision > 0n ? Number(revision) : versions.revision;
+    const refusal = revisionRefusal(versions, at);
+    if (refusal !== undefined) throw refusalError(refusal);
+    const { compactRevision } = versions;
+    const header = this.#header;
+    const { kept, others } = versions.contentAt(at);
+    const sum = new HashSum();
+    sum.add(kept);
+    await new TimeSlices(this.clock).forEach(others, (hash) => sum.subtract(hash));
+    const { first } = new Hasher().hash64(sum).number(compactRevision).number(at).finish();
+    return {
+      header,
+      hash: first >>> 0,
+      compactRevision: BigInt(compactRevision),
+      hashRevision: BigInt(at),
+    };
+  }
+
+  moveLeader({ targetID }: MoveLeaderRequest): MoveLeaderResponse {
+    const status = this.backend.status();
+    const target = status.peers.find(({ id }) => memberNumber(status.clusterId, id) === targetID);
+    if (target === undefined) throw memberErrors.badTransferee();
+    if (target.id !== leaderOf(status))
+      throw notOffered('the replicas of Synod elect their leader by themselves');
+    return { header: undefined };
+  }
+
+  downgrade({ action }: DowngradeRequest): DowngradeResponse {
+    if (action !== DowngradeAction.CANCEL)
+      throw notOffered(
+        'the API of Synod has one version; docs/design.md describes how replicas are upgraded',
+      );
+    return { header: this.#header, version: apiVersion };
+  }
+
+  get #header() {
+    return this.#headers.at(this.backend.versions?.revision ?? 0);
+  }
+
+  /** A replica knows its own disk only. */
+  #alarms(): AlarmMember[] {
+    const { storage } = this.backend.status();
+    if (storage?.hasSpace !== false) return [];
+    return [{ memberID: this.#header.memberId, alarm: AlarmType.NOSPACE }];
+  }
+}

@@ -1,0 +1,169 @@
+import {
+  RangeRequest_SortOrder as SortOrder,
+  RangeRequest_SortTarget as SortTarget,
+  type RangeRequest,
+} from '../../../gen/etcdserverpb/rpc.js';
+import type { KeyValue } from '../../../gen/mvccpb/kv.js';
+import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
+import type { VersionedStore } from '../../state/mvcc/store.js';
+import type { Version } from '../../state/mvcc/version.js';
+import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import type { Clock } from '../../runtime/clock.js';
+import { requestErrors } from './errors.js';
+import { TimeSlices } from './time-slices.js';
+
+/** Converts the fields `key` and `range_end` of a valid request. */
+export const rangeOf = ({
+  key,
+  rangeEnd,
+}: {
+  readonly key: Buffer;
+  readonly rangeEnd: Buffer;
+}): KeyRange => ({
+  key: toBinaryString(key),
+  end: rangeEnd.length === 0 ? undefined : toBinaryString(rangeEnd),
+});
+
+/** A range that contains the empty key contains every key. */
+export const allKeys: KeyRange = { key: '', end: unlimited };
+
+export const keyValueOf = (version: Version, keysOnly = false): KeyValue => ({
+  key: fromBinaryString(version.key),
+  createRevision: BigInt(version.createRevision),
+  modRevision: BigInt(version.modRevision),
+  version: BigInt(version.version),
+  value: keysOnly ? noBytes : fromBinaryString(version.value),
+  lease: keysOnly || version.lease === undefined ? 0n : BigInt(version.lease),
+});
+
+const noBytes = Buffer.alloc(0);
+
+const isKnown = (value: number, names: object): boolean => value >= 0 && value in names;
+
+/** @throws CallError */
+export function checkRange({ key, sortOrder, sortTarget }: RangeRequest): void {
+  if (key.length === 0) throw requestErrors.emptyKey();
+  if (!isKnown(sortOrder, SortOrder) || !isKnown(sortTarget, SortTarget))
+    throw requestErrors.invalidSortOption();
+}
+
+/** @throws CallError */
+export function checkStreamedRange(request: RangeRequest): void {
+  checkRange(request);
+  // As in etcd, a sort target without an order is accepted.
+  if (request.sortOrder !== SortOrder.NONE && orderOf(request) !== undefined)
+    throw requestErrors.streamOrder();
+  if (filterOf(request) !== undefined) throw requestErrors.streamFilters();
+}
+
+type Order = (one: Version, other: Version) => number;
+
+const compare = <Value extends number | string>(one: Value, other: Value): number =>
+  one < other ? -1 : one > other ? 1 : 0;
+
+const orders = new Map<SortTarget, Order>([
+  [SortTarget.KEY, (one, other) => compare(one.key, other.key)],
+  [SortTarget.VERSION, (one, other) => one.version - other.version],
+  [SortTarget.CREATE, (one, other) => one.createRevision - other.createRevision],
+  [SortTarget.MOD, (one, other) => one.modRevision - other.modRevision],
+  [SortTarget.VALUE, (one, other) => compare(one.value, other.value)],
+]);
+
+/** Returns undefined for the order of the store: by key, ascending. */
+function orderOf({ sortOrder, sortTarget }: RangeRequest): Order | undefined {
+  const isDescending = sortOrder === SortOrder.DESCEND;
+  const order = sortTarget === SortTarget.KEY && !isDescending ? undefined : orders.get(sortTarget);
+  return order && isDescending ? (one, other) => order(other, one) : order;
+}
+
+/** Undefined if every version passes. */
+function filterOf(request: RangeRequest): ((version: Version) => boolean) | undefined {
+  const bounds = [
+    request.minModRevision,
+    request.maxModRevision,
+    request.minCreateRevision,
+    request.maxCreateRevision,
+  ].map(Number);
+  if (bounds.every((bound) => bound === 0)) return undefined;
+  const [minMod = 0, maxMod = 0, minCreate = 0, maxCreate = 0] = bounds;
+  return ({ modRevision, createRevision }) =>
+    (minMod === 0 || modRevision >= minMod) &&
+    (maxMod === 0 || modRevision <= maxMod) &&
+    (minCreate === 0 || createRevision >= minCreate) &&
+    (maxCreate === 0 || createRevision <= maxCreate);
+}
+
+export interface Selected {
+  readonly versions: readonly Version[];
+  /** Whether the limit cut something off. */
+  readonly more: boolean;
+  /** Keys in the range, before limit and filters. */
+  readonly count: number;
+  /** Whether the response leaves out values and leases. */
+  readonly keysOnly: boolean;
+}
+
+/** Selects from the versions of a range, which must be added in order of their keys, what a request asks for. */
+export class Selection {
+  readonly #limit: number;
+  readonly #filter: ((version: Version) => boolean) | undefined;
+  readonly #order: Order | undefined;
+  readonly #countOnly: boolean;
+  readonly #keysOnly: boolean;
+  readonly #isSortedByValue: boolean;
+  readonly #selected: Version[] = [];
+  #count = 0;
+
+  constructor(request: RangeRequest) {
+    this.#limit = request.limit > 0n ? Number(request.limit) : Infinity;
+    this.#filter = filterOf(request);
+    this.#order = orderOf(request);
+    this.#countOnly = request.countOnly;
+    this.#keysOnly = request.keysOnly;
+    this.#isSortedByValue = request.sortTarget === SortTarget.VALUE;
+  }
+
+  add(version: Version): void {
+    this.#count += 1;
+    if (this.#countOnly) return;
+    // One more than the limit shows that something is cut off.
+    if (this.#order === undefined && this.#selected.length > this.#limit) return;
+    if (this.#filter?.(version) !== false) this.#selected.push(version);
+  }
+
+  finish(): Selected {
+    const selected = this.#selected;
+    if (this.#order !== undefined) selected.sort(this.#order);
+    const more = selected.length > this.#limit;
+    const versions = more ? selected.slice(0, this.#limit) : selected;
+    const count = this.#count;
+    if (!this.#keysOnly || !this.#isSortedByValue) return { versions, more, count, keysOnly: this.#keysOnly };
+    // When etcd has to read the values to sort them, it returns the leases too.
+    return { versions: versions.map((version) => ({ ...version, value: '' })), more, count, keysOnly: false };
+  }
+}
+
+export function select(request: RangeRequest, versions: Iterable<Version>): Selected {
+  const selection = new Selection(request);
+  for (const version of versions) selection.add(version);
+  return selection.finish();
+}
+
+/** Visits the versions of a range at a revision, in order of their keys. A long range does not block the event loop. */
+export async function visitRange(
+  store: VersionedStore,
+  range: KeyRange,
+  revision: number,
+  clock: Clock,
+  visit: (version: Version) => void,
+): Promise<void> {
+  const slices = new TimeSlices(clock);
+  for (const version of store.range(range, { revision })) {
+    visit(version);
+    if (!slices.isOver()) continue;
+    // The store changes before the next slice begins.
+    const read = store.frozenRange();
+    await slices.forEach(read({ key: `${version.key}\0`, end: range.end }, { revision }), visit);
+    return;
+  }
+}

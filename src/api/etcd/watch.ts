@@ -1,0 +1,270 @@
+import {
+  WatchCreateRequest_FilterType as FilterType,
+  type WatchCreateRequest,
+  type WatchRequest,
+} from '../../../gen/etcdserverpb/rpc.js';
+import { usedHistoryLimitBytes } from '../../state/limits.js';
+import type { StoreEvent } from '../../state/mvcc/history.js';
+import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
+import type { VersionedStore } from '../../state/mvcc/store.js';
+import { isTombstone } from '../../state/mvcc/version.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { SendReply } from '../../rpc/handlers.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
+import { errorMessage } from '../../runtime/errors.js';
+import { refusalError, toEtcdError } from './errors.js';
+import { Headers } from './header.js';
+import type { Execute } from './kv.js';
+import { rangeOf } from './range.js';
+import { WatchFeed, type Watcher } from './watch-feed.js';
+import { eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
+
+/** What a stream uses of its transport. */
+export interface WatchTransport {
+  readonly send: SendReply<WatchReply>;
+  readonly execute: Execute;
+  /** Throws a `CallError` unless the client may read a range now. */
+  readonly checkRead: (range: KeyRange) => void;
+}
+
+export interface WatchSettings {
+  /** A watch that asked for progress receives it this often while it has no events. */
+  readonly progressIntervalMs: number;
+  /** A stream whose client has not taken this much receives no more events for the present. */
+  readonly unsentLimitBytes: number;
+}
+
+/** The interval is that of etcd. */
+export const defaultWatchSettings: WatchSettings = {
+  progressIntervalMs: 10 * 60 * 1000,
+  unsentLimitBytes: 1024 * 1024,
+};
+
+/** The service `etcdserverpb.Watch`, without its transport. */
+export class WatchApi {
+  readonly headers: Headers;
+  readonly feed: WatchFeed;
+  /** Number of watches in all streams. */
+  count = 0;
+
+  constructor(
+    private readonly backend: Pick<ServiceBackend, 'identity' | 'versions' | 'stateChanged'>,
+    readonly clock: Clock,
+    readonly settings = defaultWatchSettings,
+  ) {
+    this.headers = new Headers(backend);
+    this.feed = new WatchFeed(backend, clock);
+  }
+
+  /** @throws CallError as long as the cluster has no versioned store */
+  get store(): VersionedStore {
+    const { versions } = this.backend;
+    if (versions === undefined) throw refusalError('not-available');
+    return versions;
+  }
+
+  /** Opens a stream, which can have any number of watches. @throws CallError */
+  open(transport: WatchTransport): WatchStream {
+    // The history is short until a client writes to the versioned store.
+    if (this.store.limits.historyBytes < usedHistoryLimitBytes) {
+      const transaction = { compares: [], success: [], failure: [] };
+      const operation = { kind: 'transaction', transaction } as const;
+      transport.execute({ kind: 'run', operation, reveals: [] }).catch(() => undefined);
+    }
+    return new WatchStream(this, transport);
+  }
+}
+
+/** In responses that belong to no watch. */
+const noWatchId = -1n;
+
+const smallestKey = Buffer.alloc(1);
+
+const replyOverheadBytes = 100;
+
+interface Watch extends Watcher {
+  readonly id: bigint;
+  readonly options: Omit<WatchCreateRequest, 'key' | 'rangeEnd'>;
+  /** Since the last report of progress. */
+  hasReceived: boolean;
+}
+
+/** All watches of one client stream. */
+export class WatchStream {
+  readonly #watches = new Map<bigint, Watch>();
+  /** Watches with events that the client could not take. */
+  readonly #held = new Set<Watch>();
+  /** As in etcd, the id of a watch that ended by a compaction stays in use until the client cancels it. */
+  readonly #compactedIds = new Set<bigint>();
+  #unsentBytes = 0;
+  #nextId = 0n;
+  #progressTimer: Timer | undefined;
+
+  constructor(
+    private readonly api: WatchApi,
+    private readonly transport: WatchTransport,
+  ) {}
+
+  receive({ requestUnion }: WatchRequest): void {
+    switch (requestUnion?.$case) {
+      case 'createRequest':
+        this.#create(requestUnion.value);
+        return;
+      case 'cancelRequest': {
+        const { watchId } = requestUnion.value;
+        const watch = this.#watches.get(watchId);
+        if (watch !== undefined) this.#cancel(watch, {});
+        else if (this.#compactedIds.delete(watchId))
+          this.#send(this.api.store.revision, { watchId, canceled: true });
+        return;
+      }
+      case 'progressRequest':
+        if (this.#watches.size > 0) this.#reportProgress(noWatchId, [...this.#watches.values()]);
+        return;
+      // etcd ignores an empty request.
+      case undefined:
+    }
+  }
+
+  close(): void {
+    for (const watch of this.#watches.values()) this.api.feed.delete(watch);
+    this.api.count -= this.#watches.size;
+    this.#watches.clear();
+    this.#held.clear();
+    this.#progressTimer?.cancel();
+  }
+
+  get #isFull(): boolean {
+    return this.#unsentBytes >= this.api.settings.unsentLimitBytes;
+  }
+
+  #create(request: WatchCreateRequest): void {
+    const { revision, compactRevision } = this.api.store;
+    const { key, rangeEnd, ...options } = request;
+    const range = rangeOf({ key: key.length === 0 ? smallestKey : key, rangeEnd });
+    const cancelReason = this.#refusalOf(request, range);
+    if (cancelReason !== undefined) {
+      this.#send(revision, { watchId: noWatchId, created: true, canceled: true, cancelReason });
+      return;
+    }
+    const { watchId, filters, progressNotify } = options;
+    const start = Number(options.startRevision);
+    const watch: Watch = {
+      id: watchId === 0n ? this.#freeId() : watchId,
+      options,
+      range,
+      next: start === 0 ? revision + 1 : start,
+      hasReceived: false,
+      accepts: ({ change }) =>
+        !filters.includes(isTombstone(change) ? FilterType.NODELETE : FilterType.NOPUT),
+      receive: (events, through) => this.#sendEvents(watch, events, through),
+      onCompacted: (compacted) => this.#cancel(watch, { compactRevision: BigInt(compacted) }),
+    };
+    this.#watches.set(watch.id, watch);
+    this.api.count += 1;
+    this.#send(revision, { watchId: watch.id, created: true });
+    if (watch.next < compactRevision) watch.onCompacted(compactRevision);
+    else this.api.feed.add(watch);
+    if (progressNotify) this.#progressTimer ??= this.#startProgressTimer();
+  }
+
+  /** Returns why a watch cannot be created. */
+  #refusalOf({ startRevision, watchId }: WatchCreateRequest, range: KeyRange): string | undefined {
+    const { key, end } = range;
+    if (startRevision < 0n) return refusalError('revision-compacted').message;
+    const denial = this.#denialOf(range);
+    if (denial !== undefined) return denial;
+    if (end !== undefined && end !== unlimited && key >= end) return 'mvcc: watcher range is empty';
+    return watchId !== 0n && this.#isInUse(watchId)
+      ? 'mvcc: duplicate watch ID provided on the WatchStream'
+      : undefined;
+  }
+
+  /** Returns why the client may not read a range. */
+  #denialOf(range: KeyRange): string | undefined {
+    try {
+      this.transport.checkRead(range);
+      return undefined;
+    } catch (error) {
+      return errorMessage(toEtcdError(error));
+    }
+  }
+
+  #isInUse(id: bigint): boolean {
+    return this.#watches.has(id) || this.#compactedIds.has(id);
+  }
+
+  #freeId(): bigint {
+    while (this.#isInUse(this.#nextId)) this.#nextId += 1n;
+    this.#nextId += 1n;
+    return this.#nextId - 1n;
+  }
+
+  #cancel(watch: Watch, why: Pick<WatchReply, 'compactRevision' | 'cancelReason'>): void {
+    this.api.feed.delete(watch);
+    this.#held.delete(watch);
+    if (this.#watches.delete(watch.id)) this.api.count -= 1;
+    if (why.compactRevision !== undefined) this.#compactedIds.add(watch.id);
+    const revision = why.compactRevision === undefined ? this.api.store.revision : 0;
+    this.#send(revision, { watchId: watch.id, canceled: true, ...why });
+  }
+
+  #sendEvents(watch: Watch, events: readonly StoreEvent[], through: number): boolean {
+    if (this.#isFull) {
+      this.#held.add(watch);
+      return false;
+    }
+    // The rights of the client can have changed.
+    const cancelReason = this.#denialOf(watch.range);
+    if (cancelReason !== undefined) {
+      this.#cancel(watch, { cancelReason });
+      return true;
+    }
+    const { id: watchId, options } = watch;
+    watch.hasReceived = true;
+    const fragments = options.fragment ? fragmentsOf(events) : [events];
+    for (const [index, fragment] of fragments.entries()) {
+      const hasMore = index < fragments.length - 1;
+      this.#send(through, { watchId, events: fragment, hasPrevious: options.prevKv, fragment: hasMore });
+    }
+    return true;
+  }
+
+  /** All responses leave in this order. */
+  #send(revision: number, reply: WatchReply): void {
+    const bytes = (reply.events ?? []).reduce((sum, event) => sum + eventBytes(event), replyOverheadBytes);
+    this.#unsentBytes += bytes;
+    this.transport.send({ header: this.api.headers.at(revision), ...reply }, () => {
+      this.#unsentBytes -= bytes;
+      if (this.#held.size > 0 && this.#unsentBytes <= this.api.settings.unsentLimitBytes / 2) this.#resume();
+    });
+  }
+
+  #resume(): void {
+    for (const watch of this.#held) this.api.feed.add(watch);
+    this.#held.clear();
+  }
+
+  /**
+   * Sends the present revision if the watches have received everything up to it, and none waits for a later one. A client that gets no
+   * answer asks again.
+   */
+  #reportProgress(watchId: bigint, watches: readonly Watch[]): void {
+    const revision = this.api.feed.progressOf(watches);
+    if (revision === undefined || this.#isFull) return;
+    if (watches.some(({ options }) => options.startRevision > revision)) return;
+    this.#send(revision, { watchId });
+  }
+
+  /** Reports the progress of each watch that asked for it and has received nothing since the last report. */
+  #startProgressTimer(): Timer {
+    return this.api.clock.timer(this.api.settings.progressIntervalMs, () => {
+      for (const watch of this.#watches.values()) {
+        if (!watch.options.progressNotify) continue;
+        if (!watch.hasReceived) this.#reportProgress(watch.id, [watch]);
+        watch.hasReceived = false;
+      }
+      this.#progressTimer = this.#startProgressTimer();
+    });
+  }
+}

@@ -1,0 +1,158 @@
+import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../../state/limits.js';
+import type { Operation, Result, Session } from '../../state/operation.js';
+import type {
+  ReceivedFrame,
+  ReceivedOperation,
+  ResultFrame,
+  TaggedOperation,
+  TaggedResult,
+} from '../../state/pipeline-frame.js';
+import type { KeyValueRequest } from '../../state/codec/wire.js';
+import { CallError, toCallError } from '../../rpc/call-error.js';
+import { invalidArgument } from '../../replica/call-errors.js';
+
+/** Maximum number of operations in flight on one stream. Each further operation is refused. */
+const streamLimitOperations = 4096;
+/** A response frame is sent when its values reach this size. */
+const responseFrameBytes = 1024 * 1024;
+
+/** Observes the operations within streams. */
+export interface OperationObserver {
+  /** Returns the time, which is passed to `onEnd`. */
+  onStart(kind: Operation['kind']): number;
+  onEnd(kind: Operation['kind'], outcome: Result | Error, startMs: number): void;
+}
+
+export interface PipelineServerOptions {
+  readonly observer?: OperationObserver | undefined;
+  readonly execute: (request: KeyValueRequest) => Promise<Result>;
+  readonly send: (frame: ResultFrame) => void;
+  /** The address of the leader, if that is another server. */
+  readonly leader: () => string | undefined;
+  /** See `ServiceBackend.membersHash`. */
+  readonly members: () => number;
+}
+
+const textBytes = (operation: ReceivedOperation): number => {
+  if (operation === undefined) return 0;
+  if ('fields' in operation) return operation.fields.length;
+  const value = operation.kind === 'get' ? '' : operation.value;
+  return Buffer.byteLength(operation.key, 'utf8') + Buffer.byteLength(value, 'utf8');
+};
+
+const resultUnits = (outcome: Result | Error): number => {
+  if ('value' in outcome) return outcome.value.length;
+  return 'previousValue' in outcome ? outcome.previousValue.length : 0;
+};
+
+/** @throws CallError if the frame is too large */
+function checkFrame({ operations }: ReceivedFrame): void {
+  if (operations.length > pipelineFrameLimitOperations) {
+    throw invalidArgument(
+      'BAD_REQUEST',
+      `the frame has ${operations.length} operations; the limit is ${pipelineFrameLimitOperations}`,
+    );
+  }
+  const bytes = operations.reduce((sum, { operation }) => sum + textBytes(operation), 0);
+  if (bytes > pipelineFrameLimitBytes) {
+    throw invalidArgument(
+      'BAD_REQUEST',
+      `the frame has ${bytes} bytes of keys and values; the limit is ${pipelineFrameLimitBytes}`,
+    );
+  }
+}
+
+const sessionOf = ({ clientId, acknowledgedThrough }: ReceivedFrame, sequence: number): Session | undefined =>
+  clientId && { clientId, sequence, acknowledgedThrough };
+
+/**
+ * Serves one Pipeline stream. The operations of a frame run concurrently, each like a unary call. Results are sent in the
+ * order of completion; results of the same turn share a frame.
+ */
+export class PipelineServer {
+  readonly #options: PipelineServerOptions;
+  /** Tags of the operations in flight. */
+  readonly #inFlight = new Set<number>();
+  #ready: TaggedResult[] = [];
+  #readyUnits = 0;
+  #onIdle: () => void = () => undefined;
+
+  constructor(options: PipelineServerOptions) {
+    this.#options = options;
+  }
+
+  /** @throws CallError if the frame is too large */
+  receive(frame: ReceivedFrame): void {
+    checkFrame(frame);
+    for (const operation of frame.operations) this.#begin(frame, operation);
+  }
+
+  /** Resolves when all results are sent. */
+  async idle(): Promise<void> {
+    if (this.#inFlight.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+    this.#flush();
+  }
+
+  #begin(frame: ReceivedFrame, { tag, sequence, operation }: TaggedOperation<ReceivedOperation>): void {
+    if (this.#inFlight.has(tag)) {
+      this.#refuse(
+        tag,
+        operation,
+        invalidArgument('BAD_REQUEST', `tag ${tag} is already in flight on this stream`),
+      );
+    } else if (this.#inFlight.size >= streamLimitOperations) {
+      this.#refuse(tag, operation, streamFull());
+    } else if (operation === undefined) {
+      this.#answer(tag, invalidArgument('BAD_REQUEST', 'the kind of the operation is unknown'));
+    } else {
+      this.#inFlight.add(tag);
+      const { kind } = operation;
+      const startMs = this.#options.observer?.onStart(kind) ?? 0;
+      const end = (outcome: Result | Error) => {
+        this.#options.observer?.onEnd(kind, outcome, startMs);
+        this.#inFlight.delete(tag);
+        this.#answer(tag, outcome);
+        if (this.#inFlight.size === 0) this.#onIdle();
+      };
+      const session = sessionOf(frame, sequence);
+      this.#options
+        .execute(
+          'fields' in operation
+            ? { kind: 'write', write: operation, session }
+            : { kind: 'operation', operation, session },
+        )
+        .then(end, (error: unknown) => end(toCallError(error)));
+    }
+  }
+
+  #refuse(tag: number, operation: ReceivedOperation, error: CallError): void {
+    const { observer } = this.#options;
+    if (operation !== undefined) observer?.onEnd(operation.kind, error, observer.onStart(operation.kind));
+    this.#answer(tag, error);
+  }
+
+  #answer(tag: number, outcome: Result | Error): void {
+    if (this.#ready.length === 0) void Promise.resolve().then(() => this.#flush());
+    this.#ready.push({ tag, outcome });
+    this.#readyUnits += resultUnits(outcome);
+    if (this.#readyUnits >= responseFrameBytes || this.#ready.length === pipelineFrameLimitOperations) {
+      this.#flush();
+    }
+  }
+
+  #flush(): void {
+    if (this.#ready.length === 0) return;
+    const { leader, members, send } = this.#options;
+    send({ results: this.#ready, leader: leader(), members: members() });
+    this.#ready = [];
+    this.#readyUnits = 0;
+  }
+}
+
+const streamFull = (): CallError =>
+  new CallError({
+    code: 'RESOURCE_EXHAUSTED',
+    reason: 'QUEUE_FULL',
+    message: `${streamLimitOperations} operations are in flight on this stream, which is the limit; await some results`,
+    retryAfterMs: 50,
+  });

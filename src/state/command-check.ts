@@ -1,0 +1,68 @@
+import { memberCommandProblem } from '../replicated-log/membership-check.js';
+import { FieldReader } from '../runtime/protobuf.js';
+import { decodeGenerically, idOffsetLimit } from './codec/command.js';
+import { commandTags, enterWrite, readSession, skipArguments } from './codec/encoded-write.js';
+import type { Session } from './operation.js';
+import { leaseProblem, storeOperationProblem } from './store-validate.js';
+import { decodeTransaction } from './codec/transaction-codec.js';
+import { operationProblem, requestIdProblem, sessionProblem } from './validate.js';
+
+/** Returns the session of a valid write in the encoding of `encodeWriteCommand`, without decoding key and value. */
+function sessionOfWrite(command: Uint8Array): Session | undefined {
+  const reader = new FieldReader(command);
+  const session = readSession(reader, commandTags.session);
+  const isWrite = enterWrite(reader, command.length) !== undefined;
+  return isWrite && skipArguments(reader) && reader.isAtEnd ? session : undefined;
+}
+
+/** What a command is checked against. */
+export interface CommandLimits {
+  readonly sequenceWindow: number;
+  readonly maximumStateVersion: number;
+}
+
+/**
+ * Describes why a replica must not put a command into its log; undefined if it may. Servers propose only commands without a
+ * problem, and every command without one can be applied.
+ */
+export function commandProblem(bytes: Uint8Array, limits: CommandLimits): string | undefined {
+  const session = sessionOfWrite(bytes);
+  if (session !== undefined) return sessionProblem(session, limits.sequenceWindow);
+  const command = decodeTransaction(bytes, true) ?? decodeGenerically(bytes);
+  switch (command.kind) {
+    case 'get':
+      return operationProblem(command);
+    case 'write':
+      return (
+        operationProblem(command.operation) ??
+        sessionProblem(command.session, limits.sequenceWindow) ??
+        requestIdProblem(command.requestId)
+      );
+    case 'open-session':
+      return command.idOffset < idOffsetLimit
+        ? undefined
+        : `the offset ${command.idOffset} of session ids is too high`;
+    case 'close-session':
+      return undefined;
+    case 'raise-version':
+      return command.stateVersion <= limits.maximumStateVersion
+        ? undefined
+        : `this software does not apply state version ${command.stateVersion}`;
+    case 'store-write':
+      return (
+        storeOperationProblem(command.operation) ??
+        sessionProblem(command.session, limits.sequenceWindow) ??
+        requestIdProblem(command.requestId)
+      );
+    case 'renew-leases':
+      return command.ids.map(leaseProblem).find((problem) => problem !== undefined);
+    case 'expire-lease':
+      return leaseProblem(command.id);
+    case 'register':
+    case 'announce':
+    case 'set-member-policy':
+    case 'change-members':
+    case 'settle-members':
+      return memberCommandProblem(command);
+  }
+}

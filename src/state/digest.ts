@@ -1,0 +1,69 @@
+import type { StoreCounters } from './mvcc/store.js';
+import type { Membership } from '../replicated-log/membership.js';
+import { hash64Bytes, Hasher, type Hash64 } from '../runtime/hash.js';
+import { membershipSince } from './limits.js';
+
+/** Input of the state digest (R13). */
+export interface DigestedState {
+  /** `StoreCounters` from state version 4 on. */
+  readonly store: { readonly size: number; readonly sum: Hash64 } | StoreCounters;
+  readonly sessions: {
+    readonly size: number;
+    readonly sum: Hash64;
+    readonly firstClientId: number;
+    readonly nextClientId: number;
+    readonly uses: number;
+  };
+  /** Empty before state version 4. */
+  readonly requests: { readonly size: number; readonly sum: Hash64 };
+  readonly stateVersion: number;
+  /** Covered from state version 5 on. */
+  readonly membership: Membership;
+}
+
+/** Hashes everything in a defined order: a membership is small, and digests are rare. */
+function hashMembership({ epochs, replicas, nextId, replaceAfterMs }: Membership): Hash64 {
+  const hash = new Hasher().number(nextId).number(epochs.length);
+  for (const { number, firstSlot, voters } of epochs) {
+    hash.number(number).number(firstSlot).number(voters.length);
+    for (const voter of voters) hash.number(voter);
+  }
+  for (const { id, directory = '', address } of replicas)
+    hash.number(id).text(directory).number(directory.length).text(address).number(address.length);
+  for (const { id, becomesVoter } of replicas) if (becomesVoter) hash.text('voter').number(id);
+  if (replaceAfterMs !== undefined) hash.text('replace').number(replaceAfterMs);
+  return hash.finish();
+}
+
+const lengthOf = (stateVersion: number, isVersioned: boolean): number => {
+  if (stateVersion >= membershipSince) return 132;
+  return isVersioned ? 124 : stateVersion > 1 ? 56 : 48;
+};
+
+/** Encodes sums, hashes, counts, counters and version, big-endian. Equal states have equal digests. */
+export function digestOf({ store, sessions, requests, stateVersion, membership }: DigestedState): Uint8Array {
+  const isVersioned = 'versionCount' in store;
+  const bytes = new Uint8Array(lengthOf(stateVersion, isVersioned));
+  const view = new DataView(bytes.buffer);
+  bytes.set(hash64Bytes(store.sum), 0);
+  bytes.set(hash64Bytes(sessions.sum), 8);
+  view.setUint32(16, isVersioned ? store.versionCount : store.size);
+  view.setUint32(20, sessions.size);
+  view.setBigUint64(24, BigInt(sessions.nextClientId));
+  view.setBigUint64(32, BigInt(sessions.uses));
+  view.setBigUint64(40, BigInt(stateVersion));
+  if (stateVersion > 1) view.setBigUint64(48, BigInt(sessions.firstClientId));
+  if (isVersioned) {
+    view.setBigUint64(56, BigInt(store.revision));
+    view.setBigUint64(64, BigInt(store.compactRevision));
+    view.setBigUint64(72, BigInt(store.historyRevision));
+    bytes.set(hash64Bytes(store.leases.sum), 80);
+    view.setBigUint64(88, BigInt(store.leases.size));
+    view.setBigUint64(96, BigInt(store.leases.lastRenewal));
+    view.setBigUint64(104, BigInt(store.limits.historyBytes));
+    view.setUint32(112, requests.size);
+    bytes.set(hash64Bytes(requests.sum), 116);
+  }
+  if (stateVersion >= membershipSince) bytes.set(hash64Bytes(hashMembership(membership)), 124);
+  return bytes;
+}

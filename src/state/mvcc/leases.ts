@@ -1,0 +1,116 @@
+import sortedBTree from 'sorted-btree';
+import { Listeners } from '../../runtime/events.js';
+import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
+import type { LeaseId } from './version.js';
+
+/**
+ * The replicated part of a lease. It has no time: each replica measures the time to live since the last renewal that it has
+ * applied, and proposes the expiry.
+ */
+export interface Lease {
+  readonly id: LeaseId;
+  readonly ttlSeconds: number;
+  /**
+   * Number of the grant or renewal, unique in the store. An expiry counts only if it names this number. So a renewal that is
+   * first in the log prevents it, and a late copy does not end another lease with the same id.
+   */
+  readonly renewal: number;
+}
+
+const compareIds = (one: LeaseId, other: LeaseId): number => (one < other ? -1 : one > other ? 1 : 0);
+
+export const hashLease = ({ id, ttlSeconds, renewal }: Lease): Hash64 =>
+  new Hasher().text(id).number(ttlSeconds).number(renewal).finish();
+
+/** An immutable view of all leases. */
+export interface LeasesView {
+  readonly size: number;
+  readonly sum: Hash64;
+  readonly lastRenewal: number;
+  /** In the order of their ids as text. */
+  entries(): Iterable<Lease>;
+}
+
+export class Leases {
+  /** Emits each lease that was granted or renewed, and each one that has ended. Leases from a snapshot are not emitted. */
+  readonly changed = new Listeners<[lease: Lease, change: 'renewed' | 'ended']>();
+  readonly #leases = new sortedBTree.default<LeaseId, Lease>(undefined, compareIds);
+  /** Keys of the leases that have any. Follows from the newest versions. */
+  readonly #keys = new Map<LeaseId, Set<string>>();
+  readonly #sum = new HashSum();
+  #lastRenewal: number;
+
+  constructor(lastRenewal = 0) {
+    this.#lastRenewal = lastRenewal;
+  }
+
+  get size(): number {
+    return this.#leases.size;
+  }
+
+  /** Sum of the hashes of all leases. */
+  get sum(): Hash64 {
+    return this.#sum;
+  }
+
+  get(id: LeaseId): Lease | undefined {
+    return this.#leases.get(id);
+  }
+
+  /** The keys of a lease, in no particular order. */
+  keys(id: LeaseId): Iterable<string> {
+    return this.#keys.get(id) ?? [];
+  }
+
+  /** The keys of all leases. */
+  *allKeys(): Generator<string> {
+    for (const keys of this.#keys.values()) yield* keys;
+  }
+
+  /** Number of the last grant or renewal. */
+  get lastRenewal(): number {
+    return this.#lastRenewal;
+  }
+
+  /** Grants a lease, or renews the one with this id. */
+  renew(id: LeaseId, ttlSeconds: number): void {
+    const before = this.#leases.get(id);
+    if (before !== undefined) this.#sum.subtract(hashLease(before));
+    this.#lastRenewal += 1;
+    const lease = { id, ttlSeconds, renewal: this.#lastRenewal };
+    this.restore(lease);
+    this.changed.emit(lease, 'renewed');
+  }
+
+  /** Adds a lease from a snapshot. */
+  restore(lease: Lease): void {
+    this.#sum.add(hashLease(lease));
+    this.#leases.set(lease.id, lease);
+  }
+
+  remove(lease: Lease): void {
+    this.#sum.subtract(hashLease(lease));
+    this.#leases.delete(lease.id);
+    this.changed.emit(lease, 'ended');
+  }
+
+  attach(id: LeaseId, key: string): void {
+    const keys = this.#keys.get(id);
+    if (keys === undefined) this.#keys.set(id, new Set([key]));
+    else keys.add(key);
+  }
+
+  detach(id: LeaseId, key: string): void {
+    const keys = this.#keys.get(id);
+    keys?.delete(key);
+    if (keys?.size === 0) this.#keys.delete(id);
+  }
+
+  /** Returns an immutable view in constant time. */
+  view(): LeasesView {
+    const leases = this.#leases.clone();
+    const { first, second } = this.#sum;
+    const { lastRenewal } = this;
+    return { size: leases.size, sum: { first, second }, lastRenewal, entries: () => leases.values() };
+  }
+}

@@ -1,0 +1,346 @@
+import sortedBTree from 'sorted-btree';
+import { HashSum, type Hash64 } from '../../runtime/hash.js';
+import { hashesOutside, type ContentHash } from './content-hash.js';
+import { History, versionBefore, type Chunk, type HistoryLimits, type StoreEvent } from './history.js';
+import { endOf, type KeyRange } from './key-range.js';
+import { Leases, type LeasesView } from './leases.js';
+import {
+  hashBytes,
+  isTombstone,
+  live,
+  noBytes,
+  versionOf,
+  type HashedBytes,
+  type LeaseId,
+  type Version,
+} from './version.js';
+
+/** A point in the order of all changes: behind the first `index` changes of a revision. Default: behind all of them. */
+export interface Position {
+  readonly revision: number;
+  readonly index?: number;
+}
+
+/** Covered by the digest of the state (R13), like the sums below. */
+export interface StoreRevisions {
+  /** Of the last change; 1 before the first one. */
+  readonly revision: number;
+  /** Reads below this revision are refused. */
+  readonly compactRevision: number;
+  /** All changes from this revision on are kept. At most `compactRevision`, because history is dropped in chunks. */
+  readonly historyRevision: number;
+  readonly limits: HistoryLimits;
+}
+
+export interface StoreCounters extends StoreRevisions {
+  /** Number of kept versions and tombstones. */
+  readonly versionCount: number;
+  /** Sum of their hashes. */
+  readonly sum: Hash64;
+  readonly leases: Pick<LeasesView, 'size' | 'sum' | 'lastRenewal'>;
+}
+
+/** An immutable view of everything that is kept. */
+export interface StoreView extends StoreCounters {
+  readonly leases: LeasesView;
+  /** The newest version of each key, in order of their keys. Contains tombstones. */
+  newest(): Iterable<Version>;
+  /** Kept versions that are not the newest of their keys, in the order in which they were superseded. */
+  superseded(): Iterable<Version>;
+}
+
+export const initialCounters = { revision: 1, compactRevision: 0, historyRevision: 0 } as const;
+
+export type Tree = sortedBTree.default<string, Version>;
+
+export const compareKeys = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0);
+
+/** Dropped tombstones that `sweep` removes at once. */
+const sweepLimit = 1024;
+
+/** A store restored from a snapshot or from an earlier state version. */
+export interface RestoredStore {
+  readonly revision: number;
+  readonly compactRevision: number;
+  readonly newest: Tree;
+  readonly history: History;
+  readonly leases: Leases;
+  readonly keyCount: number;
+  readonly versionCount: number;
+  readonly sum: Hash64;
+}
+
+type FindBefore = (version: Version) => Version | undefined;
+
+/** The newest version of a key that is visible at a position. Can be a tombstone. */
+function visibleAt(
+  at: Position | undefined,
+  newest: Version | undefined,
+  before: FindBefore,
+): Version | undefined {
+  if (at === undefined) return newest;
+  const { revision, index = Infinity } = at;
+  let version = newest;
+  while (
+    version !== undefined &&
+    (version.modRevision > revision || (version.modRevision === revision && version.index >= index))
+  ) {
+    version = before(version);
+  }
+  return version;
+}
+
+function* versionsIn(
+  range: KeyRange,
+  at: Position | undefined,
+  tree: Tree,
+  before: FindBefore,
+): Generator<Version> {
+  const end = endOf(range);
+  for (const [key, newest] of tree.entries(range.key)) {
+    if (end !== undefined && key >= end) return;
+    const version = live(visibleAt(at, newest, before));
+    if (version !== undefined) yield version;
+  }
+}
+
+const isKept = (version: Version, historyRevision: number): boolean =>
+  !isTombstone(version) || version.modRevision >= historyRevision;
+
+function* newestIn(tree: Tree, historyRevision: number): Generator<Version> {
+  for (const version of tree.values()) if (isKept(version, historyRevision)) yield version;
+}
+
+function* supersededIn(
+  chunks: readonly Chunk[],
+  historyRevision: number,
+  revision: number,
+): Generator<Version> {
+  for (const { changes, superseded } of chunks) {
+    for (let position = 0; position < superseded.length; position += 1) {
+      if ((changes[position]?.modRevision ?? Infinity) > revision) return;
+      const version = superseded[position];
+      if (version !== undefined && isKept(version, historyRevision)) yield version;
+    }
+  }
+}
+
+/**
+ * Keys with all of their versions since the last compaction. Changes belong to the next revision, which `commit` completes.
+ * Deterministic: the same calls produce the same revisions, compactions and sums.
+ */
+export class VersionedStore implements StoreCounters {
+  readonly leases: Leases;
+  readonly #newest: Tree;
+  readonly #history: History;
+  readonly #sum = new HashSum();
+  #revision: number;
+  #compactRevision: number;
+  #keyCount: number;
+  #versionCount: number;
+  /** Changes since the last `commit`. */
+  #changes = 0;
+  /** Dropped tombstones that may still be the newest versions of their keys. Not part of the replicated state. */
+  readonly #dropped: Version[][] = [];
+
+  constructor(restored: RestoredStore) {
+    this.leases = restored.leases;
+    this.#newest = restored.newest;
+    this.#history = restored.history;
+    this.#revision = restored.revision;
+    this.#compactRevision = restored.compactRevision;
+    this.#keyCount = restored.keyCount;
+    this.#versionCount = restored.versionCount;
+    this.#sum.add(restored.sum);
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  get compactRevision(): number {
+    return this.#compactRevision;
+  }
+
+  get historyRevision(): number {
+    return this.#history.firstRevision;
+  }
+
+  get limits(): HistoryLimits {
+    return this.#history.limits;
+  }
+
+  /** Approximate memory of the history. */
+  get historyBytes(): number {
+    return this.#history.bytes;
+  }
+
+  get versionCount(): number {
+    return this.#versionCount;
+  }
+
+  get sum(): Hash64 {
+    return this.#sum;
+  }
+
+  /** Number of keys that exist now. */
+  get keyCount(): number {
+    return this.#keyCount;
+  }
+
+  /** Allows a longer history from now on. */
+  raiseHistoryLimit(historyBytes: number): void {
+    this.#history.raiseLimit(historyBytes);
+  }
+
+  /** Returns the version of a key, now or at a position that is not compacted. */
+  get(key: string, at?: Position): Version | undefined {
+    return live(visibleAt(at, this.#newest.get(key), this.#before));
+  }
+
+  /** Returns the versions of all keys in a range, in order of their keys. The store must not change meanwhile. */
+  range(range: KeyRange, at?: Position): Generator<Version> {
+    return versionsIn(range, at, this.#newest, this.#before);
+  }
+
+  /** Returns a function that reads as `range` does, and goes on reading the present versions when the store changes. */
+  frozenRange(): (range: KeyRange, at: Position) => Generator<Version> {
+    const newest = this.#newest.clone();
+    const chunks = this.#history.chunks();
+    return (range, at) => versionsIn(range, at, newest, (version) => versionBefore(chunks, version));
+  }
+
+  /**
+   * Returns the changes from a revision on, in order. The store must not change meanwhile.
+   * @param revision at least `historyRevision`
+   * @param skipped leaves out this many changes of the revision
+   */
+  changes(revision: number, skipped = 0): Generator<StoreEvent> {
+    return this.#history.changes(revision, skipped, this.#compactRevision);
+  }
+
+  /**
+   * Hashes everything that reads from `compactRevision` to `revision` can see. The result does not depend on how much history is
+   * kept beyond that.
+   */
+  contentAt(revision: number): ContentHash {
+    const { first, second } = this.#sum;
+    const chunks = this.#history.chunks();
+    return {
+      kept: { first, second },
+      others: hashesOutside(chunks, this.#compactRevision, revision, this.#revision),
+    };
+  }
+
+  put(key: HashedBytes, value: HashedBytes, lease?: LeaseId): void {
+    const newest = this.#newest.get(key.text);
+    const before = live(newest);
+    if (before === undefined) this.#keyCount += 1;
+    const createRevision = before === undefined ? this.#revision + 1 : before.createRevision;
+    const version = before === undefined ? 1 : before.version + 1;
+    this.#newest.set(key.text, this.#change(newest, key, value, createRevision, version, lease));
+  }
+
+  /** Deletes all keys in a range, in their order. */
+  delete(range: KeyRange): void {
+    for (const before of [...this.range(range)]) {
+      const { key } = before;
+      this.#newest.set(key, this.#change(before, hashBytes(key), noBytes, 0, 0, undefined));
+      this.#keyCount -= 1;
+    }
+  }
+
+  /** Completes the revision, if anything has changed. Returns the number of changes. */
+  commit(): number {
+    const changes = this.#changes;
+    if (changes === 0) return 0;
+    this.#changes = 0;
+    this.#revision += 1;
+    this.#release(this.#history.dropAboveLimit());
+    this.#compactRevision = Math.max(this.#compactRevision, this.historyRevision);
+    return changes;
+  }
+
+  /**
+   * Gives up what is superseded at a revision between `compactRevision` and `revision`. Costs the same for any amount of
+   * history.
+   */
+  compact(revision: number): void {
+    this.#compactRevision = revision;
+    this.#release(this.#history.dropBefore(revision));
+  }
+
+  /** Removes some dropped tombstones from memory. Reads and the digest do not depend on it. */
+  sweep(): void {
+    for (let rest = sweepLimit; rest > 0;) {
+      const tombstones = this.#dropped.at(-1);
+      if (tombstones === undefined) return;
+      for (; rest > 0 && tombstones.length > 0; rest -= 1) {
+        const tombstone = tombstones.pop();
+        if (tombstone !== undefined && this.#newest.get(tombstone.key) === tombstone) {
+          this.#newest.delete(tombstone.key);
+        }
+      }
+      if (tombstones.length === 0) this.#dropped.pop();
+    }
+  }
+
+  /** Returns an immutable view without copying versions. Must not be called between a change and its `commit`. */
+  view(): StoreView {
+    const { revision, compactRevision, historyRevision, limits, versionCount } = this;
+    const { first, second } = this.#sum;
+    const newest = this.#newest.clone();
+    const chunks = this.#history.chunks();
+    return {
+      ...{ revision, compactRevision, historyRevision, limits, versionCount, sum: { first, second } },
+      leases: this.leases.view(),
+      newest: () => newestIn(newest, historyRevision),
+      superseded: () => supersededIn(chunks, historyRevision, revision),
+    };
+  }
+
+  readonly #before = (version: Version): Version | undefined => this.#history.before(version);
+
+  #change(
+    newest: Version | undefined,
+    key: HashedBytes,
+    value: HashedBytes,
+    createRevision: number,
+    version: number,
+    lease: LeaseId | undefined,
+  ): Version {
+    const revision = this.#revision + 1;
+    if (this.#changes === 0) this.#history.begin(revision);
+    const name = newest === undefined ? key.text : newest.key;
+    const change = versionOf(name, key, value, createRevision, revision, this.#changes, version, lease);
+    this.#changes += 1;
+    this.#versionCount += 1;
+    this.#sum.add(change);
+    this.#history.add(change, newest);
+    const leaseBefore = newest?.lease;
+    if (leaseBefore !== lease) {
+      if (leaseBefore !== undefined) this.leases.detach(leaseBefore, name);
+      if (lease !== undefined) this.leases.attach(lease, name);
+    }
+    return change;
+  }
+
+  #release(chunks: readonly Chunk[]): void {
+    for (const { released, releasedVersions, tombstones } of chunks) {
+      this.#sum.subtract(released);
+      this.#versionCount -= releasedVersions;
+      if (tombstones.length > 0) this.#dropped.push(tombstones);
+    }
+  }
+}
+
+export const emptyStore = (limits: HistoryLimits): VersionedStore =>
+  new VersionedStore({
+    ...initialCounters,
+    newest: new sortedBTree.default<string, Version>(undefined, compareKeys),
+    history: new History(initialCounters.historyRevision, limits),
+    leases: new Leases(),
+    keyCount: 0,
+    versionCount: 0,
+    sum: new HashSum(),
+  });

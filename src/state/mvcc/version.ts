@@ -1,0 +1,97 @@
+import { emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
+
+/**
+ * Bytes as a string with one code unit for each byte. V8 stores it without overhead, and the order of strings is the order
+ * of the bytes. `first` and `second` are the state of a `Hasher` after `groups`, which an append continues.
+ */
+export interface HashedBytes extends Hash64 {
+  readonly text: string;
+}
+
+export const noBytes: HashedBytes = { text: '', ...emptyHash };
+
+export function hashBytes(text: string): HashedBytes {
+  const { first, second } = new Hasher().groups(text);
+  return { text, first, second };
+}
+
+/** Costs as much as the suffix alone. */
+export function appendBytes(before: HashedBytes, suffix: string): HashedBytes {
+  const text = before.text + suffix;
+  const { first, second } = new Hasher(before).groups(text, before.text.length - (before.text.length % 4));
+  return { text, first, second };
+}
+
+/** A signed 64-bit number in decimal; more than a JavaScript number can hold. */
+export type LeaseId = string;
+
+/** One change of a key. `first` and `second` are the hash of all of it. */
+export interface Version extends Hash64 {
+  readonly key: string;
+  /** Empty in a tombstone. */
+  readonly value: string;
+  /** Hash state of the value, as in `HashedBytes`. */
+  readonly valueFirst: number;
+  readonly valueSecond: number;
+  /** Revision of the put that created the key; 0 in a tombstone. */
+  readonly createRevision: number;
+  /** Revision of this change. */
+  readonly modRevision: number;
+  /** Position among the changes of the revision, from 0. */
+  readonly index: number;
+  /** Puts since the key was created, from 1; 0 in a tombstone. */
+  readonly version: number;
+  readonly lease: LeaseId | undefined;
+}
+
+/**
+ * Creates all versions, so that they have the same layout in memory.
+ * @param name the text of the key, which the versions of a key share
+ */
+export function versionOf(
+  name: string,
+  key: HashedBytes,
+  value: HashedBytes,
+  createRevision: number,
+  modRevision: number,
+  index: number,
+  version: number,
+  lease: LeaseId | undefined,
+): Version {
+  const hasher = new Hasher(key)
+    .rest(key.text)
+    .hash64(value)
+    .rest(value.text)
+    .low32(createRevision)
+    .low32(modRevision)
+    .low32(index)
+    .low32(version);
+  if (lease !== undefined) hasher.text(lease);
+  const { first, second } = hasher.finish();
+  return {
+    first,
+    second,
+    key: name,
+    value: value.text,
+    valueFirst: value.first,
+    valueSecond: value.second,
+    createRevision,
+    modRevision,
+    index,
+    version,
+    lease,
+  };
+}
+
+export const valueOf = ({ value, valueFirst, valueSecond }: Version): HashedBytes => ({
+  text: value,
+  first: valueFirst,
+  second: valueSecond,
+});
+
+/** A deletion, kept until it is compacted: reads before it need the versions that it ended. */
+export const isTombstone = ({ version }: Version): boolean => version === 0;
+
+/** Returns the argument unless it is a tombstone. */
+export const live = (version: Version | undefined): Version | undefined =>
+  version === undefined || isTombstone(version) ? undefined : version;

@@ -1,0 +1,133 @@
+import type { KeyRange } from './mvcc/key-range.js';
+import type { StoreOperation } from './mvcc/operation.js';
+import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
+import type { LeaseId } from './mvcc/version.js';
+import type { MemberCommand, MemberResult } from '../replicated-log/membership.js';
+
+declare const brand: unique symbol;
+
+/** Identifies a session. Issued in ascending log order, and never reused, not even by another cluster. */
+export type ClientId = number & { readonly [brand]: 'ClientId' };
+
+const isClientId = (value: number): value is ClientId => Number.isSafeInteger(value) && value > 0;
+
+/** @throws RangeError if `value` is not a whole number from 1 */
+export function clientId(value: number): ClientId {
+  if (!isClientId(value)) throw new RangeError(`client_id ${value} is not a whole number from 1`);
+  return value;
+}
+
+/** Makes a write safe to retry: each pair of client id and sequence is applied once. */
+export interface Session {
+  readonly clientId: ClientId;
+  readonly sequence: number;
+  /** The client needs no reply to any sequence up to this one. */
+  readonly acknowledgedThrough: number;
+}
+
+export interface GetOperation {
+  readonly kind: 'get';
+  readonly key: string;
+}
+
+export interface WriteOperation {
+  readonly kind: 'put' | 'append' | 'put-hash';
+  readonly key: string;
+  readonly value: string;
+}
+
+export type Operation = GetOperation | WriteOperation;
+
+/** Names a write of a client, so that copies of it do not run; see `RecentRequests`. */
+interface Repeatable {
+  readonly requestId?: string;
+}
+
+/** A command in the replicated log. Contains the arguments of an operation, never its result. */
+export type Command =
+  | GetOperation
+  | ({ readonly kind: 'write'; readonly session: Session; readonly operation: WriteOperation } & Repeatable)
+  /** `idOffset` is random, or 0 if the command was proposed by software without state version 2; see `Sessions.open`. */
+  | { readonly kind: 'open-session'; readonly idOffset: number }
+  | { readonly kind: 'close-session'; readonly clientId: ClientId }
+  | { readonly kind: 'raise-version'; readonly stateVersion: number }
+  | StoreCommand
+  /** From state version 5 on. */
+  | MemberCommand;
+
+/** Commands from state version 4 on. */
+export type StoreCommand =
+  | ({
+      readonly kind: 'store-write';
+      readonly session: Session;
+      readonly operation: StoreOperation;
+    } & Repeatable)
+  | LeaseCommand;
+
+/** Proposed by the replicas themselves, and safe to repeat. */
+export type LeaseCommand =
+  | { readonly kind: 'renew-leases'; readonly ids: readonly LeaseId[] }
+  | { readonly kind: 'expire-lease'; readonly id: LeaseId; readonly renewal: number };
+
+/** Result of a write; recorded in its session. */
+export type WriteResult =
+  /** The revision of the change, from state version 4 on. It is not recorded, so a copy of the write gets none. */
+  | { readonly kind: 'put'; readonly revision?: number }
+  | { readonly kind: 'append' }
+  | { readonly kind: 'put-hash'; readonly previousValue: string }
+  | { readonly kind: 'refused'; readonly refusal: RecordedRefusal; readonly detail: string }
+  /** Of a `store-write`. */
+  | { readonly kind: 'stored'; readonly outcome: Outcome | StoreRefusal };
+
+/**
+ * `value-limit`: an Append would exceed the limit. `not-text`: the value, written through another API, is not UTF-8.
+ * `request-id-reused`: the request id belongs to another write.
+ */
+export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused';
+
+/** Reasons to reject a write because of its session. These results are not recorded. */
+export type SessionRefusal =
+  'never-issued' | 'expired' | 'already-acknowledged' | 'sequence-reused' | 'replies-full';
+
+export type Result =
+  | WriteResult
+  | { readonly kind: 'get'; readonly value: string; readonly found: boolean }
+  /** Of a `read`. */
+  | { readonly kind: 'readable' }
+  | { readonly kind: 'session-opened'; readonly clientId: ClientId }
+  | { readonly kind: 'session-closed' }
+  | { readonly kind: 'version-raised'; readonly stateVersion: number }
+  /** The leases that existed. */
+  | { readonly kind: 'leases-renewed'; readonly ids: readonly LeaseId[] }
+  | { readonly kind: 'lease-expired'; readonly expired: boolean }
+  | MemberResult
+  | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };
+
+/** Request of a client to the versioned store. */
+export type StoreRequest =
+  /** Runs exactly once, if it runs. */
+  | {
+      readonly kind: 'run';
+      readonly operation: StoreOperation;
+      /** Keys whose former values the reply will contain. */
+      readonly reveals: readonly KeyRange[];
+      readonly requestId?: string;
+    }
+  /** Renews a lease, if it exists. */
+  | { readonly kind: 'renew-lease'; readonly id: LeaseId }
+  /**
+   * Resolves when the local store contains every write that was answered before, or at once if the client accepts old versions. The
+   * caller then reads the ranges.
+   */
+  | { readonly kind: 'read'; readonly ranges: Iterable<KeyRange>; readonly isSerializable: boolean };
+
+/** Request of a client to a replica. */
+export type Request =
+  /** With a session, a write is applied at most once, however often it is sent. Without, at most once per attempt. */
+  | ({
+      readonly kind: 'operation';
+      readonly operation: Operation;
+      readonly session: Session | undefined;
+    } & Repeatable)
+  | { readonly kind: 'open-session' }
+  | { readonly kind: 'close-session'; readonly clientId: ClientId };

@@ -1,0 +1,179 @@
+import { Leases } from '../mvcc/leases.js';
+import { StoreBuilder } from '../mvcc/restore.js';
+import type { Slot } from '../../replicated-log/ids.js';
+import { membershipProblem } from '../../replicated-log/membership-check.js';
+import type { Membership } from '../../replicated-log/membership.js';
+import type { SnapshotBuilder } from '../../replicated-log/state-machine.js';
+import { digestOf } from '../digest.js';
+import { Hasher } from '../../runtime/hash.js';
+import { describeSessionParameters, stateVersions, type SessionParameters } from '../limits.js';
+import { RecentRequests } from '../recent-requests.js';
+import { Sessions } from '../sessions.js';
+import { StoreBuilder as TextStoreBuilder, type Store } from '../store.js';
+import { VersionedTexts } from '../versioned-texts.js';
+import {
+  chunkLimitBytes,
+  formatVersionOf,
+  InvalidSnapshot,
+  UnsupportedSnapshot,
+  type SnapshotHeader,
+} from './format.js';
+import { SnapshotReader } from './reader.js';
+import { digestOfThree, hasVersionsOfThree, textsOfThree } from './version-three.js';
+import { decodeChunk, encodeChunk } from './wire.js';
+import { snapshotChecksum, toHex } from './writer.js';
+
+/** State restored from a snapshot. */
+export interface BuiltState {
+  readonly store: Store | VersionedTexts;
+  readonly sessions: Sessions;
+  readonly requests: RecentRequests;
+  readonly stateVersion: number;
+  readonly through: Slot | undefined;
+  readonly membership: Membership;
+}
+
+type Phase =
+  | { readonly kind: 'building' }
+  | { readonly kind: 'finished'; readonly state: BuiltState }
+  | { readonly kind: 'over'; readonly why: string };
+
+function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
+  const { minimum, maximum } = stateVersions;
+  const latest = formatVersionOf(maximum);
+  if (header.formatVersion > latest) {
+    throw new UnsupportedSnapshot(
+      `its format version is ${header.formatVersion}; this version reads up to ${latest}`,
+    );
+  }
+  if (header.stateVersion < minimum || header.stateVersion > maximum) {
+    throw new UnsupportedSnapshot(
+      `its state version is ${header.stateVersion}; this version applies ${minimum} to ${maximum}`,
+    );
+  }
+  const isOwnFormat =
+    header.formatVersion === formatVersionOf(header.stateVersion) &&
+    (header.formatVersion === 1) === (header.revisions === undefined);
+  if (!isOwnFormat && !hasVersionsOfThree(header)) {
+    throw new InvalidSnapshot(
+      `its format version is ${header.formatVersion}, but its state version ${header.stateVersion}`,
+    );
+  }
+  const problem = membershipProblem(header.membership);
+  if (problem !== undefined) throw new InvalidSnapshot(`its membership is invalid: ${problem}`);
+  const theirs = describeSessionParameters(header.sessionParameters);
+  if (theirs !== describeSessionParameters(own)) {
+    throw new InvalidSnapshot(
+      `its session parameters are ${theirs}; ours are ${describeSessionParameters(own)}`,
+    );
+  }
+}
+
+/** Builds a state from the chunks of a snapshot, separately from the current state. Unusable after an error. */
+export class StateBuilder implements SnapshotBuilder {
+  /** The latter is used from format 2 on. */
+  #store: TextStoreBuilder | StoreBuilder = new TextStoreBuilder();
+  readonly #reader: SnapshotReader;
+  #sessions: Sessions;
+  readonly #requests = new RecentRequests();
+  /** Covers all chunks except the footer. */
+  readonly #hash = new Hasher();
+  #phase: Phase = { kind: 'building' };
+
+  /** @param replaceState replaces the current state */
+  constructor(
+    private readonly sessionParameters: SessionParameters,
+    private readonly replaceState: (state: BuiltState) => void,
+  ) {
+    this.#sessions = new Sessions(sessionParameters);
+    this.#reader = new SnapshotReader({
+      header: (header) => this.#open(header),
+      session: (session) => this.#sessions.restore(session),
+      request: (request) => this.#requests.add(request),
+      entry: (entry) => {
+        if (this.#store instanceof TextStoreBuilder) this.#store.add(entry);
+      },
+      lease: (lease) => {
+        if (this.#store instanceof StoreBuilder) this.#store.leases.restore(lease);
+      },
+      version: (kind, version) => {
+        if (this.#store instanceof StoreBuilder) this.#store.add(kind, version);
+      },
+    });
+  }
+
+  take(chunk: Uint8Array): void {
+    this.#whileBuilding(() => {
+      if (chunk.length > chunkLimitBytes) {
+        throw new InvalidSnapshot(`a chunk has ${chunk.length} bytes; the limit is ${chunkLimitBytes}`);
+      }
+      const content = decodeChunk(chunk);
+      this.#reader.take(content);
+      if (content.kind !== 'footer') {
+        this.#hash.bytes(chunk);
+      } else if (Buffer.compare(encodeChunk(content), chunk) !== 0) {
+        throw new InvalidSnapshot('its footer is not encoded canonically');
+      }
+    });
+  }
+
+  finish(): { readonly through: Slot | undefined; readonly digest: Uint8Array } {
+    return this.#whileBuilding(() => {
+      const { completed } = this.#reader;
+      if (completed === undefined) throw new InvalidSnapshot('it has no footer');
+      const { stateVersion, through, membership } = completed.header;
+      const [sessions, requests] = [this.#sessions, this.#requests];
+      const rest = { sessions, requests, stateVersion, membership };
+      const isConverted = hasVersionsOfThree(completed.header);
+      const digest = (isConverted ? digestOfThree : digestOf)({ store: this.#store, ...rest });
+      const checksum = snapshotChecksum(digest, this.#hash);
+      if (Buffer.compare(checksum, completed.checksum) !== 0) {
+        throw new InvalidSnapshot(
+          `its digest and hash are ${toHex(completed.checksum)}; those of the content are ${toHex(checksum)}`,
+        );
+      }
+      const built = this.#finishStore();
+      const texts = isConverted && built instanceof VersionedTexts ? textsOfThree(built) : undefined;
+      this.#phase = { kind: 'finished', state: { store: texts ?? built, ...rest, through } };
+      return { through, digest: texts === undefined ? digest : digestOf({ store: texts, ...rest }) };
+    });
+  }
+
+  install(): void {
+    if (this.#phase.kind !== 'finished') throw new Error('only a finished snapshot can be installed');
+    this.replaceState(this.#phase.state);
+    this.#phase = { kind: 'over', why: 'it was installed' };
+  }
+
+  #open(header: SnapshotHeader): void {
+    checkHeader(header, this.sessionParameters);
+    if (header.revisions !== undefined) {
+      const { lastRenewal, ...revisions } = header.revisions;
+      this.#store = new StoreBuilder(revisions, new Leases(lastRenewal));
+    }
+    this.#sessions = new Sessions(this.sessionParameters, {
+      firstClientId: header.firstClientId,
+      nextClientId: header.nextClientId,
+      uses: header.sessionUses,
+    });
+  }
+
+  #finishStore(): Store | VersionedTexts {
+    return this.#store instanceof StoreBuilder
+      ? new VersionedTexts(this.#store.finish())
+      : this.#store.finish();
+  }
+
+  #whileBuilding<Value>(work: () => Value): Value {
+    if (this.#phase.kind !== 'building') {
+      const why = this.#phase.kind === 'over' ? this.#phase.why : 'it was finished';
+      throw new Error(`the snapshot accepts no more chunks: ${why}`);
+    }
+    try {
+      return work();
+    } catch (error) {
+      this.#phase = { kind: 'over', why: String(error) };
+      throw error;
+    }
+  }
+}

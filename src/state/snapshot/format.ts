@@ -1,0 +1,97 @@
+import type { Lease, LeasesView } from '../mvcc/leases.js';
+import type { StoreRevisions } from '../mvcc/store.js';
+import type { HashedBytes, Version } from '../mvcc/version.js';
+import type { Slot } from '../../replicated-log/ids.js';
+import type { Membership } from '../../replicated-log/membership.js';
+import type { Hash64 } from '../../runtime/hash.js';
+import { membershipSince, versionedStoreSince, type SessionParameters } from '../limits.js';
+import type { ClientId, WriteResult } from '../operation.js';
+import type { HashedEntry } from '../store.js';
+
+/** The format of a state version. Earlier software can load the snapshots of the state versions that it applies. */
+export function formatVersionOf(stateVersion: number): number {
+  if (stateVersion < versionedStoreSince) return 1;
+  return stateVersion < membershipSince ? 2 : 3;
+}
+
+/** Limit of an encoded chunk. */
+export const chunkLimitBytes = 256 * 1024;
+
+export interface SnapshotHeader {
+  readonly formatVersion: number;
+  readonly stateVersion: number;
+  /** The last slot applied; undefined for the initial state. */
+  readonly through: Slot | undefined;
+  /** In formats 1 and 2 only the ids are stored. */
+  readonly membership: Membership;
+  readonly sessionParameters: SessionParameters;
+  readonly firstClientId: number;
+  readonly nextClientId: number;
+  readonly sessionUses: number;
+  readonly sessionCount: number;
+  /** From format 2 on the number of versions. */
+  readonly entryCount: number;
+  /** Undefined in format 1. */
+  readonly revisions: StoreHeader | undefined;
+}
+
+export type StoreHeader = StoreRevisions & Pick<LeasesView, 'lastRenewal'>;
+
+/** A recorded reply, or part of one whose text does not fit into a chunk. */
+export interface ReplyFragment {
+  readonly sequence: number;
+  readonly result: WriteResult;
+  readonly writeHash: Hash64 | undefined;
+}
+
+/** A session, or part of one whose replies do not fit into a chunk. */
+export interface SessionFragment {
+  readonly id: ClientId;
+  readonly acknowledgedThrough: number;
+  readonly usedAt: number;
+  readonly replies: readonly ReplyFragment[];
+}
+
+/** A request, or part of one whose reply does not fit into a chunk. */
+export interface RequestFragment {
+  readonly id: string;
+  readonly reply: ReplyFragment;
+}
+
+/** An entry, or part of one whose value does not fit into a chunk. */
+export type EntryFragment = HashedEntry;
+
+/** A version, or part of one whose value does not fit into a chunk. */
+export interface VersionFragment extends Pick<Version, 'modRevision' | 'index' | 'version' | 'lease'> {
+  readonly key: HashedBytes;
+  readonly value: HashedBytes;
+  /** Revisions since the creation of the key; 0 in a tombstone. */
+  readonly age: number;
+}
+
+/** As in `StoreView`: the newest version of each key, or the others. */
+export interface VersionsContent {
+  readonly kind: 'newest' | 'superseded';
+  readonly versions: readonly VersionFragment[];
+}
+
+export type ChunkContent =
+  | { readonly kind: 'header'; readonly header: SnapshotHeader }
+  | { readonly kind: 'sessions'; readonly sessions: readonly SessionFragment[] }
+  | { readonly kind: 'requests'; readonly requests: readonly RequestFragment[] }
+  | { readonly kind: 'entries'; readonly entries: readonly EntryFragment[] }
+  | { readonly kind: 'leases'; readonly leases: readonly Lease[] }
+  | VersionsContent
+  /** Leading bytes of the key of the next version, which has only the rest. */
+  | { readonly kind: 'key-start'; readonly text: string }
+  | { readonly kind: 'footer'; readonly checksum: Uint8Array };
+
+export class InvalidSnapshot extends Error {
+  constructor(problem: string) {
+    super(`the snapshot cannot be used: ${problem}`);
+    this.name = 'InvalidSnapshot';
+  }
+}
+
+/** An intact snapshot of another version of Synod. */
+export class UnsupportedSnapshot extends InvalidSnapshot {}

@@ -1,0 +1,234 @@
+import { BinaryReader } from '@bufbuild/protobuf/wire';
+import {
+  Part as ChunkMessage,
+  type Opening as HeaderMessage,
+  type Reply as ReplyMessage,
+  type Request as RequestMessage,
+  type StoreRevisions as StoreRevisionsMessage,
+  type Version as VersionMessage,
+} from '../../../gen/synod/snapshot/v1/snapshot.js';
+import { isStoreRefusal } from '../mvcc/transaction.js';
+import { hashBytes, type HashedBytes } from '../mvcc/version.js';
+import { hash64Bytes, hash64From } from '../../runtime/hash.js';
+import { hashText } from '../hashed-text.js';
+import { clientId, type WriteResult } from '../operation.js';
+import { decodeEntries } from './entries.js';
+import {
+  InvalidSnapshot,
+  type ChunkContent,
+  type ReplyFragment,
+  type RequestFragment,
+  type SessionFragment,
+  type SnapshotHeader,
+  type StoreHeader,
+  type VersionFragment,
+} from './format.js';
+import { membershipFromWire, membershipToWire } from './membership-wire.js';
+import { decodeVersions, encodeVersions } from './versions.js';
+
+const storeToWire = ({ limits, ...revisions }: StoreHeader): StoreRevisionsMessage => ({
+  ...revisions,
+  historyLimitBytes: limits.historyBytes,
+  chunkLimitBytes: limits.chunkBytes,
+});
+
+const storeFromWire = ({
+  historyLimitBytes: historyBytes,
+  chunkLimitBytes: chunkBytes,
+  ...revisions
+}: StoreRevisionsMessage): StoreHeader => ({ ...revisions, limits: { historyBytes, chunkBytes } });
+
+const headerToWire = ({ membership, ...header }: SnapshotHeader): HeaderMessage => ({
+  ...header,
+  ...membershipToWire(membership, header),
+  sessionParameters: { ...header.sessionParameters },
+  revisions: header.revisions && storeToWire(header.revisions),
+});
+
+function headerFromWire(message: HeaderMessage): SnapshotHeader {
+  const { sessionParameters, through, members, membership, ...counters } = message;
+  if (sessionParameters === undefined) throw new InvalidSnapshot('it has no session parameters');
+  return {
+    ...counters,
+    through,
+    membership: membershipFromWire({ members, membership }),
+    sessionParameters,
+    revisions: message.revisions && storeFromWire(message.revisions),
+  };
+}
+
+const refusalCases = {
+  'value-limit': 'valueLimit',
+  'not-text': 'notText',
+  'request-id-reused': 'requestIdReused',
+} as const;
+
+function resultToWire(result: WriteResult): ReplyMessage['result'] {
+  switch (result.kind) {
+    case 'put':
+      return { $case: 'put', value: {} };
+    case 'append':
+      return { $case: 'append', value: {} };
+    case 'put-hash':
+      return { $case: 'putHash', value: { previousValue: result.previousValue } };
+    case 'refused':
+      return { $case: refusalCases[result.refusal], value: { detail: result.detail } };
+    case 'stored': {
+      const { outcome } = result;
+      return typeof outcome === 'string'
+        ? { $case: 'stored', value: { revision: 0, changes: 0, succeeded: [], refusal: outcome } }
+        : { $case: 'stored', value: { ...outcome, succeeded: [...outcome.succeeded], refusal: '' } };
+    }
+  }
+}
+
+function resultFromWire(result: ReplyMessage['result']): WriteResult {
+  switch (result?.$case) {
+    case 'put':
+      return { kind: 'put' };
+    case 'append':
+      return { kind: 'append' };
+    case 'putHash':
+      return { kind: 'put-hash', previousValue: result.value.previousValue };
+    case 'valueLimit':
+      return { kind: 'refused', refusal: 'value-limit', detail: result.value.detail };
+    case 'notText':
+      return { kind: 'refused', refusal: 'not-text', detail: result.value.detail };
+    case 'requestIdReused':
+      return { kind: 'refused', refusal: 'request-id-reused', detail: result.value.detail };
+    case 'stored': {
+      const { refusal, ...outcome } = result.value;
+      if (refusal === '') return { kind: 'stored', outcome };
+      if (isStoreRefusal(refusal)) return { kind: 'stored', outcome: refusal };
+      throw new InvalidSnapshot(`the refusal "${refusal}" is unknown to this version`);
+    }
+    case undefined:
+      throw new InvalidSnapshot('it has a reply of a kind unknown to this version');
+  }
+}
+
+const replyToWire = ({ sequence, result, writeHash }: ReplyFragment): ReplyMessage => ({
+  sequence,
+  result: resultToWire(result),
+  writeHash: writeHash && Buffer.from(hash64Bytes(writeHash)),
+});
+
+const replyFromWire = ({ sequence, result, writeHash }: ReplyMessage): ReplyFragment => ({
+  sequence,
+  result: resultFromWire(result),
+  writeHash: writeHash && hash64From(writeHash),
+});
+
+function requestFromWire({ id, reply }: RequestMessage): RequestFragment {
+  if (reply === undefined) throw new InvalidSnapshot('it has a request without a reply');
+  return { id, reply: replyFromWire(reply) };
+}
+
+const sessionToWire = ({ id, replies, ...counters }: SessionFragment) => ({
+  clientId: id,
+  ...counters,
+  replies: replies.map(replyToWire),
+});
+
+const versionToWire = ({ key, value, ...numbers }: VersionFragment): VersionMessage => ({
+  ...numbers,
+  key: Buffer.from(key.text, 'latin1'),
+  value: Buffer.from(value.text, 'latin1'),
+  lease: numbers.lease ?? '0',
+});
+
+const bytesFromWire = ({ buffer, byteOffset, length }: Uint8Array): HashedBytes =>
+  hashBytes(Buffer.from(buffer, byteOffset, length).toString('latin1'));
+
+const versionFromWire = ({ key, value, lease, ...numbers }: VersionMessage): VersionFragment => ({
+  ...numbers,
+  key: bytesFromWire(key),
+  value: bytesFromWire(value),
+  lease: lease === '0' ? undefined : lease,
+});
+
+function contentToWire(content: ChunkContent): ChunkMessage['kind'] {
+  switch (content.kind) {
+    case 'header':
+      return { $case: 'opening', value: headerToWire(content.header) };
+    case 'sessions':
+      return { $case: 'sessions', value: { sessions: content.sessions.map(sessionToWire) } };
+    case 'requests':
+      return {
+        $case: 'requests',
+        value: { requests: content.requests.map(({ id, reply }) => ({ id, reply: replyToWire(reply) })) },
+      };
+    case 'entries':
+      return {
+        $case: 'entries',
+        value: { entries: content.entries.map(({ key, value }) => ({ key: key.text, value: value.text })) },
+      };
+    case 'leases':
+      return { $case: 'leases', value: { leases: [...content.leases] } };
+    case 'newest':
+    case 'superseded':
+      return { $case: content.kind, value: { versions: content.versions.map(versionToWire) } };
+    case 'key-start':
+      return { $case: 'keyStart', value: Buffer.from(content.text, 'latin1') };
+    case 'footer':
+      return { $case: 'closing', value: { digest: Buffer.from(content.checksum) } };
+  }
+}
+
+function contentFromWire(kind: ChunkMessage['kind']): ChunkContent {
+  switch (kind?.$case) {
+    case 'opening':
+      return { kind: 'header', header: headerFromWire(kind.value) };
+    case 'sessions':
+      return {
+        kind: 'sessions',
+        sessions: kind.value.sessions.map((session) => ({
+          id: clientId(session.clientId),
+          acknowledgedThrough: session.acknowledgedThrough,
+          usedAt: session.usedAt,
+          replies: session.replies.map(replyFromWire),
+        })),
+      };
+    case 'requests':
+      return { kind: 'requests', requests: kind.value.requests.map(requestFromWire) };
+    case 'entries':
+      return {
+        kind: 'entries',
+        entries: kind.value.entries.map(({ key, value }) => ({ key: hashText(key), value: hashText(value) })),
+      };
+    case 'leases':
+      return { kind: 'leases', leases: kind.value.leases };
+    case 'newest':
+    case 'superseded':
+      return { kind: kind.$case, versions: kind.value.versions.map(versionFromWire) };
+    case 'keyStart':
+      return { kind: 'key-start', text: kind.value.toString('latin1') };
+    case 'closing':
+      return { kind: 'footer', checksum: kind.value.digest };
+    case undefined:
+      throw new InvalidSnapshot('it has a chunk of a kind unknown to this version');
+  }
+}
+
+export const encodeChunk = (content: ChunkContent): Uint8Array =>
+  (content.kind === 'newest' || content.kind === 'superseded' ? encodeVersions(content) : undefined) ??
+  encodeGenerically(content);
+
+export const encodeGenerically = (content: ChunkContent): Uint8Array =>
+  ChunkMessage.encode({ kind: contentToWire(content) }).finish();
+
+/** @throws Error if the bytes are not a chunk */
+export function decodeChunk(bytes: Uint8Array): ChunkContent {
+  const entries = decodeEntries(bytes);
+  if (entries !== undefined) return { kind: 'entries', entries };
+  return decodeVersions(bytes) ?? decodeGenerically(bytes);
+}
+
+/** @throws Error if the bytes are not a chunk */
+export function decodeGenerically(bytes: Uint8Array): ChunkContent {
+  const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+  const reader = new BinaryReader(bytes, (text) => strictUtf8.decode(text));
+  const { kind } = ChunkMessage.decode(reader);
+  if (reader.pos < reader.len) throw new InvalidSnapshot('bytes follow the end of a chunk');
+  return contentFromWire(kind);
+}

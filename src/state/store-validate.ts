@@ -1,0 +1,56 @@
+import type { KeyRange } from './mvcc/key-range.js';
+import type { StoreOperation } from './mvcc/operation.js';
+import type { Transaction, TransactionOperation } from './mvcc/transaction.js';
+import type { LeaseId } from './mvcc/version.js';
+
+export const leaseProblem = (id: LeaseId): string | undefined =>
+  id === '0' ? 'the number 0 stands for no lease' : undefined;
+
+const keyProblem = (key: string): string | undefined =>
+  key === '' ? 'a key is empty; a key has at least 1 byte' : undefined;
+
+/** Peers could not decode other numbers. */
+const numberProblem = (value: number | string | undefined): string | undefined =>
+  typeof value !== 'number' || Number.isSafeInteger(value) ? undefined : `${value} is no exact whole number`;
+
+const rangeProblem = ({ key }: KeyRange): string | undefined => keyProblem(key);
+
+function operationProblem(operation: TransactionOperation): string | undefined {
+  switch (operation.kind) {
+    case 'put':
+      return (
+        keyProblem(operation.key) ??
+        (operation.lease === undefined ? undefined : leaseProblem(operation.lease))
+      );
+    case 'delete':
+      return rangeProblem(operation.range);
+    case 'read':
+      return rangeProblem(operation.range) ?? numberProblem(operation.revision);
+    case 'transaction':
+      return transactionProblem(operation.transaction);
+  }
+}
+
+function transactionProblem({ compares, success, failure }: Transaction): string | undefined {
+  let problem: string | undefined;
+  for (const { range, operand } of compares) problem ??= rangeProblem(range) ?? numberProblem(operand);
+  for (const operation of success) problem ??= operationProblem(operation);
+  for (const operation of failure) problem ??= operationProblem(operation);
+  return problem;
+}
+
+/** Describes why the store cannot apply an operation; undefined if it can. */
+export function storeOperationProblem(operation: StoreOperation): string | undefined {
+  switch (operation.kind) {
+    case 'transaction':
+      return transactionProblem(operation.transaction);
+    case 'compact':
+      return numberProblem(operation.revision);
+    case 'grant-lease':
+      return operation.ttlSeconds < 1
+        ? 'the lease has no time to live'
+        : (leaseProblem(operation.id) ?? numberProblem(operation.ttlSeconds));
+    case 'revoke-lease':
+      return leaseProblem(operation.id);
+  }
+}

@@ -1,0 +1,65 @@
+import { Hasher, sameHash, type Hash64 } from '../runtime/hash.js';
+import { FieldReader } from '../runtime/protobuf.js';
+import { commandTags } from './codec/encoded-write.js';
+import { hashText, type HashedText } from './hashed-text.js';
+import type { WriteOperation } from './operation.js';
+import { kindNumbers } from './session-entry.js';
+import { textOf } from './versioned-texts.js';
+import type { BytesWrite } from './codec/write-decoder.js';
+
+/** Distinguishes a copy of a write from another write with the same sequence. */
+export interface WriteIdentity {
+  /** Hash of the operation and its arguments; recorded with the reply. */
+  readonly hash: Hash64;
+  /** Whether the hash was recorded for a copy of this write. */
+  hasHash(recorded: Hash64): boolean;
+}
+
+/** Hash of kind, key and value up to state version 2. */
+export const hashWrite = ({ kind, key }: WriteOperation, value: HashedText): Hash64 =>
+  new Hasher()
+    .number(kindNumbers[kind])
+    .text(key)
+    .number(key.length)
+    .hash64(value)
+    .number(value.bytes)
+    .finish();
+
+export const identityOf = (hash: Hash64): WriteIdentity => ({
+  hash,
+  hasHash: (recorded) => sameHash(recorded, hash),
+});
+
+export const writeIdentity = (operation: WriteOperation, value: HashedText): WriteIdentity =>
+  identityOf(hashWrite(operation, value));
+
+/** Identity from state version 3 on. Recognizes copies of writes that were recorded before. */
+export class BytesWriteIdentity implements WriteIdentity {
+  readonly hash: Hash64;
+
+  constructor(private readonly write: BytesWrite) {
+    const { kind, key, value } = write;
+    this.hash = new Hasher(key)
+      .rest(key.text)
+      .hash64(value)
+      .rest(value.text)
+      .low32(kindNumbers[kind])
+      .finish();
+  }
+
+  hasHash(recorded: Hash64): boolean {
+    return sameHash(recorded, this.hash) || sameHash(recorded, earlierHashOf(this.write));
+  }
+}
+
+function earlierHashOf({ kind, key, value }: BytesWrite): Hash64 {
+  const [keyText, valueText] = [textOf(key.text) ?? '', textOf(value.text) ?? ''];
+  return hashWrite({ kind, key: keyText, value: valueText }, hashText(valueText));
+}
+
+/** @param command encoded `store-write` */
+export function storeWriteIdentity(command: Uint8Array): WriteIdentity {
+  const reader = new FieldReader(command);
+  // Copies of a write differ in the acknowledgement.
+  return identityOf(new Hasher().bytes(command, reader.enter(commandTags.session)).finish());
+}

@@ -1,0 +1,125 @@
+import { expect } from 'chai';
+import { execFile } from 'node:child_process';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { hashToken } from '../../../src/api/access/policy.js';
+import { parsePolicy } from '../../../src/api/access/policy-document.js';
+import { permits } from '../../../src/api/access/requirements.js';
+import { thrown } from '../../support/rejection.js';
+
+const hashOf = (token: string): string => Buffer.from(hashToken(token)).toString('hex');
+
+const valid = {
+  users: {
+    shop: { roles: ['shop', 'reader'], tokenHashes: [hashOf('old'), hashOf('new')] },
+    operator: { roles: ['root'] },
+    guest: { roles: [] },
+  },
+  roles: {
+    shop: { read: ['shop/'], write: ['shop/', { key: 'total' }] },
+    reader: { read: [{ key: 'b', rangeEnd: 'd' }] },
+  },
+};
+
+const kinds = ['get', 'put', 'append', 'put-hash'] as const;
+
+/** The operations that a user may execute on a key. */
+const allowed = (name: string, key: string): readonly string[] => {
+  const user = parsePolicy(JSON.stringify(valid)).userNamed(name);
+  if (user === undefined) throw new Error(`no user ${name}`);
+  return kinds.filter((kind) =>
+    permits(user, { kind: 'operation', operation: { kind, key, value: '' }, session: undefined }, () => []),
+  );
+};
+
+describe('an access file', () => {
+  it('gives a user the permissions of all its roles', () => {
+    expect(allowed('shop', 'shop/1')).to.deep.equal(kinds);
+    expect(allowed('shop', 'total')).to.deep.equal(['put', 'append']);
+    expect(['a', 'b', 'c', 'd'].filter((key) => allowed('shop', key).includes('get'))).to.deep.equal([
+      'b',
+      'c',
+    ]);
+    expect(allowed('shop', 'other')).to.deep.equal([]);
+    expect(allowed('guest', 'shop/1')).to.deep.equal([]);
+    expect(allowed('operator', 'any')).to.deep.equal(kinds);
+  });
+
+  it('identifies a user by any of its tokens', () => {
+    const policy = parsePolicy(JSON.stringify(valid));
+    const names = ['old', 'new', 'none', '', hashOf('old')].map((token) => policy.userWithToken(token)?.name);
+    expect(names).to.deep.equal(['shop', 'shop', undefined, undefined, undefined]);
+  });
+
+  const secret = 'a-token-in-the-wrong-place';
+  const invalid: readonly (readonly [title: string, value: unknown, problem: string])[] = [
+    ['no users', {}, 'users: Invalid input: expected record, received undefined'],
+    ['an unknown field', { users: {}, tokens: [] }, 'Unrecognized key: "tokens"'],
+    [
+      'an unknown role',
+      { users: { ann: { roles: ['reader'] } } },
+      'users.ann.roles[0]: there is no role "reader"',
+    ],
+    [
+      'a role named like a property',
+      { users: { ann: { roles: ['constructor'] } } },
+      'users.ann.roles[0]: there is',
+    ],
+    ['a role root', { users: {}, roles: { root: {} } }, 'roles.root: the role is built in'],
+    [
+      'a token in place of its hash',
+      { users: { ann: { roles: [], tokenHashes: [secret] } } },
+      'users.ann.tokenHashes[0]: expected the SHA-256 hash',
+    ],
+    [
+      'two users with one token',
+      {
+        users: {
+          ann: { roles: [], tokenHashes: [hashOf('t')] },
+          'bob smith': { roles: [], tokenHashes: [hashOf('t')] },
+        },
+      },
+      'users["bob smith"].tokenHashes[0]: user "ann" has the same token',
+    ],
+    [
+      'a number as a prefix',
+      { users: {}, roles: { a: { read: [1] } } },
+      'roles.a.read[0]: expected a prefix, or',
+    ],
+  ];
+  for (const [title, value, problem] of invalid) {
+    it(`is refused with ${title}, with the path of the problem`, () => {
+      const { message } = thrown(() => parsePolicy(JSON.stringify(value)), Error);
+      expect(message).to.include(problem).and.not.include(secret);
+    });
+  }
+
+  it('is refused if it is not JSON, without a part of its text', () => {
+    const { message } = thrown(() => parsePolicy(`{"users": ${secret}`), Error);
+    expect(message).to.equal('it is not valid JSON');
+  });
+});
+
+describe('docs/security.md', () => {
+  const codeBlock = async (language: string): Promise<string> => {
+    const page = await readFile('docs/security.md', 'utf8');
+    const text = page.slice(page.indexOf('\n## Access control\n'));
+    return new RegExp(`\`\`\`${language}\\n([^]*?)\`\`\``).exec(text)?.[1] ?? '';
+  };
+
+  it('has a valid access file', async () => {
+    const policy = parsePolicy(await codeBlock('json'));
+    expect(policy.userNamed('operator')?.isAdmin).to.equal(true);
+  });
+
+  it('has commands that create a token and print its hash', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'synod-token-'));
+    const { stdout } = await promisify(execFile)('sh', ['-c', await codeBlock('sh')], { cwd: directory });
+    const token = await readFile(join(directory, 'shop.token'), 'utf8');
+    await rm(directory, { recursive: true });
+    expect(token).to.match(/^[\x21-\x7e]{44}\n$/);
+    expect(stdout.split(' ')[0]).to.equal(hashOf(token.trim()));
+  });
+});

@@ -1,0 +1,83 @@
+import { expect } from 'chai';
+import {
+  RangeRequest_SortTarget as SortTarget,
+  RangeResponse,
+  RangeStreamResponse,
+  TxnResponse,
+  type TxnRequest,
+} from '../../../gen/etcdserverpb/rpc.js';
+import type { KeyValue } from '../../../gen/mvccpb/kv.js';
+import { KeyValueApi, type Execute } from '../../../src/api/etcd/kv.js';
+import { run } from '../../../src/state/mvcc/operation.js';
+import { errorMessage } from '../../../src/runtime/errors.js';
+import { nested, put, puts, range, reads, removes, txn } from './etcd-client.js';
+import { WatchedStore } from './watched-store.js';
+
+const show = (kvs: readonly KeyValue[] = []): string[] =>
+  kvs.map(
+    ({ key, value, version, lease }) => `${String(key)}=${String(value)} version ${version} lease ${lease}`,
+  );
+
+/** Rare requests for which the differential test has shown what etcd does. */
+describe('the KV service', () => {
+  let store: WatchedStore;
+  let api: KeyValueApi;
+
+  const execute: Execute = (request) => {
+    const { versions } = store;
+    const unchanged = { revision: versions.revision, changes: 0, succeeded: [] };
+    const outcome = request.kind === 'run' ? run(versions, request.operation) : unchanged;
+    return Promise.resolve({ kind: 'stored', outcome });
+  };
+
+  /** Returns the keys that the last operation has read. */
+  async function lastRead(request: TxnRequest): Promise<string[]> {
+    const { response } = TxnResponse.decode(await api.txn(request, execute)).responses.at(-1)!;
+    return show(response?.$case === 'responseRange' ? response.value.kvs : undefined);
+  }
+
+  beforeEach(async () => {
+    store = new WatchedStore();
+    api = new KeyValueApi(store, store.clock);
+    store.run({ kind: 'grant-lease', id: '7', ttlSeconds: 60 });
+    await api.put(put('a', '2', { lease: 7n }), execute);
+    await api.put(put('b', '1'), execute);
+  });
+
+  it('returns leases with keys_only if it sorts by value, and only then', async () => {
+    for (const [sortTarget, expected] of [
+      [SortTarget.VALUE, ['b= version 1 lease 0', 'a= version 1 lease 7']],
+      [SortTarget.MOD, ['a= version 1 lease 0', 'b= version 1 lease 0']],
+    ] as const) {
+      const options = { keysOnly: true, sortTarget };
+      const { parts } = await api.range(range('a', 'z', options), execute);
+      expect(show(RangeResponse.decode(Buffer.concat([...parts])).kvs)).to.deep.equal(expected);
+      expect(await lastRead(txn([], [reads('a', 'z', options)]))).to.deep.equal(expected);
+    }
+  });
+
+  it('streams a range that has a sort target but no sort order', async () => {
+    const kvs: KeyValue[] = [];
+    for await (const message of api.rangeStream(range('a', 'z', { sortTarget: SortTarget.VALUE }), execute))
+      kvs.push(...RangeStreamResponse.decode(message).rangeResponse!.kvs);
+    expect(show(kvs)).to.deep.equal(['b=1 version 1 lease 0', 'a=2 version 1 lease 7']);
+  });
+
+  it('lets a transaction delete a range without an end and put keys into it', async () => {
+    const replacement = txn([], [removes('\0', '\0'), puts('a', '3'), reads('a', 'z')]);
+    expect(await lastRead(replacement)).to.deep.equal(['a=3 version 1 lease 0']);
+    expect([...store.versions.leases.keys('7')]).to.deep.equal([]);
+  });
+
+  it('rejects a put into a deleted range that has an end, or if the put keeps a part of the key', async () => {
+    const keepsValue = puts('a', '', { ignoreValue: true });
+    for (const operations of [
+      [removes('a', 'z'), puts('a', '3')],
+      [removes('a', '\0'), keepsValue],
+      [removes('a', '\0'), puts('a', '3', { ignoreLease: true })],
+      [removes('a', '\0'), nested([], [puts('a', '3')], [keepsValue])],
+    ]) {
+      expect(await lastRead(txn([], operations)).catch(errorMessage)).to.include('duplicate key');
+    }
+  });
+});

@@ -1,0 +1,132 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { KVService, TxnRequest, TxnResponse, type ResponseOp } from '../../../gen/etcdserverpb/rpc.js';
+import { checkDuplicates, checkOperations } from '../../../src/api/etcd/transaction-check.js';
+import { encodeReplyOfPuts, encodeTransactionReply } from '../../../src/api/etcd/transaction-encoding.js';
+import { readTransactionRequest } from '../../../src/api/etcd/transaction-request.js';
+import { keyValueOf, select } from '../../../src/api/etcd/range.js';
+import { isSerializable, revealedKeys, transactionOf } from '../../../src/api/etcd/transaction-wire.js';
+import { emptyStore } from '../../../src/state/mvcc/store.js';
+import { replyOf, transact, type TransactionReply } from '../../../src/state/mvcc/transaction.js';
+import { CallError } from '../../../src/rpc/call-error.js';
+import { requestDecoder } from '../../../src/rpc/decoding.js';
+import { transactionRequests } from './transaction-requests.js';
+
+const decode = requestDecoder(KVService.txn);
+const encode = (request: TxnRequest) => Buffer.from(TxnRequest.encode(request).finish());
+/** Short requests are more often without options. */
+const requests = fc.oneof(
+  transactionRequests,
+  transactionRequests.map(({ compare, success }) => ({
+    compare: compare.slice(1),
+    success: success.slice(0, 1),
+    failure: success.slice(2),
+  })),
+);
+const header = (revision: number) => ({
+  clusterId: 0n,
+  memberId: 0n,
+  revision: BigInt(revision),
+  raftTerm: 0n,
+});
+
+/** The reply as a message for the generated encoder. */
+function messageOf(request: TxnRequest, revision: number, reply: TransactionReply): TxnResponse {
+  const requests = reply.succeeded ? request.success : request.failure;
+  const responses = reply.operations.map(({ versions, revision: seen, reply: nested }, index): ResponseOp => {
+    const operation = requests[index]!.request!;
+    const before = versions.map((version) => keyValueOf(version));
+    switch (operation.$case) {
+      case 'requestRange': {
+        const { more, count, keysOnly, versions: selected } = select(operation.value, versions);
+        const kvs = selected.map((version) => keyValueOf(version, keysOnly));
+        const value = { header: header(seen), kvs, more, count: BigInt(count) };
+        return { response: { $case: 'responseRange', value } };
+      }
+      case 'requestPut': {
+        const value = { header: header(seen), prevKv: operation.value.prevKv ? before[0] : undefined };
+        return { response: { $case: 'responsePut', value } };
+      }
+      case 'requestDeleteRange': {
+        const prevKvs = operation.value.prevKv ? before : [];
+        const value = { header: header(seen), deleted: BigInt(before.length), prevKvs };
+        return { response: { $case: 'responseDeleteRange', value } };
+      }
+      case 'requestTxn':
+        return { response: { $case: 'responseTxn', value: messageOf(operation.value, 0, nested!) } };
+    }
+  });
+  return { header: header(revision), succeeded: reply.succeeded, responses };
+}
+
+/** Whether the service runs the transaction. */
+function isValid(request: TxnRequest): boolean {
+  try {
+    checkOperations(request);
+    checkDuplicates(transactionOf(request));
+    return true;
+  } catch (error) {
+    if (error instanceof CallError) return false;
+    throw error;
+  }
+}
+
+describe('transactions of the etcd API', () => {
+  it('are read as the generated decoder reads them, also if damaged', () => {
+    let [whole, damaged] = [0, 0];
+    const change = fc.option(fc.record({ at: fc.nat(80), byte: fc.nat(255) }), { nil: undefined });
+    const cut = fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.nat(9) });
+    fc.assert(
+      fc.property(requests, change, cut, (request, changed, missing) => {
+        const encoded = encode(request);
+        const message = encoded.subarray(0, Math.max(0, encoded.length - missing));
+        if (changed !== undefined && message.length > 0) message[changed.at % message.length] = changed.byte;
+        const read = readTransactionRequest(message);
+        if (read === undefined) return;
+        if (changed === undefined) whole += 1;
+        else damaged += 1;
+        const decoded = decode(message);
+        checkOperations(decoded);
+        expect(read).to.deep.equal(transactionOf(decoded));
+        expect([revealedKeys(decoded), isSerializable(decoded)]).to.deep.equal([[], false]);
+      }),
+      { numRuns: 60_000 },
+    );
+    expect(whole).to.be.above(500);
+    expect(damaged).to.be.above(1000);
+  });
+
+  it('are answered with the bytes of the generated encoder', () => {
+    const seen = new Set<string>();
+    fc.assert(
+      fc.property(fc.array(requests.filter(isValid), { maxLength: 8 }), (series) => {
+        const store = emptyStore({ historyBytes: 1e9, chunkBytes: 1000 });
+        for (const id of ['1', '300']) store.leases.renew(id, 60);
+        for (const request of series) {
+          const transaction = transactionOf(request);
+          const outcome = transact(store, transaction);
+          if (typeof outcome === 'string') continue;
+          const reply = replyOf(store, transaction, outcome)!;
+          const message = messageOf(request, outcome.revision, reply);
+          for (const { response } of message.responses) seen.add(response!.$case);
+          const encodedHeader = TxnResponse.encode({ ...message, succeeded: false, responses: [] }).finish();
+          const hasOptions = readTransactionRequest(encode(request)) === undefined;
+          const bytes = encodeTransactionReply(
+            hasOptions ? request : undefined,
+            encodedHeader.subarray(2),
+            reply,
+          );
+          expect(Buffer.from(bytes)).to.deep.equal(Buffer.from(TxnResponse.encode(message).finish()));
+          const ofPuts = hasOptions
+            ? undefined
+            : encodeReplyOfPuts(transaction, encodedHeader.subarray(2), outcome);
+          if (ofPuts === undefined) continue;
+          expect(ofPuts).to.deep.equal(bytes);
+          if (outcome.changes > 0) seen.add('only puts');
+        }
+      }),
+      { numRuns: 1000 },
+    );
+    expect(seen).to.have.lengthOf(5);
+  });
+});

@@ -1,0 +1,150 @@
+import { WatchResponse, type WatchCreateRequest, type WatchRequest } from '../../../gen/etcdserverpb/rpc.js';
+import { Event_EventType as EventType, type Event } from '../../../gen/mvccpb/kv.js';
+import { encodeWatchReply, type WatchReply } from '../../../src/api/etcd/watch-wire.js';
+import { defaultWatchSettings, WatchApi, type WatchStream } from '../../../src/api/etcd/watch.js';
+import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
+import { run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
+import { emptyStore } from '../../../src/state/mvcc/store.js';
+import { hashBytes } from '../../../src/state/mvcc/version.js';
+import { fromBinaryString, toBinaryString } from '../../../src/runtime/bytes.js';
+import { Listeners } from '../../../src/runtime/events.js';
+import { FakeClock } from '../../support/fake-clock.js';
+
+/** A store whose watches run by a clock of the test. */
+export class WatchedStore {
+  readonly clock = new FakeClock();
+  readonly identity = { clusterId: 'c', replica: 1, round: 1 };
+  readonly stateChanged = new Listeners<[]>();
+  versions = emptyStore({ historyBytes: 1e9, chunkBytes: 1000 });
+  readonly #api;
+
+  constructor(settings = defaultWatchSettings) {
+    this.#api = new WatchApi(this, this.clock, settings);
+  }
+
+  open(): WatchingClient {
+    return new WatchingClient(this.#api);
+  }
+
+  run(operation: StoreOperation): void {
+    this.runSilently(operation);
+    this.stateChanged.emit();
+  }
+
+  /** Runs an operation that the watches hear of later. */
+  runSilently(operation: StoreOperation): void {
+    run(this.versions, operation);
+  }
+
+  /** Puts several keys in one revision. Returns the revision. */
+  put(...entries: readonly (readonly [key: string, value: string])[]): number {
+    for (const [key, value] of entries) this.versions.put(hashBytes(key), hashBytes(value));
+    return this.#commit();
+  }
+
+  delete(key: string, end?: string): number {
+    this.versions.delete({ key, end });
+    return this.#commit();
+  }
+
+  compact(revision: number): void {
+    this.run({ kind: 'compact', revision });
+  }
+
+  /** Lets the watches read what there is. */
+  settle(): void {
+    this.clock.advance(0);
+  }
+
+  #commit(): number {
+    this.versions.commit();
+    this.stateChanged.emit();
+    return this.versions.revision;
+  }
+}
+
+/** The client of one stream. It takes responses only when the test says so. */
+export class WatchingClient {
+  readonly #stream: WatchStream;
+  readonly #untaken: { readonly reply: WatchReply; readonly onSent: (() => void) | undefined }[] = [];
+  /** Why the client may not read. */
+  denial: ((range: KeyRange) => Error | undefined) | undefined;
+
+  constructor(api: WatchApi) {
+    this.#stream = api.open({
+      send: (reply, onSent) => this.#untaken.push({ reply, onSent }),
+      execute: () => Promise.reject(new Error('not expected')),
+      checkRead: (range) => {
+        const error = this.denial?.(range);
+        if (error !== undefined) throw error;
+      },
+    });
+  }
+
+  get waiting(): number {
+    return this.#untaken.length;
+  }
+
+  create({ key, end }: KeyRange, options: Partial<WatchCreateRequest> = {}): void {
+    const value = {
+      ...{ startRevision: 0n, watchId: 0n, filters: [] },
+      ...{ progressNotify: false, prevKv: false, fragment: false },
+      key: fromBinaryString(key),
+      rangeEnd: fromBinaryString(end ?? ''),
+      ...options,
+    };
+    this.request({ $case: 'createRequest', value });
+  }
+
+  cancel(watchId: bigint): void {
+    this.request({ $case: 'cancelRequest', value: { watchId } });
+  }
+
+  requestProgress(): void {
+    this.request({ $case: 'progressRequest', value: {} });
+  }
+
+  request(requestUnion: WatchRequest['requestUnion']): void {
+    this.#stream.receive({ requestUnion });
+  }
+
+  /** Takes the oldest responses. Default: all. */
+  take(count = Infinity): WatchResponse[] {
+    const taken: WatchResponse[] = [];
+    while (taken.length < count) {
+      const next = this.#untaken.shift();
+      if (next === undefined) break;
+      taken.push(WatchResponse.decode(encodeWatchReply(next.reply)));
+      next.onSent?.();
+    }
+    return taken;
+  }
+
+  close(): void {
+    this.#stream.close();
+  }
+}
+
+/** An event as `revision key=value`, or `revision key` for a deletion, and ` was value` with the version before. */
+export function describeEvent({ type, kv, prevKv }: Event): string {
+  if (kv === undefined) throw new Error('an event has no key');
+  const value = type === EventType.DELETE ? '' : `=${toBinaryString(kv.value)}`;
+  const before = prevKv === undefined ? '' : ` was ${toBinaryString(prevKv.value)}`;
+  return `${kv.modRevision} ${toBinaryString(kv.key)}${value}${before}`;
+}
+
+/** A response as an object with the fields that are set. */
+export function summary({ header, events, ...fields }: WatchResponse): Record<string, unknown> {
+  const set = Object.entries<unknown>(fields).filter(
+    ([, value]) => value !== false && value !== 0n && value !== '',
+  );
+  const plain = set.map(([name, value]): [string, unknown] => [
+    name,
+    typeof value === 'bigint' ? Number(value) : value,
+  ]);
+  return {
+    revision: Number(header?.revision),
+    ...Object.fromEntries(plain),
+    ...(events.length === 0 ? {} : { events: events.map(describeEvent) }),
+  };
+}
