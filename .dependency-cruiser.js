@@ -72,7 +72,11 @@ const layers = {
 const deterministic = '^src/(runtime|replicated-log|storage|state|engines|replica|api|client|check|sim)/';
 
 /** Files in these folders that connect the code to gRPC, to Node.js or to generated messages. */
-const adapters = ['/(service|[a-z-]+-service)\\.ts$', '^src/client/clerk\\.ts$', '^src/api/access/'];
+const adapters = [
+  '/(service|[a-z-]+-service)\\.ts$',
+  '^src/client/clerk\\.ts$',
+  '^src/api/(access/|kv/pipeline-wire)',
+];
 const codecs = ['/wire\\.ts$', '/[a-z]+-wire\\.ts$', '^src/state/codec/', '^src/api/'];
 
 /** Programs and workers, which nothing imports. */

@@ -29,7 +29,7 @@ import {
   type RunningReplica,
 } from './services/client-services.js';
 import { publishHealth } from './services/health.js';
-import { inspectService } from './services/inspect.js';
+import { inspectService } from './inspect.js';
 import { openTls, type ReplicaTls, type TlsOptions } from './tls.js';
 
 const peerServices = ['synod.backup.v1.BackupService', inspectService];

@@ -33,7 +33,7 @@ import {
   type RunningReplica,
 } from './services/client-services.js';
 import { publishHealth } from './services/health.js';
-import { inspectService } from './services/inspect.js';
+import { inspectService } from './inspect.js';
 import type { PageSetting } from './services/page.js';
 import { servePeer } from './services/peer.js';
 import { openJoinedStorage, openStorage, type JoinedStorage, type ReplicaStorage } from './storage.js';

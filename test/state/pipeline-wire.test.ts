@@ -18,7 +18,7 @@ import {
 import { operationProblem } from '../../src/state/validate.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { toRpcStatus } from '../../src/rpc/status.js';
-import { pipelineMethod as serverMethod } from '../../src/server/services/pipeline-wire.js';
+import { pipelineMethod as serverMethod } from '../../src/api/kv/pipeline-wire.js';
 
 const text = fc.oneof(fc.string({ unit: 'grapheme' }), fc.string({ minLength: 100, maxLength: 300 }));
 const number = fc.oneof(fc.nat(300), fc.maxSafeNat());

@@ -21,7 +21,7 @@ import { parseTraceparent, traceparentKey } from '../../rpc/traceparent.js';
 import type { Logger } from '../../runtime/logger.js';
 import { version } from '../defaults.js';
 import type { ExecuteFor } from '../services/execute.js';
-import { pipelineMethod } from '../services/pipeline-wire.js';
+import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 import { operationNames } from './call-counters.js';
 import { TracedSignal, type CommandTimes, type Interval } from './log-times.js';
 import { exportingProvider } from './trace-export.js';

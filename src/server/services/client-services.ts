@@ -14,7 +14,7 @@ import { etcdServices, serveEtcd } from './etcd.js';
 import { etcdOperatorServices, serveEtcdOperations } from './etcd-operations.js';
 import { checkOn, executeOn } from './execute.js';
 import { Health } from './health.js';
-import { inspectService } from './inspect.js';
+import { inspectService } from '../inspect.js';
 import { keyValueService, serveKeyValue } from './kv.js';
 import { serveMembers } from './members.js';
 import { serveStatusAndPage, type PageSetting } from './page.js';

@@ -11,7 +11,7 @@ import type { Server } from '../../rpc/server.js';
 import { peerAddressBeside } from '../addresses.js';
 import { version } from '../defaults.js';
 import type { CallCounters } from '../monitoring/call-counters.js';
-import { serveInspect, statusToWire } from './inspect.js';
+import { serveInspect, statusToWire } from '../inspect.js';
 
 /** What the page of a replica needs beyond the server for clients. */
 export interface PageSetting {

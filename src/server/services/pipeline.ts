@@ -4,7 +4,7 @@ import { serveStream, type HandlerHooks } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
 import type { KeyValueRequest } from '../../state/codec/wire.js';
 import type { ExecuteFor } from './execute.js';
-import { pipelineMethod } from './pipeline-wire.js';
+import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 
 export interface PipelineHooks extends HandlerHooks {
   readonly operations?: OperationObserver;

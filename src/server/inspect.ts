@@ -6,12 +6,12 @@ import {
   type Peer as PeerMessage,
   type View as ViewMessage,
   type Voters as VotersMessage,
-} from '../../../gen/synod/inspect/v1/inspect.js';
-import { formatBallot } from '../../replicated-log/ballot.js';
-import type { LeaderStatus } from '../../replica/engine.js';
-import type { PeerStatus, ReplicaStatus, ViewStatus, VotersStatus } from '../../replica/status.js';
-import { serveUnary } from '../../rpc/handlers.js';
-import type { Server } from '../../rpc/server.js';
+} from '../../gen/synod/inspect/v1/inspect.js';
+import { formatBallot } from '../replicated-log/ballot.js';
+import type { LeaderStatus } from '../replica/engine.js';
+import type { PeerStatus, ReplicaStatus, ViewStatus, VotersStatus } from '../replica/status.js';
+import { serveUnary } from '../rpc/handlers.js';
+import type { Server } from '../rpc/server.js';
 
 export const inspectService = 'synod.inspect.v1.InspectService';
 
