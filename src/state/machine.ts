@@ -154,6 +154,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#store;
   }
 
+  /** The versioned store; undefined before state version 4. A snapshot or a new state version can replace it. */
+  get versions(): VersionedStore | undefined {
+    return this.#store instanceof VersionedTexts ? this.#store.versions : undefined;
+  }
+
   /** The short history of a store that only `KVService` uses does not count: it is cheap to copy. */
   get historyBytes(): number {
     if (!(this.#store instanceof VersionedTexts)) return 0;
