@@ -2,7 +2,7 @@ import { Command, Option } from 'commander';
 import { version } from '../server/defaults.js';
 import type { ExitCode } from './errors.js';
 import { clientOptions } from './flags.js';
-import type { ClientFlags, GetFlags, PutFlags } from './kv/commands.js';
+import type { ClientFlags, GetFlags, PutFlags } from './client.js';
 import {
   changeOptions,
   parseMember,
@@ -13,8 +13,8 @@ import {
   type PolicyFlags,
   type ReplaceFlags,
   type SalvageFlags,
-} from './member/flags.js';
-import type { KeysFlags, ListFlags, WatchFlags } from './store/commands.js';
+} from './member/definition.js';
+import type { KeysFlags, ListFlags, WatchFlags } from './keys/commands.js';
 import {
   deleteOptions,
   keepAliveOptions,
@@ -24,23 +24,23 @@ import {
   parseLease,
   parseTtl,
   watchOptions,
-} from './store/flags.js';
-import type { KeepAliveFlags } from './store/lease.js';
-import type { LockFlags } from './store/lock.js';
+} from './keys/definition.js';
+import type { KeepAliveFlags } from './keys/lease.js';
+import type { LockFlags } from './keys/lock.js';
 import type { Terminal } from './terminal.js';
 import type { StatusFlags } from './status/command.js';
-import { statusOptions } from './status/flags.js';
+import { statusOptions } from './status/definition.js';
 
 /** Imported on demand. */
 const commands = {
-  keyValue: () => import('./kv/commands.js'),
-  lease: () => import('./store/lease.js'),
-  lock: () => import('./store/lock.js'),
+  keyValue: () => import('./client.js'),
+  lease: () => import('./keys/lease.js'),
+  lock: () => import('./keys/lock.js'),
   member: () => import('./member/commands.js'),
   policy: () => import('./member/policy.js'),
   salvage: () => import('./member/salvage.js'),
   status: () => import('./status/command.js'),
-  store: () => import('./store/commands.js'),
+  store: () => import('./keys/commands.js'),
 } as const;
 
 export type SetExitCode = (exitCode: ExitCode) => void;

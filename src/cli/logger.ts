@@ -1,7 +1,7 @@
 import { pino } from 'pino';
 import type { LogFields, Logger } from '../runtime/logger.js';
 import { printable, shortened } from '../runtime/printable.js';
-import { EventLimit } from './event-limit.js';
+import { EventLimit } from '../runtime/event-limit.js';
 import { LogOutput, standardError, type WriteNow } from './log-output.js';
 import { logText } from './log-text.js';
 import { lineWidth } from './layout.js';

@@ -1,7 +1,7 @@
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { printable } from '../runtime/printable.js';
 import { toCommandFailure, type ExitCode } from './errors.js';
-import { hasJsonFlag, report } from './run-program.js';
+import { hasJsonFlag, report } from './parser.js';
 import type { ParentProcess, Terminal } from './terminal.js';
 import { ProgressLine } from './progress-line.js';
 import { wrap } from './layout.js';

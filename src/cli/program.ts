@@ -1,21 +1,21 @@
 import type { Command } from 'commander';
-import { checkOptions } from './check/flags.js';
+import { checkOptions } from './check/definition.js';
 import { addClientCommands, addCommand, newProgram, type SetExitCode } from './client-program.js';
 import type { CertsFlags } from './certs/command.js';
-import { certsOptions } from './certs/flags.js';
+import { certsOptions } from './certs/definition.js';
 import type { CheckFlags } from './check/plan.js';
 import type { DevFlags } from './dev/command.js';
-import { devOptions } from './dev/flags.js';
+import { devOptions } from './dev/definition.js';
 import { givenFlags } from './engine-flags.js';
 import { clientOptions, jsonOption } from './flags.js';
-import type { ClientFlags } from './kv/commands.js';
+import type { ClientFlags } from './client.js';
 import type { ServeFlags } from './serve/command.js';
 import { serveOptions, viewdOptions } from './serve/flags.js';
 import type { ViewdFlags } from './serve/viewd.js';
-import { simOptions } from './sim/flags.js';
+import { simOptions } from './sim/definition.js';
 import type { SimFlags } from './sim/plan.js';
 import type { RestoreFlags, SaveFlags } from './snapshot/commands.js';
-import { restoreOptions, saveOptions } from './snapshot/flags.js';
+import { restoreOptions, saveOptions } from './snapshot/definition.js';
 import type { Terminal } from './terminal.js';
 
 /** Imported on demand, so that a client command does not load the code of servers and simulations. */

@@ -1,6 +1,6 @@
 import { exitCodes, type ExitCode } from './errors.js';
 import { synodProgram } from './program.js';
-import { runProgram } from './run-program.js';
+import { runProgram } from './parser.js';
 import type { Terminal } from './terminal.js';
 
 /** Runs a command line of `synod` and returns its exit code. Never rejects. */

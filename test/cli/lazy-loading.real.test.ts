@@ -33,7 +33,7 @@ describe('Lazy loading of commands', () => {
     expect(serverFiles(files)).to.deep.equal([]);
   });
 
-  for (const command of ['kv/commands', 'status/command']) {
+  for (const command of ['keys/commands', 'status/command']) {
     it(`runs a client command without code of servers and simulations: ${command}`, () => {
       const files = staticImportsOf(`cli/${command}.js`);
       expect(files).to.include('rpc/channel.js');

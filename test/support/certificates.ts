@@ -3,7 +3,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { issueCertificate, type CertificateContent, type Issuer } from '../../src/cli/certs/certificate.js';
+import { issueCertificate, type CertificateContent, type Issuer } from '../../src/tls/certificate.js';
 import type { CredentialPaths } from '../../src/tls/credentials.js';
 import { peerRole } from '../../src/tls/peer-role.js';
 

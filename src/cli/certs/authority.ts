@@ -18,7 +18,7 @@ import {
   type IssuedCertificate,
   type Issuer,
   type SubjectName,
-} from './certificate.js';
+} from '../../tls/certificate.js';
 
 const dayMs = 86_400_000;
 /** Machines whose clock is slow accept a new certificate too. */

@@ -5,7 +5,7 @@ import { ClerkError } from '../../client/errors.js';
 import { clientCredentials } from '../credentials.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { formatDuration } from '../format.js';
-import { clerkFailure } from '../kv/failure.js';
+import { clerkFailure } from '../keys/failure.js';
 import { pinoLogger } from '../logger.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { checkInThread } from './checker-thread.js';

@@ -5,7 +5,7 @@ import { keyCountLimit } from '../../check/load/workload.js';
 import type { ClerkTarget } from '../../client/clerk.js';
 import { CommandFailure } from '../errors.js';
 import { describeSystemError, formatDuration } from '../format.js';
-import type { ClientFlags } from '../kv/commands.js';
+import type { ClientFlags } from '../client.js';
 
 export interface CheckFlags extends ClientFlags {
   readonly clients: number;

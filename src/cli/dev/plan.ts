@@ -7,7 +7,7 @@ import { defaultPort, defaultReplicaCount, loopbackAddresses, viewServiceAddress
 import type { LogLevel } from '../logger.js';
 import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 import { replicaDirectory } from './directory.js';
-import { defaultDirectory } from './flags.js';
+import { defaultDirectory } from './definition.js';
 import { faultToleranceText, nextSteps } from './messages.js';
 import { spareDirectory } from './spares.js';
 import type { DevTls } from './tls.js';

@@ -6,7 +6,7 @@ import { openClientChannel } from '../../rpc/client-channel.js';
 import { clientCredentials } from '../credentials.js';
 import { CommandFailure } from '../errors.js';
 import { describeCallError } from '../../rpc/describe-error.js';
-import type { ClientFlags } from '../kv/commands.js';
+import type { ClientFlags } from '../client.js';
 import { fetchAll, noReplicaReachable } from '../status/command.js';
 import type { Terminal } from '../terminal.js';
 import { majorityOf, membersIn, type MembersReport } from './members.js';

@@ -6,7 +6,7 @@ import { realClock } from '../../nodejs/clock.js';
 import { CallError } from '../../rpc/call-error.js';
 import { CommandFailure } from '../errors.js';
 import type { Terminal } from '../terminal.js';
-import type { ChangeFlags } from './flags.js';
+import type { ChangeFlags } from './definition.js';
 import type { MembersReport } from './members.js';
 import { callAnyReplica, fetchMembers, noMajority, refusedByCluster } from './calls.js';
 

@@ -1,9 +1,9 @@
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
-import type { ClientFlags } from '../kv/commands.js';
+import type { ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { changeMembers, type ChangeStep, type Goal } from './change.js';
 import { fetchMembers } from './calls.js';
-import type { ChangeFlags, ReplaceFlags } from './flags.js';
+import type { ChangeFlags, ReplaceFlags } from './definition.js';
 import { membersText } from './list.js';
 import { namesOf, toleranceText, type MemberReport, type MembersReport } from './members.js';
 

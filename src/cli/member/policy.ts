@@ -3,7 +3,7 @@ import { CallError } from '../../rpc/call-error.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { callAnyReplica, fetchMembers, noMajority, refusedByCluster } from './calls.js';
-import type { PolicyFlags } from './flags.js';
+import type { PolicyFlags } from './definition.js';
 import { policyText } from './members.js';
 
 /** Prints when the cluster replaces a voter by itself, after changing it if asked to. @throws CommandFailure */

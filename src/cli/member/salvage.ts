@@ -5,7 +5,7 @@ import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { progressOf, requireDirectory, requireNewFile } from '../snapshot/commands.js';
 import { interruptedSave, restoreFailure } from '../snapshot/failure.js';
 import { printJson, type Terminal } from '../terminal.js';
-import type { SalvageFlags } from './flags.js';
+import type { SalvageFlags } from './definition.js';
 import { namesOf } from './members.js';
 
 /** Saves what is left of a cluster that has lost its majority. @throws CommandFailure */

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { addClientCommands, newProgram } from '../client-program.js';
 import { exitCodes, toCommandFailure, type ExitCode } from '../errors.js';
-import type { ClientFlags } from '../kv/commands.js';
-import { hasJsonFlag, report, runProgram } from '../run-program.js';
+import type { ClientFlags } from '../client.js';
+import { hasJsonFlag, report, runProgram } from '../parser.js';
 import type { Terminal } from '../terminal.js';
 import { splitWords } from './words.js';
 

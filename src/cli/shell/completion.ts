@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { printable } from '../../runtime/printable.js';
-import { call, type ClientFlags } from '../kv/commands.js';
+import { call, type ClientFlags } from '../client.js';
 import type { Terminal } from '../terminal.js';
 import { splitWords } from './words.js';
 

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { createInterface } from 'node:readline';
 import { exitCodes, type ExitCode } from '../errors.js';
-import type { ClientFlags } from '../kv/commands.js';
+import type { ClientFlags } from '../client.js';
 import type { Terminal } from '../terminal.js';
 import { ShellCommands } from './commands.js';
 import { completions } from './completion.js';

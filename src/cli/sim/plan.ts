@@ -4,7 +4,7 @@ import { drawPlan } from '../../sim/plan.js';
 import { simulatedEngines } from '../../sim/seed-result.js';
 import { requireWritable } from '../check/plan.js';
 import { CommandFailure } from '../errors.js';
-import { allEngines, highestSeed } from './flags.js';
+import { allEngines, highestSeed } from './definition.js';
 import type { SeedRequest } from './request.js';
 
 export interface SimFlags {

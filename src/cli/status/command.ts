@@ -2,7 +2,7 @@ import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { printable } from '../../runtime/printable.js';
 import { clientCredentials } from '../credentials.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
-import type { ClientFlags } from '../kv/commands.js';
+import type { ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { StatusClient } from '../../status/client.js';
 import type { EndpointStatus, UnreachableStatus } from '../../status/report.js';

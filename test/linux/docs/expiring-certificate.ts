@@ -1,6 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { issueCertificate } from '../../../src/cli/certs/certificate.js';
+import { issueCertificate } from '../../../src/tls/certificate.js';
 
 /** Installs a certificate for db1.example.com that ends in a few seconds. A replica would not load one that has ended. */
 const { certificate, key } = issueCertificate(

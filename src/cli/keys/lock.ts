@@ -4,7 +4,7 @@ import { isatty } from 'node:tty';
 import type { Lock } from '../../client/lock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
-import { call, type ClientFlags } from '../kv/commands.js';
+import { call, type ClientFlags } from '../client.js';
 import type { Terminal } from '../terminal.js';
 
 export interface LockFlags extends ClientFlags {

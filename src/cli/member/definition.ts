@@ -8,7 +8,7 @@ import {
   withUsageError,
 } from '../flags.js';
 import { parseDuration } from '../format.js';
-import type { ClientFlags } from '../kv/commands.js';
+import type { ClientFlags } from '../client.js';
 
 export interface ChangeFlags extends ClientFlags {
   /** Whether to wait for a learner that has not caught up yet. */

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { freePorts } from '../support/free-ports.js';
-import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
-import { longTtlSeconds, untilRenewalExtends, withRenewals } from '../support/renewals.js';
-import { runClient } from '../support/run-client.js';
-import { FakeTerminal, nothingPrinted } from './fake-terminal.js';
-import { documentedFields } from './interface-page.js';
+import { freePorts } from '../../support/free-ports.js';
+import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { longTtlSeconds, untilRenewalExtends, withRenewals } from '../../support/renewals.js';
+import { runClient } from '../../support/run-client.js';
+import { FakeTerminal, nothingPrinted } from '../fake-terminal.js';
+import { documentedFields } from '../interface-page.js';
 
 describe('The commands for leases', () => {
   let cluster: LocalCluster;

@@ -1,12 +1,12 @@
-import { Clerk, type ClerkTarget } from '../../client/clerk.js';
-import { ClerkError } from '../../client/errors.js';
-import type { CallLimits } from '../../client/retry-loop.js';
-import { receiveLimitBytes } from '../../rpc/channel.js';
-import { clientCredentials, type CredentialFlags } from '../credentials.js';
-import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
-import { pinoLogger, type LogLevel } from '../logger.js';
-import { printJson, whenAborted, type Terminal } from '../terminal.js';
-import { clerkFailure } from './failure.js';
+import { Clerk, type ClerkTarget } from '../client/clerk.js';
+import { ClerkError } from '../client/errors.js';
+import type { CallLimits } from '../client/retry-loop.js';
+import { receiveLimitBytes } from '../rpc/channel.js';
+import { clientCredentials, type CredentialFlags } from './credentials.js';
+import { CommandFailure, exitCodes, type ExitCode } from './errors.js';
+import { pinoLogger, type LogLevel } from './logger.js';
+import { printJson, whenAborted, type Terminal } from './terminal.js';
+import { clerkFailure } from './keys/failure.js';
 
 /** Flags of every command that connects to a cluster. */
 export interface ClientFlags extends CredentialFlags {

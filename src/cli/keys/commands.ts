@@ -5,7 +5,7 @@ import { receiveLimitBytes } from '../../rpc/channel.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { printable } from '../../runtime/printable.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
-import { call, type ClientFlags } from '../kv/commands.js';
+import { call, type ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
 
 export interface KeysFlags extends ClientFlags {

@@ -2,13 +2,13 @@ import { expect } from 'chai';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { killCommands, runCommand, RunningCommand } from '../processes/command.js';
-import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
-import { hangLimitFlags } from '../support/run-client.js';
-import { hangLimitMs } from '../support/run-settings.js';
-import { until } from '../support/until.js';
-import { FakeTerminal, runCommandLine } from './fake-terminal.js';
-import { documentedFields } from './interface-page.js';
+import { killCommands, runCommand, RunningCommand } from '../../processes/command.js';
+import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { hangLimitFlags } from '../../support/run-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
+import { FakeTerminal, runCommandLine } from '../fake-terminal.js';
+import { documentedFields } from '../interface-page.js';
 
 describe('The commands of the versioned store', () => {
   let cluster: LocalCluster;

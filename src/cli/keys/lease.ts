@@ -2,7 +2,7 @@ import { renewedMs } from '../../client/lease.js';
 import { realClock } from '../../nodejs/clock.js';
 import { printable } from '../../runtime/printable.js';
 import { exitCodes, type ExitCode } from '../errors.js';
-import { call, type ClientFlags } from '../kv/commands.js';
+import { call, type ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
 
 export interface KeepAliveFlags extends ClientFlags {
