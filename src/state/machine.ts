@@ -37,8 +37,8 @@ import { RecentRequests } from './recent-requests.js';
 import { Sessions } from './sessions.js';
 import { StateBuilder } from './snapshot/builder.js';
 import { createSnapshot } from './snapshot/writer.js';
-import { Store } from './store.js';
-import { versionedStoreOf } from './upgrade.js';
+import { Store } from './legacy/store.js';
+import { versionedStoreOf } from './legacy/upgrade.js';
 import { VersionedTexts } from './versioned-texts.js';
 import {
   bytesWriteOf,

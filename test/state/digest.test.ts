@@ -6,7 +6,7 @@ import { appendText, hashText, sliceEnd } from '../../src/state/hashed-text.js';
 import { RecentRequests } from '../../src/state/recent-requests.js';
 import { defaultSessionParameters, valueLimitBytes, versionedStoreSince } from '../../src/state/limits.js';
 import type { Command } from '../../src/state/operation.js';
-import { entryHash, Store } from '../../src/state/store.js';
+import { entryHash, Store } from '../../src/state/legacy/store.js';
 import { foundedBy } from '../../src/replicated-log/membership.js';
 import { logsWithDuplicates, session, writeCommand } from '../support/commands.js';
 import {

@@ -1,5 +1,5 @@
 import { clientId, type Result, type WriteOperation } from '../../src/state/operation.js';
-import { Store } from '../../src/state/store.js';
+import { Store } from '../../src/state/legacy/store.js';
 import type { KeyValueRequest } from '../../src/state/codec/wire.js';
 import { serveKeyValue } from '../../src/server/services/kv.js';
 import { withDecodedArguments } from './received-request.js';

@@ -9,7 +9,7 @@ import { Hasher } from '../../runtime/hash.js';
 import { describeSessionParameters, stateVersions, type SessionParameters } from '../limits.js';
 import { RecentRequests } from '../recent-requests.js';
 import { Sessions } from '../sessions.js';
-import { StoreBuilder as TextStoreBuilder, type Store } from '../store.js';
+import { StoreBuilder as TextStoreBuilder, type Store } from '../legacy/store.js';
 import { VersionedTexts } from '../versioned-texts.js';
 import {
   chunkLimitBytes,
@@ -19,7 +19,7 @@ import {
   type SnapshotHeader,
 } from './format.js';
 import { SnapshotReader } from './reader.js';
-import { digestOfThree, hasVersionsOfThree, textsOfThree } from './version-three.js';
+import { digestOfThree, hasVersionsOfThree, textsOfThree } from '../legacy/version-three.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 import { snapshotChecksum, toHex } from './writer.js';
 

@@ -7,7 +7,7 @@ import type { WriteResult } from '../operation.js';
 import type { RequestsView } from '../recent-requests.js';
 import type { RecordedReply } from '../session-entry.js';
 import type { SessionsView } from '../sessions.js';
-import type { EntriesView } from '../store.js';
+import type { EntriesView } from '../legacy/store.js';
 import {
   chunkLimitBytes,
   type ChunkContent,

@@ -6,7 +6,7 @@ import type { Membership } from '../../replicated-log/membership.js';
 import type { Hash64 } from '../../runtime/hash.js';
 import { membershipSince, versionedStoreSince, type SessionParameters } from '../limits.js';
 import type { ClientId, WriteResult } from '../operation.js';
-import type { HashedEntry } from '../store.js';
+import type { HashedEntry } from '../legacy/store.js';
 
 /** The format of a state version. Earlier software can load the snapshots of the state versions that it applies. */
 export function formatVersionOf(stateVersion: number): number {

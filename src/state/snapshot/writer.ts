@@ -10,7 +10,7 @@ import type { SessionParameters } from '../limits.js';
 import { SessionEntry } from '../session-entry.js';
 import type { RestoredSession } from '../sessions.js';
 import { RecentRequests, type RecordedRequest } from '../recent-requests.js';
-import { entryHash } from '../store.js';
+import { entryHash } from '../legacy/store.js';
 import { contentChunks, type StateContent } from './chunks.js';
 import {
   formatVersionOf,

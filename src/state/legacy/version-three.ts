@@ -1,7 +1,7 @@
 import { digestOf, type DigestedState } from '../digest.js';
-import { Store } from '../store.js';
+import { Store } from './store.js';
 import type { VersionedTexts } from '../versioned-texts.js';
-import { InvalidSnapshot, type SnapshotHeader } from './format.js';
+import { InvalidSnapshot, type SnapshotHeader } from '../snapshot/format.js';
 
 /**
  * The first software with state version 3 kept versions of its keys, and wrote snapshots in format 2. Its clients had only KVService,

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { valueLimitBytes } from '../../src/state/limits.js';
-import { Store } from '../../src/state/store.js';
-import { chainedHash } from '../support/reference-fnv.js';
+import { valueLimitBytes } from '../../../src/state/limits.js';
+import { Store } from '../../../src/state/legacy/store.js';
+import { chainedHash } from '../../support/reference-fnv.js';
 
 const read = (store: Store, key: string) => store.get({ kind: 'get', key });
 const found = (value: string) => ({ kind: 'get', value, found: true });

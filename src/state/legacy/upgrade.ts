@@ -1,11 +1,11 @@
-import type { HistoryLimits } from './mvcc/history.js';
-import { Leases } from './mvcc/leases.js';
-import { StoreBuilder } from './mvcc/restore.js';
-import { compareKeys } from './mvcc/store.js';
-import { versionOf } from './mvcc/version.js';
+import type { HistoryLimits } from '../mvcc/history.js';
+import { Leases } from '../mvcc/leases.js';
+import { StoreBuilder } from '../mvcc/restore.js';
+import { compareKeys } from '../mvcc/store.js';
+import { versionOf } from '../mvcc/version.js';
 import type { Store } from './store.js';
-import { VersionedTexts } from './versioned-texts.js';
-import { utf8Of } from './codec/write-decoder.js';
+import { VersionedTexts } from '../versioned-texts.js';
+import { utf8Of } from '../codec/write-decoder.js';
 
 /** The entries come from revision 1. Revision 2 is the upgrade, which changes nothing. There is no earlier history. */
 const upgradeRevision = 2;

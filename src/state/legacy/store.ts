@@ -1,10 +1,10 @@
 import type sortedBTree from 'sorted-btree';
 import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js';
-import { Hasher, HashSum, type Hash64 } from '../runtime/hash.js';
-import { chainHash } from './fnv.js';
-import { appendText, emptyText, hashText, type HashedText } from './hashed-text.js';
-import { valueLimitBytes } from './limits.js';
-import type { GetOperation, Result, WriteOperation, WriteResult } from './operation.js';
+import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
+import { chainHash } from '../fnv.js';
+import { appendText, emptyText, hashText, type HashedText } from '../hashed-text.js';
+import { valueLimitBytes } from '../limits.js';
+import type { GetOperation, Result, WriteOperation, WriteResult } from '../operation.js';
 
 /** The length separates the key from the value in the hash. */
 const keyHash = (key: string): Hash64 => new Hasher().text(key).number(key.length);
