@@ -4,6 +4,9 @@ import type { TruncationWatermark } from './truncation-watermarks.js';
 /** Messages with another version are refused. */
 export const protocolVersion = 1;
 
+/** A process hosts one replication group, and all releases send this id for it. Messages with another id are refused. */
+export const groupId = 0;
+
 /** Header of every message between replicas, requests and replies alike. */
 export interface Header {
   readonly protocolVersion: number;

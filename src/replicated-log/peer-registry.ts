@@ -1,7 +1,7 @@
 import type { Clock } from '../runtime/clock.js';
 import { Listeners } from '../runtime/events.js';
 import { AddressBook, type AddressSource } from './address-book.js';
-import { protocolVersion, type Envelope, type Header } from './header.js';
+import { groupId, protocolVersion, type Envelope, type Header } from './header.js';
 import type { Incarnation, ReplicaId, Slot } from './ids.js';
 import { limits } from './limits.js';
 import { isFarAhead, mergeLogPosition, unknownLogPosition, type LogPosition } from './log-position.js';
@@ -290,7 +290,7 @@ export class PeerRegistry {
       header: {
         protocolVersion,
         clusterId: this.clusterId,
-        groupId: 0,
+        groupId,
         configEpoch: this.epochs.current.number,
         from: this.me,
         to,
@@ -454,6 +454,13 @@ export class PeerRegistry {
       throw this.refuse(
         'wrong-cluster',
         `replica ${from} is of cluster ${header.clusterId}; replica ${this.me} is of cluster ${this.clusterId}`,
+        from,
+      );
+    }
+    if (header.groupId !== groupId) {
+      throw this.refuse(
+        'wrong-cluster',
+        `replica ${from} belongs to group ${header.groupId}; replica ${this.me} hosts only group ${groupId}`,
         from,
       );
     }

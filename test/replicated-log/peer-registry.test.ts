@@ -61,6 +61,12 @@ describe('PeerRegistry', () => {
     expect(message).to.include('another').and.to.include(clusterId);
   });
 
+  it('refuses another group, and accepts group 0, which all releases send', () => {
+    const overWire = (groupId: number) => headerFromWire(headerToWire(headerOf({ groupId })));
+    expect(refused(overWire(7), 'wrong-cluster').message).to.include('group 7');
+    expect(() => registry.acceptHeader(overWire(0))).to.not.throw();
+  });
+
   it('refuses a message for another replica', () => {
     const { message } = refused(headerOf({ to: three }), 'wrong-receiver');
     expect(message).to.include('replica 3').and.to.include('replica 1');
@@ -95,6 +101,7 @@ describe('PeerRegistry', () => {
     const watermarks = [watermarkOf(1, 50), watermarkOf(2, 50), watermarkOf(3, 50)];
     for (const changes of [
       { clusterId: 'another' },
+      { groupId: 7 },
       { to: three },
       { from: replicaId(9) },
       { protocolVersion: 2 },

@@ -1,5 +1,5 @@
 import { describeSessionParameters, type SessionParameters } from '../../state/limits.js';
-import type { Envelope } from '../../replicated-log/header.js';
+import { groupId, type Envelope } from '../../replicated-log/header.js';
 import type { Incarnation, ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { LogPosition } from '../../replicated-log/log-position.js';
 import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
@@ -197,7 +197,8 @@ export class HelloProtocol {
     if (problem !== undefined && isOtherCluster) {
       throw registry.refuse('wrong-cluster', problem, header.from);
     }
-    if (problem === undefined && !isOtherCluster) this.#acceptLaterMember({ header, body });
+    if (problem === undefined && !isOtherCluster && header.groupId === groupId)
+      this.#acceptLaterMember({ header, body });
     registry.completeHandshake(header, problem, isAnswer);
     registry.suggestAddresses('hello', body.reachedMembers);
     if (body.clientAddress !== undefined) registry.clientAddresses.set(header.from, body.clientAddress);
