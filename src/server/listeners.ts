@@ -1,22 +1,30 @@
 import { formatAddress, isWildcard, parseAddress, type Address } from '../rpc/address.js';
 import { peerAddressBeside, peerAddressOf } from './addresses.js';
-import { OptionsError } from './members.js';
-import type { PeerTls, ServerTls } from './tls.js';
+import { OptionsError, type Given } from './members.js';
+import type { NodeOptions } from './options.js';
 
-/** The addresses on which a replica listens. */
+/** The addresses on which a process listens. One of the two is undefined if clients and peers use a single listener. */
 export interface ListenerPlan {
-  /** Undefined if clients have no listener of their own. */
   readonly clients: Address | undefined;
-  readonly peers: Address;
-  /** Whether the listener for peers also serves clients. */
-  readonly isShared: boolean;
+  readonly peers: Address | undefined;
+  /** The listener that serves both clients and peers, if any. */
+  readonly shared: 'clients' | 'peers' | undefined;
 }
 
-interface Protection {
-  readonly tls?: ServerTls | undefined;
-  readonly peerTls?: PeerTls | undefined;
-  readonly access?: string | undefined;
+/** The addresses at which clients and peers connect. They are equal if there is a single listener. */
+export interface ListenAddresses {
+  readonly listen: string;
+  readonly peerListen: string;
 }
+
+export function listenAddresses({ clients, peers }: Omit<ListenerPlan, 'shared'>): ListenAddresses {
+  const [listen = '', peerListen = listen] = [clients, peers]
+    .filter((one) => one !== undefined)
+    .map(formatAddress);
+  return { listen, peerListen };
+}
+
+type Protection = Given<Pick<NodeOptions, 'tls' | 'peerTls' | 'access'>>;
 
 /** Whether clients and peers have different rights or credentials, so that they must never share a listener. */
 export const isProtected = ({ tls, peerTls, access }: Protection): boolean =>
@@ -35,25 +43,17 @@ export function planListeners(
   const { listen, fallback, peers } = addresses;
   const mayShare = !isProtected(protection);
   if (listen === undefined) {
-    if (mayShare || fallback !== undefined) return { clients: fallback, peers, isShared: mayShare };
+    if (mayShare || fallback !== undefined)
+      return { clients: fallback, peers, shared: mayShare ? 'peers' : undefined };
     throw new OptionsError(
       `no address for clients can be derived from the peer address ${formatAddress(peers)}; set one with --listen`,
     );
   }
-  if (!covers(listen, peers)) return { clients: listen, peers, isShared: false };
-  if (mayShare) return { clients: undefined, peers: listen, isShared: true };
+  if (!covers(listen, peers)) return { clients: listen, peers, shared: undefined };
+  if (mayShare) return { clients: undefined, peers: listen, shared: 'peers' };
   throw new OptionsError(
     `with TLS or an access file, clients cannot share the peer address ${formatAddress(peers)}; set another address with --listen`,
   );
-}
-
-/** The addresses on which a primary/backup server listens. */
-export interface PrimaryBackupListeners {
-  readonly listen: string;
-  /** Equal to `listen` if the other servers have no listener of their own. */
-  readonly peerListen: string;
-  /** Whether the listener for clients also serves the other servers. */
-  readonly isShared: boolean;
 }
 
 /**
@@ -67,12 +67,14 @@ export function planPrimaryBackupListeners(
     readonly peerListen?: string | undefined;
   },
   protection: Protection,
-): PrimaryBackupListeners {
+): ListenerPlan {
   const { address, listen = address, peerListen } = given;
-  const isOwn = listen === address || covers(parseAddress(listen), parseAddress(address));
+  const clients = parseAddress(listen);
+  const isOwn = listen === address || covers(clients, parseAddress(address));
   if (isProtected(protection) || !isOwn || (peerListen !== undefined && peerListen !== listen))
-    return { listen, peerListen: peerListen ?? peerAddressOf(listen), isShared: false };
-  return { listen, peerListen: peerListen ?? peerAddressBeside(listen) ?? listen, isShared: true };
+    return { clients, peers: parseAddress(peerListen ?? peerAddressOf(listen)), shared: undefined };
+  const beside = peerListen === undefined ? peerAddressBeside(listen) : undefined;
+  return { clients, peers: beside === undefined ? undefined : parseAddress(beside), shared: 'clients' };
 }
 
 /** Whether a listener on `listen` receives the connections to `address`. */

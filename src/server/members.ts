@@ -12,6 +12,11 @@ export interface MemberOption {
   readonly address: string;
 }
 
+/** Lets a caller pass `undefined` for an option that it does not set. */
+export type Given<Options> = {
+  [Name in keyof Options]: undefined extends Options[Name] ? Options[Name] | undefined : Options[Name];
+};
+
 /** Invalid options. The message names the value, the limit and the remedy. */
 export class OptionsError extends Error {
   readonly code = 'SYNOD_INVALID_OPTIONS';

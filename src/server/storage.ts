@@ -13,25 +13,27 @@ import type { StorageFailure } from '../storage/errors.js';
 import { derivedClusterId } from './cluster-id.js';
 import { defaultEngine } from './defaults.js';
 
-interface DirectoryAccess {
+export interface DirectoryOptions {
   /** Default: in memory. */
-  readonly dataDirectory?: string;
-  /** For tests: size of a log segment; default 4 MiB. */
-  readonly segmentBytes?: number;
-  /** For tests: intercepts disk access. */
-  readonly wrapDisk?: (disk: Disk) => Disk;
-  /** For tests: called at named points. */
+  readonly dataDirectory?: string | undefined;
+  readonly segmentBytes?: number | undefined;
+  readonly wrapDisk?: ((disk: Disk) => Disk) | undefined;
+}
+
+interface DirectoryAccess extends DirectoryOptions {
+  /** Called at named points, for metrics and tests. */
   readonly trace?: (event: string) => void;
   readonly onDiskFailure: (error: StorageFailure) => void;
 }
 
-export interface StorageOptions extends DirectoryAccess {
+/** The identity of a cluster, as one of its initial members is given it. */
+export interface ClusterOptions {
   /** Default: the id in the data directory; for a new directory, derived from engine, members and session parameters. */
-  readonly clusterId?: string;
-  readonly sessionParameters?: SessionParameters;
+  readonly clusterId?: string | undefined;
+  readonly sessionParameters?: SessionParameters | undefined;
   readonly me: ReplicaId;
   /** Default: the engine of an existing data directory, else `defaultEngine`. */
-  readonly engine?: string;
+  readonly engine?: string | undefined;
   readonly members: readonly Member[];
 }
 
@@ -58,7 +60,7 @@ export interface ReplicaStorage {
  * Locks and opens the data directory. Without a directory, generates an incarnation for a replica in memory.
  * @throws DirectoryMismatch, DirectoryInUse, UnusableDirectory, StorageDamage
  */
-export async function openStorage(options: StorageOptions): Promise<ReplicaStorage> {
+export async function openStorage(options: ClusterOptions & DirectoryAccess): Promise<ReplicaStorage> {
   const { me, members, clusterId } = options;
   const sessionParameters = options.sessionParameters ?? defaultSessionParameters;
   const identity = { me, members, sessionParameters };

@@ -11,6 +11,7 @@ import { HandshakeLog } from '../tls/handshake-log.js';
 import type { ListenerTls } from '../tls/listener.js';
 import { peerRole, peerRoleOf } from '../tls/peer-role.js';
 import { certificateOf } from '../tls/verification.js';
+import type { Given } from './members.js';
 
 /** PEM files of a server. Changed files apply to new connections within seconds. */
 export interface ServerTls {
@@ -78,7 +79,7 @@ export interface ReplicaTls {
 }
 
 /** @throws CredentialsError if a certificate for peers is unusable, or not for a replica */
-export async function openTls({ tls, peerTls }: TlsOptions, logger: Logger): Promise<ReplicaTls> {
+export async function openTls({ tls, peerTls }: Given<TlsOptions>, logger: Logger): Promise<ReplicaTls> {
   const clients = tls && clientListenerTls(tls, logger);
   if (peerTls === undefined)
     return { clients, peers: undefined, toPeers: undefined, toViewService: undefined };

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { formatAddress, parseAddress } from '../../src/rpc/address.js';
-import { planListeners, planPrimaryBackupListeners } from '../../src/server/listeners.js';
+import { listenAddresses, planListeners, planPrimaryBackupListeners } from '../../src/server/listeners.js';
 import { OptionsError } from '../../src/server/members.js';
 import { thrown } from '../support/rejection.js';
 
@@ -14,7 +14,11 @@ function plan({ peers, listen, fallback }: Given, protection: Parameters<typeof 
   const parse = (text: string | undefined) => (text === undefined ? undefined : parseAddress(text));
   const addresses = { peers: parseAddress(peers), listen: parse(listen), fallback: parse(fallback) };
   const planned = planListeners(addresses, protection);
-  return [planned.clients && formatAddress(planned.clients), formatAddress(planned.peers), planned.isShared];
+  return [
+    planned.clients && formatAddress(planned.clients),
+    planned.peers && formatAddress(planned.peers),
+    planned.shared === 'peers',
+  ];
 }
 
 const sameListener = [
@@ -64,8 +68,9 @@ describe('the listeners of a replica', () => {
 
 describe('the listeners of a primary/backup server', () => {
   const planOf = (...given: Parameters<typeof planPrimaryBackupListeners>) => {
-    const { listen, peerListen, isShared } = planPrimaryBackupListeners(...given);
-    return [listen, peerListen, isShared];
+    const planned = planPrimaryBackupListeners(...given);
+    const { listen, peerListen } = listenAddresses(planned);
+    return [listen, peerListen, planned.shared === 'clients'];
   };
 
   it('both serve other servers, unless another address is set', () => {

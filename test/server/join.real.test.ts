@@ -1,7 +1,8 @@
 import { expect } from 'chai';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { MembersReport } from '../../src/cli/member/members.js';
-import { Clerk, JoinError, startReplica, type RunningReplica } from '../../src/index.js';
+import { Clerk, JoinError, OptionsError, startReplica, type RunningReplica } from '../../src/index.js';
 import { DirectoryMismatch } from '../../src/replica/directory/identity.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
@@ -106,6 +107,16 @@ describe('A replica that joins a cluster', () => {
     expect(error.message).to.match(
       /^the data directory belongs to cluster \w+, and the members .* to cluster \w+\./,
     );
+  });
+
+  it('with an invalid option leaves neither a learner nor a directory behind', async () => {
+    const founders = await open(startLocalCluster(1));
+    const dataDirectory = join(directory.path, 'data');
+    const peerAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const starting = startReplica({ join: peersOf(founders), peerAddress, dataDirectory, logLimitSlots: 0 });
+    expect((await rejection(starting, OptionsError)).message).to.include('logLimitSlots');
+    expect(founders.replicas[0]?.status().peers.map(({ id }) => id)).to.deep.equal([1]);
+    expect(existsSync(dataDirectory)).to.equal(false);
   });
 
   it('reports that no member answers', async () => {

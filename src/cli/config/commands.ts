@@ -1,5 +1,6 @@
 import { openAccessFile } from '../../api/access/access-file.js';
 import { silentLogger } from '../../runtime/logger.js';
+import { listenAddresses } from '../../server/listeners.js';
 import { openTls } from '../../server/tls.js';
 import { givenFlags } from '../engine-flags.js';
 import { exitCodes, type ExitCode } from '../errors.js';
@@ -22,16 +23,15 @@ export async function checkConfigCommand(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const command = await withConfigFile(serveParser().parse(serveFlags, { from: 'user' }), file);
-  const flags = command.opts<ServeFlags>();
-  const { name, listeners } = serverOf(flags, givenFlags(command), terminal);
+  const { name, config } = serverOf(command.opts<ServeFlags>(), givenFlags(command), terminal);
   try {
-    const { clients } = await openTls(listeners, silentLogger);
+    const { clients } = await openTls(config, silentLogger);
     await clients?.files.refresh();
-    if (flags.access !== undefined) await openAccessFile(flags.access, silentLogger);
+    if (config.access !== undefined) await openAccessFile(config.access, silentLogger);
   } catch (error) {
     throw startFailure(error);
   }
-  const { listen, peerListen } = listeners;
+  const { listen, peerListen } = listenAddresses(config.listeners);
   if (json) printJson(terminal, { file, listen, peerListen });
   else terminal.out(`${file} is valid: ${name}, clients on ${listen}, peers on ${peerListen}\n`);
   return exitCodes.done;

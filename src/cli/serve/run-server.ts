@@ -9,14 +9,18 @@ export interface ServerDefinition {
   /** For error messages: `replica 1`. */
   readonly name: string;
   /** @param onFailure called when the server has stopped itself after an error */
-  readonly start: (onFailure: (error: unknown) => void) => Promise<RunningServer>;
-  /** Printed on standard error once the server listens. */
-  readonly startupNotice: string;
-  /** Printed on standard output once the server listens. */
-  readonly startupLine: (pid: number, address: string) => string;
+  readonly start: (onFailure: (error: unknown) => void) => Promise<StartedServer>;
 }
 
-export interface RunningServer {
+interface StartedServer {
+  readonly server: RunningServer;
+  /** Printed on standard error. */
+  readonly notice: string;
+  /** Printed on standard output, for programs. */
+  readonly line: string;
+}
+
+interface RunningServer {
   /** The listen address, for clients. */
   readonly address: string;
   /** The id of a replica. */
@@ -53,34 +57,28 @@ const notifyParent = async ({ parentProcess }: Terminal, message: ServerMessage)
 /** If stopped during the start, returns without cleanup: the process exits as after a kill. @throws CommandFailure */
 async function runUntilStopped(
   stopped: Promise<void>,
-  server: ServerDefinition,
+  { name, start }: ServerDefinition,
   terminal: Terminal,
 ): Promise<void> {
   let onFailure: (error: unknown) => void = () => undefined;
   const failure = new Promise<unknown>((resolve) => (onFailure = resolve));
-  const starting = server.start(onFailure).catch((error: unknown) => {
+  const starting = start(onFailure).catch((error: unknown) => {
     throw startFailure(error);
   });
   const started = await Promise.race([starting, stopped]);
   if (started === undefined) return;
-  announce(started, server, terminal);
-  await notifyParent(terminal, { kind: 'listening', address: started.address, id: started.id });
-  const error = await Promise.race([stopped, failure.then(stopFailure)]);
-  await Promise.race([started.close(), sleep(closeLimitMs)]);
-  if (error !== undefined) {
-    throw terminal.parentProcess === undefined ? withServerName(server.name, error) : error;
+  const { server, notice, line } = started;
+  // If `dev` has started the server, it prints its own messages.
+  if (terminal.parentProcess === undefined) {
+    terminal.note(notice);
+    terminal.out(line);
   }
-}
-
-/** Prints the startup messages, unless `dev` has started the server and prints its own. */
-function announce(
-  { address }: RunningServer,
-  { startupNotice, startupLine }: ServerDefinition,
-  terminal: Terminal,
-): void {
-  if (terminal.parentProcess !== undefined) return;
-  terminal.note(startupNotice);
-  terminal.out(startupLine(process.pid, address));
+  await notifyParent(terminal, { kind: 'listening', address: server.address, id: server.id });
+  const error = await Promise.race([stopped, failure.then(stopFailure)]);
+  await Promise.race([server.close(), sleep(closeLimitMs)]);
+  if (error !== undefined) {
+    throw terminal.parentProcess === undefined ? withServerName(name, error) : error;
+  }
 }
 
 const withServerName = (name: string, { details }: CommandFailure): CommandFailure =>

@@ -1,6 +1,8 @@
 import { isLoopback, parseAddress } from '../../rpc/address.js';
+import type { NodeConfig } from '../../server/config.js';
+import { listenAddresses } from '../../server/listeners.js';
+import { OptionsError } from '../../server/members.js';
 import type { PeerTls, ServerTls } from '../../server/tls.js';
-import { CommandFailure } from '../errors.js';
 import type { Terminal } from '../terminal.js';
 
 export interface ServerTlsFlags {
@@ -17,15 +19,15 @@ export interface PeerTlsFlags {
   readonly peerTlsCa?: string;
 }
 
-/** @throws CommandFailure if a file is missing */
+/** @throws OptionsError if a file is missing */
 export function serverTls({ tlsCert: cert, tlsKey: key, tlsCa: ca }: ServerTlsFlags): ServerTls | undefined {
   if (cert === undefined && key === undefined && ca === undefined) return undefined;
   if (cert === undefined || key === undefined)
-    throw wrongUsage('TLS for clients needs --tls-cert and --tls-key');
+    throw new OptionsError('TLS for clients needs --tls-cert and --tls-key');
   return { cert, key, ...(ca !== undefined && { ca }) };
 }
 
-/** @throws CommandFailure if a file is missing */
+/** @throws OptionsError if a file is missing */
 export function peerTls({
   peerTlsCert: cert,
   peerTlsKey: key,
@@ -33,7 +35,7 @@ export function peerTls({
 }: PeerTlsFlags): PeerTls | undefined {
   if (cert === undefined && key === undefined && ca === undefined) return undefined;
   if (cert !== undefined && key !== undefined && ca !== undefined) return { cert, key, ca };
-  throw wrongUsage('TLS among replicas needs --peer-tls-cert, --peer-tls-key and --peer-tls-ca');
+  throw new OptionsError('TLS among replicas needs --peer-tls-cert, --peer-tls-key and --peer-tls-ca');
 }
 
 /** A listener without TLS. */
@@ -43,9 +45,20 @@ export interface PlainListener {
   readonly remedy: string;
 }
 
+export function plainListeners(config: NodeConfig): PlainListener[] {
+  const { listen, peerListen } = listenAddresses(config.listeners);
+  const plain = [
+    ...(config.tls ? [] : [{ address: listen, remedy: clientTlsRemedy }]),
+    ...(config.peerTls
+      ? []
+      : [{ address: peerListen, remedy: '--peer-tls-cert, --peer-tls-key and --peer-tls-ca' }]),
+  ];
+  return listen === peerListen ? plain.slice(0, 1) : plain;
+}
+
 /**
  * Refuses to listen without TLS where other machines can connect. With `--insecure`, only warns.
- * @throws CommandFailure
+ * @throws OptionsError
  */
 export function checkExposure(
   listeners: readonly PlainListener[],
@@ -57,10 +70,8 @@ export function checkExposure(
     const problem = `${address} can be reached from other machines, and connections are not encrypted or authenticated`;
     if (insecure) terminal.note(`warning: ${problem}`);
     else
-      throw wrongUsage(
+      throw new OptionsError(
         `${problem}; set ${remedy} (synod certs issues certificates), or accept this with --insecure`,
       );
   }
 }
-
-const wrongUsage = (message: string): CommandFailure => new CommandFailure({ kind: 'usage', message });

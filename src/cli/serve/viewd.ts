@@ -24,18 +24,21 @@ export const viewdCommand = (flags: ViewdFlags, terminal: Terminal): Promise<Exi
         const tls = serverTls(flags);
         const plain = tls === undefined ? [{ address: flags.listen, remedy: clientTlsRemedy }] : [];
         checkExposure(plain, flags, terminal);
-        return startViewService({
+        const server = await startViewService({
           address: flags.listen,
           ...(tls && { tls }),
           pingIntervalMs: flags.pingInterval,
           deadPings: flags.deadPings,
           logger: pinoLogger(flags.logLevel, { viewService: flags.listen }),
         });
+        return {
+          server,
+          notice:
+            'the view service is a single point of failure: it stores nothing on disk, and must not be restarted while ' +
+            'servers are running, because they reject a new view service',
+          line: viewServiceLine(process.pid, server.address),
+        };
       },
-      startupNotice:
-        'the view service is a single point of failure: it stores nothing on disk, and must not be restarted while ' +
-        'servers run, because they reject a new view service',
-      startupLine: viewServiceLine,
     },
     terminal,
   );

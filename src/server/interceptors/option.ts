@@ -1,6 +1,7 @@
 import type { ServerInterceptor } from '@grpc/grpc-js';
 import type { InjectFault, MethodHandler } from '../../grpc-server/call.js';
 import { Server } from '../../rpc/server.js';
+import type { Given } from '../members.js';
 
 /** Options that apply to the calls that a server receives. */
 export interface IncomingCallOptions {
@@ -15,11 +16,11 @@ export interface IncomingCallOptions {
 
 type Guard = (path: string, handler: MethodHandler) => MethodHandler;
 
-export const hasInterceptors = ({ serverInterceptors = [] }: IncomingCallOptions): boolean =>
+export const hasInterceptors = ({ serverInterceptors = [] }: Given<IncomingCallOptions>): boolean =>
   serverInterceptors.length > 0;
 
 /** Returns a function that creates servers. Loads the adapter for interceptors, and the code of all messages, only if it is needed. */
-export async function serverFactory(options: IncomingCallOptions): Promise<(guard?: Guard) => Server> {
+export async function serverFactory(options: Given<IncomingCallOptions>): Promise<(guard?: Guard) => Server> {
   const { injectFault, serverInterceptors = [] } = options;
   if (!hasInterceptors(options)) return (guard) => new Server(injectFault, guard);
   const { intercepted } = await import('./handler.js');

@@ -1,0 +1,159 @@
+import type { ReplicaSettings } from '../replica/replica-options.js';
+import { defaultLogLimits } from '../replica/snapshots/compactor.js';
+import { replicaId } from '../replicated-log/ids.js';
+import { formatAddress, parseAddress, type Address } from '../rpc/address.js';
+import { silentLogger, type Logger } from '../runtime/logger.js';
+import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
+import { freePortBeside, peerAddressBeside, peerAddressOf } from './addresses.js';
+import { defaultElectionTimeoutMs, defaultPingIntervalMs } from './defaults.js';
+import { planListeners, planPrimaryBackupListeners, type ListenerPlan } from './listeners.js';
+import { checkAddress, checkMembers, checkPositive, type Given } from './members.js';
+import type {
+  JoinClusterOptions,
+  NodeOptions,
+  StartPrimaryBackupOptions,
+  StartReplicaOptions,
+} from './options.js';
+import type { ClusterOptions, DirectoryOptions } from './storage.js';
+
+/**
+ * The configuration of a process, validated and with its defaults applied. Flags, the configuration file and the options of the library
+ * all fill it. Building it opens no file and no port, so an invalid value has no side effects.
+ */
+export interface NodeConfig extends Given<NodeOptions>, DirectoryOptions {
+  readonly listeners: ListenerPlan;
+  readonly roundTimeoutMs: number;
+  readonly logger: Logger;
+  readonly onFailure: (error: unknown) => void;
+  readonly peerInterceptors?: StartReplicaOptions['peerInterceptors'];
+}
+
+/** A process whose replica votes, with the engine `paxos` or `omnipaxos`. */
+export interface ReplicaConfig extends NodeConfig {
+  /** The replica is either one of the initial members, or asks the members at `endpoints` to let it join. */
+  readonly cluster:
+    | ({ readonly kind: 'founder' } & ClusterOptions)
+    | { readonly kind: 'joiner'; readonly endpoints: readonly string[] };
+  /** The address at which the other replicas reach this one. */
+  readonly peerAddress: Address;
+  readonly advertise: Address | undefined;
+  readonly settings: Pick<
+    ReplicaSettings,
+    'helloIntervalMs' | 'electionTimeoutMs' | 'rebuild' | 'holdStateVersion' | 'reads' | 'logLimits'
+  >;
+}
+
+export interface PrimaryBackupConfig extends NodeConfig {
+  /** 0 for a server without an id. */
+  readonly id: number;
+  /** The address for clients, and the name of the server in views. */
+  readonly address: string;
+  readonly peerAddress: string;
+  readonly viewService: string;
+  readonly pingIntervalMs: number;
+  readonly sessionParameters: SessionParameters;
+  readonly backupInterceptors: StartPrimaryBackupOptions['peerInterceptors'];
+  readonly viewInterceptors?: StartPrimaryBackupOptions['viewInterceptors'];
+}
+
+/** Returns the address for clients if the option `listen` is absent, or undefined if clients get no listener of their own. */
+export type DefaultListen = (peerListen: Address, peerAddress: Address) => Address | undefined;
+
+const nodeDefaults = ({ roundTimeoutMs = 1000, logger = silentLogger, onFailure }: Given<NodeOptions>) => ({
+  roundTimeoutMs: checkPositive('roundTimeoutMs', roundTimeoutMs),
+  logger,
+  onFailure: onFailure ?? (() => undefined),
+});
+
+const optionalAddress = (text: string | undefined): Address | undefined =>
+  text === undefined ? undefined : checkAddress(text);
+
+/** @throws OptionsError */
+export function replicaConfig(
+  options: Given<StartReplicaOptions | JoinClusterOptions>,
+  defaultListen: DefaultListen = freePortBeside,
+): ReplicaConfig {
+  const { cluster, peerAddress } = 'join' in options ? joiner(options) : founder(options);
+  const peers = optionalAddress(options.peerListen) ?? peerAddress;
+  const listen = optionalAddress(options.listen);
+  return {
+    ...options,
+    ...nodeDefaults(options),
+    listeners: planListeners({ listen, peers, fallback: defaultListen(peers, peerAddress) }, options),
+    cluster,
+    peerAddress,
+    advertise: optionalAddress(options.advertise),
+    settings: {
+      helloIntervalMs: checkPositive('helloIntervalMs', options.helloIntervalMs ?? 500),
+      electionTimeoutMs: checkPositive(
+        'electionTimeoutMs',
+        options.electionTimeoutMs ?? defaultElectionTimeoutMs,
+      ),
+      rebuild: options.rebuild ?? false,
+      holdStateVersion: options.holdStateVersion ?? false,
+      reads: options.reads ?? 'barrier',
+      logLimits: {
+        slots: checkPositive('logLimitSlots', options.logLimitSlots ?? defaultLogLimits.slots),
+        bytes: checkPositive('logLimitBytes', options.logLimitBytes ?? defaultLogLimits.bytes),
+      },
+    },
+  };
+}
+
+type Membership = Pick<ReplicaConfig, 'cluster' | 'peerAddress'>;
+
+function founder({
+  id,
+  peers,
+  engine,
+  clusterId,
+  sessionParameters,
+}: Given<StartReplicaOptions>): Membership {
+  const members = checkMembers(peers, id);
+  return {
+    cluster: { kind: 'founder', me: replicaId(id), members, engine, clusterId, sessionParameters },
+    peerAddress: checkAddress(members.find((member) => member.id === id)?.address ?? ''),
+  };
+}
+
+const founderOptions = ['id', 'peers', 'engine', 'clusterId', 'sessionParameters'];
+
+function joiner(options: Given<JoinClusterOptions>): Membership {
+  // Programs pass the same object to founders and to replicas that join, so these options cannot be an error.
+  const ignored = Object.entries(options).flatMap(([name, value]) =>
+    founderOptions.includes(name) && value !== undefined ? [name] : [],
+  );
+  if (ignored.length > 0) {
+    process.emitWarning(
+      `startReplica ignores ${ignored.join(', ')} with the option join, because the cluster determines them`,
+      { code: 'SYNOD_IGNORED_OPTIONS' },
+    );
+  }
+  return {
+    cluster: { kind: 'joiner', endpoints: options.join },
+    peerAddress: checkAddress(options.peerAddress),
+  };
+}
+
+/** @throws OptionsError, or RangeError for an address */
+export function primaryBackupConfig({
+  peerInterceptors,
+  ...options
+}: Given<StartPrimaryBackupOptions>): PrimaryBackupConfig {
+  const address = formatAddress(parseAddress(options.address));
+  const listeners = planPrimaryBackupListeners(options, options);
+  return {
+    ...options,
+    ...nodeDefaults(options),
+    listeners,
+    // Programs may pass the options of a replica, but this engine stores nothing.
+    dataDirectory: undefined,
+    id: options.id ?? 0,
+    address,
+    peerAddress: listeners.shared ? (peerAddressBeside(address) ?? address) : peerAddressOf(address),
+    viewService: formatAddress(parseAddress(options.viewService)),
+    pingIntervalMs: checkPositive('pingIntervalMs', options.pingIntervalMs ?? defaultPingIntervalMs),
+    sessionParameters: options.sessionParameters ?? defaultSessionParameters,
+    backupInterceptors: peerInterceptors,
+  };
+}

@@ -1,0 +1,114 @@
+import type { Client } from '@grpc/grpc-js';
+import { openAccessControl, type AccessControl } from '../api/access/access-control.js';
+import type { ServiceBackend } from '../replica/service-backend.js';
+import type { Address } from '../rpc/address.js';
+import type { Server } from '../rpc/server.js';
+import type { NodeConfig } from './config.js';
+import { limitConnections } from './connection-limit.js';
+import { inspectService } from './inspect.js';
+import { hasInterceptors, serverFactory } from './interceptors/option.js';
+import { listenAddresses, type ListenAddresses } from './listeners.js';
+import { Monitoring } from './monitoring/monitoring.js';
+import { openPeerChannel, PeerChannels } from './peer-channel.js';
+import {
+  closeGraceMs,
+  serveClientServices,
+  serveOperatorServices,
+  shareClientServices,
+  sharePeerServices,
+} from './services/client-services.js';
+import { publishHealth, type Health } from './services/health.js';
+import { openTls, type ReplicaTls } from './tls.js';
+
+/** What a node needs to know about its replica. */
+export interface HostedReplica {
+  readonly backend: ServiceBackend;
+  /** The full names of the services that the replica has added to `Node.peerServer`. */
+  readonly peerServices: readonly string[];
+  /** The interval of the heartbeats on which `backend.serving` depends. */
+  readonly heartbeatIntervalMs: number;
+  /** Called before peers can connect. The address is undefined if clients have no listener of their own. */
+  readonly onClientsListening?: (address: Address | undefined) => void;
+}
+
+/**
+ * What a process has once: its listeners, TLS, channels to peers, metrics and access file. It hosts one replica of any engine. A machine
+ * takes part in several replication groups by running several processes.
+ */
+export class Node {
+  readonly channels: PeerChannels;
+  #stopHealth: (() => void) | undefined;
+
+  private constructor(
+    private readonly config: NodeConfig,
+    readonly monitoring: Monitoring,
+    readonly tls: ReplicaTls,
+    private readonly access: AccessControl | undefined,
+    private readonly clientServer: Server,
+    readonly peerServer: Server,
+  ) {
+    this.channels = new PeerChannels((peer) => config.peerInterceptors?.(peer), tls.toPeers);
+    limitConnections(config.listeners.clients && clientServer, peerServer, config.logger);
+  }
+
+  /**
+   * Reads the certificates and the access file. The node holds no resources until `channels` or `serve` is used.
+   * @throws OptionsError, AccessFileError, CredentialsError
+   */
+  static async open(config: NodeConfig): Promise<Node> {
+    const { logger, tracing, trace, dataDirectory } = config;
+    const monitoring = new Monitoring({
+      logger,
+      ...(tracing && { tracing }),
+      ...(trace && { trace }),
+      ...(dataDirectory !== undefined && { dataDirectory }),
+    });
+    const access = await openAccessControl(config.access, logger);
+    const tls = await openTls(config, logger);
+    const newServer = await serverFactory(config);
+    return new Node(config, monitoring, tls, access, newServer(access?.guard), newServer());
+  }
+
+  /**
+   * Serves the replica to clients and peers, and returns the addresses with their actual ports.
+   * @throws ListenError, CredentialsError
+   */
+  async serve(replica: HostedReplica): Promise<ListenAddresses> {
+    const { listeners, logger } = this.config;
+    const healths = await this.#addServices(replica);
+    // Peers record this incarnation as soon as they can connect, so their listener is last. A replica in memory that failed afterwards
+    // could not start again.
+    const clients =
+      listeners.clients && (await this.clientServer.listen(listeners.clients, this.tls.clients));
+    replica.onClientsListening?.(clients);
+    const peers = listeners.peers && (await this.peerServer.listen(listeners.peers, this.tls.peers));
+    this.#stopHealth = publishHealth(replica.backend, replica.heartbeatIntervalMs, healths, logger);
+    return listenAddresses({ clients, peers });
+  }
+
+  /** Closes the replica before the listeners, so that the requests in progress still get a response. */
+  async close(closeReplica: () => Promise<void> | undefined): Promise<void> {
+    this.#stopHealth?.();
+    this.access?.file.close();
+    await closeReplica();
+    this.channels.retain([]);
+    await Promise.all([this.clientServer.close(closeGraceMs), this.peerServer.close(closeGraceMs)]);
+    await this.monitoring.close();
+  }
+
+  /** Returns the health services that must report whether the replica is serving. */
+  async #addServices({ backend, peerServices }: HostedReplica): Promise<Health[]> {
+    const { config, clientServer, peerServer, monitoring, access, tls } = this;
+    const { listeners, logger, dataDirectory, peerInterceptors } = config;
+    const channelTo = (address: string, id: number): Client =>
+      openPeerChannel(address, peerInterceptors?.(id), tls.toPeers);
+    const page = { peerServer, dataDirectory, channelTo, isOff: hasInterceptors(config) };
+    const health = await serveClientServices(clientServer, backend, logger, monitoring, access, tls, page);
+    const services = [...peerServices, inspectService];
+    if (listeners.shared === 'peers')
+      return [health, await shareClientServices(peerServer, services, clientServer, backend)];
+    await serveOperatorServices(peerServer, services);
+    if (listeners.shared === 'clients') await sharePeerServices(clientServer, health, peerServer, services);
+    return [health];
+  }
+}
