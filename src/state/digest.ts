@@ -1,12 +1,11 @@
 import type { StoreCounters } from './mvcc/store.js';
 import type { Membership } from '../replicated-log/membership.js';
 import { hash64Bytes, Hasher, type Hash64 } from '../runtime/hash.js';
-import { membershipSince } from './limits.js';
+import { latestVersion, type StateVersion } from './versions.js';
 
 /** Input of the state digest (R13). */
 export interface DigestedState {
-  /** `StoreCounters` from state version 4 on. */
-  readonly store: { readonly size: number; readonly sum: Hash64 } | StoreCounters;
+  readonly store: StoreCounters;
   readonly sessions: {
     readonly size: number;
     readonly sum: Hash64;
@@ -16,7 +15,7 @@ export interface DigestedState {
   };
   /** Empty before state version 4. */
   readonly requests: { readonly size: number; readonly sum: Hash64 };
-  readonly stateVersion: number;
+  readonly version: StateVersion;
   /** Covered from state version 5 on. */
   readonly membership: Membership;
 }
@@ -35,35 +34,30 @@ function hashMembership({ epochs, replicas, nextId, replaceAfterMs }: Membership
   return hash.finish();
 }
 
-const lengthOf = (stateVersion: number, isVersioned: boolean): number => {
-  if (stateVersion >= membershipSince) return 132;
-  return isVersioned ? 124 : stateVersion > 1 ? 56 : 48;
-};
-
-/** Encodes sums, hashes, counts, counters and version, big-endian. Equal states have equal digests. */
-export function digestOf({ store, sessions, requests, stateVersion, membership }: DigestedState): Uint8Array {
-  const isVersioned = 'versionCount' in store;
-  const bytes = new Uint8Array(lengthOf(stateVersion, isVersioned));
+/**
+ * Encodes sums, hashes, counts, counters and version, big-endian. Equal states have equal digests. The digest of an earlier
+ * state version ends before the fields that it does not have.
+ */
+export function digestOf({ store, sessions, requests, version, membership }: DigestedState): Uint8Array {
+  const bytes = new Uint8Array(latestVersion.digestBytes);
   const view = new DataView(bytes.buffer);
   bytes.set(hash64Bytes(store.sum), 0);
   bytes.set(hash64Bytes(sessions.sum), 8);
-  view.setUint32(16, isVersioned ? store.versionCount : store.size);
+  view.setUint32(16, store.versionCount);
   view.setUint32(20, sessions.size);
   view.setBigUint64(24, BigInt(sessions.nextClientId));
   view.setBigUint64(32, BigInt(sessions.uses));
-  view.setBigUint64(40, BigInt(stateVersion));
-  if (stateVersion > 1) view.setBigUint64(48, BigInt(sessions.firstClientId));
-  if (isVersioned) {
-    view.setBigUint64(56, BigInt(store.revision));
-    view.setBigUint64(64, BigInt(store.compactRevision));
-    view.setBigUint64(72, BigInt(store.historyRevision));
-    bytes.set(hash64Bytes(store.leases.sum), 80);
-    view.setBigUint64(88, BigInt(store.leases.size));
-    view.setBigUint64(96, BigInt(store.leases.lastRenewal));
-    view.setBigUint64(104, BigInt(store.limits.historyBytes));
-    view.setUint32(112, requests.size);
-    bytes.set(hash64Bytes(requests.sum), 116);
-  }
-  if (stateVersion >= membershipSince) bytes.set(hash64Bytes(hashMembership(membership)), 124);
-  return bytes;
+  view.setBigUint64(40, BigInt(version.number));
+  view.setBigUint64(48, BigInt(sessions.firstClientId));
+  view.setBigUint64(56, BigInt(store.revision));
+  view.setBigUint64(64, BigInt(store.compactRevision));
+  view.setBigUint64(72, BigInt(store.historyRevision));
+  bytes.set(hash64Bytes(store.leases.sum), 80);
+  view.setBigUint64(88, BigInt(store.leases.size));
+  view.setBigUint64(96, BigInt(store.leases.lastRenewal));
+  view.setBigUint64(104, BigInt(store.limits.historyBytes));
+  view.setUint32(112, requests.size);
+  bytes.set(hash64Bytes(requests.sum), 116);
+  bytes.set(hash64Bytes(hashMembership(membership)), 124);
+  return bytes.slice(0, version.digestBytes);
 }

@@ -11,12 +11,6 @@ export const storeOperationLimitBytes = 1536 * 1024;
 /** Limit of the text by which a client names a write. */
 export const requestIdLimitBytes = 128;
 
-/** The first state version with `VersionedStore` and its commands. */
-export const versionedStoreSince = 4;
-
-/** The first state version in which the membership is part of the state. */
-export const membershipSince = 5;
-
 /**
  * Limits of the store's history from state version 4 on, in approximate memory. Part of the state version, like the limits above.
  * A long history makes snapshots larger and writes slower.
@@ -30,8 +24,7 @@ export const usedHistoryLimitBytes = 256 * 1024 * 1024;
 export const pipelineFrameLimitOperations = 256;
 export const pipelineFrameLimitBytes = 2 * 1024 * 1024;
 
-/** State versions that this software can apply (R14). New clusters begin with the latest. docs/design.md lists the changes. */
-export const stateVersions = { minimum: 1, maximum: 5 } as const;
+export { stateVersions } from './versions.js';
 
 /** Fixed when a cluster is created. All replicas must have the same values (R8). */
 export interface SessionParameters {

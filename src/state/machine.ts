@@ -22,37 +22,20 @@ import type {
 import { Listeners } from '../runtime/events.js';
 import { commandProblem } from './command-check.js';
 import { decodeCommand } from './codec/command.js';
-import { digestOf, type DigestedState } from './digest.js';
-import { hashText, type HashedText } from './hashed-text.js';
-import {
-  initialHistoryLimits,
-  membershipSince,
-  stateVersions,
-  usedHistoryLimitBytes,
-  versionedStoreSince,
-  type SessionParameters,
-} from './limits.js';
-import type { Command, Result, Session, StoreCommand, WriteOperation, WriteResult } from './operation.js';
+import { digestOf } from './digest.js';
+import { Store, textWriteIdentity } from './legacy/store.js';
+import { versionedStoreOf } from './legacy/upgrade.js';
+import { initialHistoryLimits, usedHistoryLimitBytes, type SessionParameters } from './limits.js';
+import type { Command, Result, Session, StoreCommand, WriteResult } from './operation.js';
 import { RecentRequests } from './recent-requests.js';
 import { Sessions } from './sessions.js';
 import { StateBuilder } from './snapshot/builder.js';
 import { createSnapshot } from './snapshot/writer.js';
-import { Store } from './legacy/store.js';
-import { versionedStoreOf } from './legacy/upgrade.js';
+import type { StateStore } from './store.js';
 import { VersionedTexts } from './versioned-texts.js';
-import {
-  bytesWriteOf,
-  decodeBytesWrite,
-  decodeWrite,
-  type BytesWrite,
-  type HashedWrite,
-} from './codec/write-decoder.js';
-import {
-  BytesWriteIdentity,
-  storeWriteIdentity,
-  writeIdentity,
-  type WriteIdentity,
-} from './write-identity.js';
+import { latestVersion, stateVersionOf, stateVersions, type StateVersion } from './versions.js';
+import { bytesWriteOf, decodeBytesWrite, type BytesWrite } from './codec/write-decoder.js';
+import { BytesWriteIdentity, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
 import type { LogObserver } from '../replicated-log/observer.js';
 
 /** Interval at which the replicas compare their digests (R13). */
@@ -130,40 +113,37 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   readonly changed = new Listeners<[]>();
   readonly #options: KeyValueStateOptions;
   readonly #schedule: CheckpointSchedule;
-  /** A `Store` up to state version 3. */
-  #store: Store | VersionedTexts;
+  #store: StateStore;
   #sessions: Sessions;
   #requests = new RecentRequests();
-  #stateVersion: number;
+  #version: StateVersion;
   #membership: Membership;
   #applied: Slot | undefined;
 
   constructor(options: KeyValueStateOptions) {
     this.#options = options;
-    this.#stateVersion = options.initialStateVersion ?? stateVersions.maximum;
-    this.#store =
-      this.#stateVersion >= versionedStoreSince
-        ? new VersionedTexts(emptyStore(this.#historyLimits))
-        : new Store();
+    this.#version = stateVersionOf(options.initialStateVersion ?? stateVersions.maximum);
+    this.#store = this.#version.hasVersionedStore
+      ? new VersionedTexts(emptyStore(this.#historyLimits))
+      : new Store();
     this.#schedule = new CheckpointSchedule(options.checkpointIntervalSlots);
     this.#sessions = new Sessions(options.sessionParameters);
     this.#membership = this.#founders();
   }
 
-  get store(): Store | VersionedTexts {
+  get store(): StateStore {
     return this.#store;
   }
 
   /** The versioned store; undefined before state version 4. A snapshot or a new state version can replace it. */
   get versions(): VersionedStore | undefined {
-    return this.#store instanceof VersionedTexts ? this.#store.versions : undefined;
+    return this.#store.versions;
   }
 
   /** The short history of a store that only `KVService` uses does not count: it is cheap to copy. */
   get historyBytes(): number {
-    if (!(this.#store instanceof VersionedTexts)) return 0;
-    const { limits, historyBytes } = this.#store.versions;
-    return limits.historyBytes < usedHistoryLimitBytes ? 0 : historyBytes;
+    const { versions } = this;
+    return versions && versions.limits.historyBytes >= usedHistoryLimitBytes ? versions.historyBytes : 0;
   }
 
   get sessions(): Sessions {
@@ -171,7 +151,12 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   get stateVersion(): number {
-    return this.#stateVersion;
+    return this.#version.number;
+  }
+
+  /** The rules of the active state version. */
+  get version(): StateVersion {
+    return this.#version;
   }
 
   /** Changes from state version 5 on. */
@@ -192,9 +177,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   /** Covers store, sessions, requests, counters, membership and state version (R13). */
   digest(): Uint8Array {
-    const { sessions, stateVersion, membership } = this;
-    const store = this.#digestedStore;
-    return digestOf({ store, sessions, requests: this.#requests, stateVersion, membership });
+    const { store, sessions, version, membership } = this;
+    return digestOf({ store: store.counters, sessions, requests: this.#requests, version, membership });
   }
 
   /**
@@ -207,7 +191,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#applied = slot;
     this.#options.observer?.onApplyStart(slot);
     const results = commands.map((command) => this.#run(slot, command));
-    if (this.#store instanceof VersionedTexts) this.#store.versions.sweep();
+    this.versions?.sweep();
     this.#options.onApply?.(slot, commands, results);
     this.changed.emit();
     if (this.#schedule.isDueAfter(slot, commands)) this.#options.onCheckpoint?.(slot, this.digest());
@@ -226,7 +210,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const decoded = decodeCommand(command);
     if (decoded.kind !== 'write' && decoded.kind !== 'store-write') return undefined;
     const identity =
-      decoded.kind === 'store-write' ? storeWriteIdentity(command) : this.#identityOf(decoded.operation);
+      decoded.kind === 'store-write'
+        ? storeWriteIdentity(command)
+        : this.#identityOf(bytesWriteOf(decoded.operation));
     const decision = this.#sessions.decideRepeated(decoded.session, identity);
     return decision?.kind === 'duplicate' ? decision.result : decision;
   }
@@ -234,10 +220,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   snapshot(): StateSnapshot {
     return createSnapshot({
       through: this.#applied,
-      stateVersion: this.#stateVersion,
+      version: this.#version,
       membership: this.#membership,
       sessionParameters: this.#options.sessionParameters,
-      store: this.#store instanceof VersionedTexts ? this.#store.versions.view() : this.#store.view(),
+      store: this.#store.snapshot(),
       sessions: this.#sessions.view(),
       requests: this.#requests.view(),
       chunkLimitFragments: this.#options.chunkLimitFragments,
@@ -247,15 +233,15 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   builder(): StateBuilder {
     const { sessionParameters } = this.#options;
     return new StateBuilder(sessionParameters, (built) => {
-      const { store, sessions, requests, stateVersion, membership, through } = built;
+      const { store, sessions, requests, version, membership, through } = built;
       if (this.#applied !== undefined && (through === undefined || through < this.#applied)) {
         throw new Error(`a snapshot through ${through ?? 'nothing'} cannot follow slot ${this.#applied}`);
       }
       this.#store = store;
       this.#sessions = sessions;
       this.#requests = requests;
-      this.#stateVersion = stateVersion;
-      this.#membership = stateVersion < membershipSince ? this.#founders(membership.nextId) : membership;
+      this.#version = version;
+      this.#membership = version.hasMembership ? membership : this.#founders(membership.nextId);
       this.#applied = through;
       this.#schedule.reset();
       this.changed.emit();
@@ -269,41 +255,33 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   beginCluster(): void {
     const { nextId } = this.#membership;
     this.#sessions = new Sessions(this.#options.sessionParameters);
-    this.#setVersion(stateVersions.maximum);
+    this.#setVersion(latestVersion);
     this.#membership = this.#founders(nextId);
   }
 
   #run(slot: Slot, bytes: Uint8Array): Result {
-    const store = this.#store;
-    if (store instanceof VersionedTexts) {
-      const decoded = decodeBytesWrite(bytes);
-      if (decoded !== undefined) return this.#writeBytes(store, decoded.session, decoded);
-    } else {
-      const decoded = decodeWrite(bytes);
-      if (decoded !== undefined) return this.#writeText(store, decoded);
-    }
+    const write = decodeBytesWrite(bytes);
+    // For a store that holds only text, `decodeCommand` replaces bytes that are not valid UTF-8.
+    if (write !== undefined && this.#store.canHold(write)) return this.#write(write.session, write);
     return this.#execute(slot, decodeCommand(bytes), bytes);
   }
 
   #execute(slot: Slot, command: Command, bytes: Uint8Array): Result {
-    const store = this.#store;
+    const { version, versions } = this;
     switch (command.kind) {
       case 'get':
-        return store.get(command);
+        return this.#store.get(command);
       case 'write': {
-        const { session, operation, requestId } = command;
-        return store instanceof VersionedTexts
-          ? this.#writeBytes(store, session, bytesWriteOf(operation), requestId)
-          : this.#writeText(store, { session, operation, value: hashText(operation.value) });
+        const requestId = version.hasRequestIds ? command.requestId : undefined;
+        return this.#write(command.session, bytesWriteOf(command.operation), requestId);
       }
-      case 'open-session':
+      case 'open-session': {
+        const idOffset = version.hasRandomSessionIds ? command.idOffset : 0;
         return {
           kind: 'session-opened',
-          clientId: this.#sessions.open(
-            this.#stateVersion > 1 ? command.idOffset : 0,
-            this.#stateVersion >= versionedStoreSince,
-          ),
+          clientId: this.#sessions.open(idOffset, version.expiresUnusedSessionsFirst),
         };
+      }
       case 'close-session':
         this.#sessions.close(command.clientId);
         return { kind: 'session-closed' };
@@ -313,9 +291,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       case 'renew-leases':
       case 'expire-lease':
         // Only a faulty replica proposes them before this version. None of its messages may stop the others.
-        return !(store instanceof VersionedTexts)
+        return versions === undefined
           ? { kind: 'stored', outcome: 'not-available' }
-          : this.#executeOnStore(store.versions, command, bytes);
+          : this.#executeOnStore(versions, command, bytes);
       case 'register':
       case 'announce':
       case 'set-member-policy':
@@ -346,38 +324,30 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   #changeMembership(slot: Slot, command: MemberCommand): MemberResult {
     // As above, a faulty replica must not stop the others.
-    if (this.#stateVersion < membershipSince) return { kind: 'members-refused', refusal: 'not-available' };
+    if (!this.#version.hasMembership) return { kind: 'members-refused', refusal: 'not-available' };
     const distance = this.#options.changeDistanceSlots;
     const { membership, result } = applyMemberCommand(this.#membership, slot, command, distance);
     this.#membership = membership;
     return result;
   }
 
-  #writeBytes(store: VersionedTexts, session: Session, write: BytesWrite, requestId?: string): Result {
-    const identity = new BytesWriteIdentity(write);
+  #write(session: Session, write: BytesWrite, requestId?: string): Result {
+    const store = this.#store;
+    const identity = this.#identityOf(write);
     const repeated = this.#repeated(session, identity);
     if (repeated !== undefined) return repeated;
     const result = this.#record(
       session,
       identity,
-      this.#runOnce(requestId, identity, () => store.write(write)),
+      this.#runOnce(requestId, identity, () => store.apply(write)),
     );
     // A request id can have returned the result of an earlier copy.
-    if (result.kind !== 'put' || requestId !== undefined) return result;
+    if (result.kind !== 'put' || requestId !== undefined || store.versions === undefined) return result;
     return { kind: 'put', revision: store.versions.revision };
   }
 
   #runOnce(requestId: string | undefined, identity: WriteIdentity, run: () => WriteResult): WriteResult {
     return requestId === undefined ? run() : this.#requests.runOnce(requestId, identity, run);
-  }
-
-  #writeText(store: Store, { session, operation, value }: HashedWrite): Result {
-    const identity = this.#identityOf(operation, value);
-    const repeated = this.#repeated(session, identity);
-    if (repeated !== undefined) return repeated;
-    // PutHash returns the previous value, whose hash the store has already.
-    const text = operation.kind === 'put-hash' ? store.valueOf(operation.key) : undefined;
-    return this.#record(session, identity, store.write(operation, value), text);
   }
 
   /** Begins a write (R8). Returns the recorded result of an earlier copy or a refusal, and undefined if the write is to run. */
@@ -393,30 +363,27 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     }
   }
 
-  #record(session: Session, { hash }: WriteIdentity, result: WriteResult, text?: HashedText): Result {
-    this.#sessions.record(session, result, this.#stateVersion > 1 ? hash : undefined, text);
+  #record(session: Session, { hash }: WriteIdentity, result: WriteResult): Result {
+    this.#sessions.record(session, result, this.#version.recordsWriteHashes ? hash : undefined);
     return result;
   }
 
-  #identityOf(operation: WriteOperation, value?: HashedText): WriteIdentity {
-    return this.#stateVersion > 2
-      ? new BytesWriteIdentity(bytesWriteOf(operation))
-      : writeIdentity(operation, value ?? hashText(operation.value));
+  #identityOf(write: BytesWrite): WriteIdentity {
+    return this.#version.hashesWritesAsBytes ? new BytesWriteIdentity(write) : textWriteIdentity(write);
   }
 
-  #raiseVersion(version: number): Result {
+  #raiseVersion(number: number): Result {
     const { maximumStateVersion = stateVersions.maximum } = this.#options;
-    if (version > maximumStateVersion) throw new UnsupportedVersion(version, maximumStateVersion);
-    this.#setVersion(Math.max(this.#stateVersion, version));
-    return { kind: 'version-raised', stateVersion: this.#stateVersion };
+    if (number > maximumStateVersion) throw new UnsupportedVersion(number, maximumStateVersion);
+    this.#setVersion(stateVersionOf(Math.max(this.stateVersion, number)));
+    return { kind: 'version-raised', stateVersion: this.stateVersion };
   }
 
-  #setVersion(version: number): void {
-    if (version >= versionedStoreSince && this.#store instanceof Store)
+  #setVersion(version: StateVersion): void {
+    if (version.hasVersionedStore && !this.#version.hasVersionedStore)
       this.#store = versionedStoreOf(this.#store, this.#historyLimits);
-    if (version >= membershipSince && this.#stateVersion < membershipSince)
-      this.#membership = this.#founders();
-    this.#stateVersion = version;
+    if (version.hasMembership && !this.#version.hasMembership) this.#membership = this.#founders();
+    this.#version = version;
   }
 
   #founders(nextId?: number): Membership {
@@ -425,10 +392,6 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       members.map(({ id }) => id),
       nextId,
     );
-  }
-
-  get #digestedStore(): DigestedState['store'] {
-    return this.#store instanceof VersionedTexts ? this.#store.versions : this.#store;
   }
 
   get #historyLimits(): HistoryLimits {

@@ -25,6 +25,7 @@ export interface RequestsView {
 
 export const requestHash = ({ id, reply }: RecordedRequest): Hash64 => new Hasher(reply).text(id).finish();
 
+/** The detail is recorded in sessions and covered by the digest. Only a new state version may reword it. */
 const reused = (id: string): WriteResult => ({
   kind: 'refused',
   refusal: 'request-id-reused',

@@ -181,19 +181,13 @@ export class Sessions {
   /**
    * Records the result of a write, so that duplicates get the same reply.
    * @param writeHash identifies the write; undefined in state version 1
-   * @param text in the result, if the caller has hashed the text already
    */
-  record(
-    { clientId: id, sequence }: Session,
-    result: WriteResult,
-    writeHash?: Hash64,
-    text = hashText(resultText(result)),
-  ): void {
+  record({ clientId: id, sequence }: Session, result: WriteResult, writeHash?: Hash64): void {
     const found = this.#entries.get(id);
     if (found === undefined || found.reply(sequence) !== undefined) {
       throw new Error(`session ${id} cannot record sequence ${sequence}: the write was not accepted`);
     }
-    const reply = recordedReply({ sequence, result, text, writeHash });
+    const reply = recordedReply({ sequence, result, text: hashText(resultText(result)), writeHash });
     this.#repliesBytes += this.#writable(found).record(reply);
     while (this.#repliesBytes > this.parameters.repliesLimitBytes) this.#endLeastRecentlyUsed();
   }

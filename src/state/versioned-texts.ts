@@ -1,10 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import { unlimited } from './mvcc/key-range.js';
-import type { VersionedStore } from './mvcc/store.js';
+import type { StoreCounters, VersionedStore } from './mvcc/store.js';
 import { appendBytes, hashBytes, valueOf, type HashedBytes, type Version } from './mvcc/version.js';
 import { chainHash } from './fnv.js';
 import { valueLimitBytes } from './limits.js';
 import type { GetOperation, Result, WriteResult } from './operation.js';
+import type { StoreSnapshot } from './snapshot/format.js';
+import { storeChunks } from './snapshot/store-chunks.js';
+import type { StateStore } from './store.js';
 import { utf8Of, type BytesWrite } from './codec/write-decoder.js';
 
 /** Returns undefined if the bytes are not valid UTF-8. ASCII text stays the same string. */
@@ -13,6 +16,14 @@ export function textOf(bytes: string): string | undefined {
   const buffer = Buffer.from(bytes, 'latin1');
   return isUtf8(buffer) ? buffer.toString() : undefined;
 }
+
+// The details of these refusals are recorded in sessions and covered by the digest. Only a new state version may reword them.
+
+export const valueTooLarge = (bytes: number): WriteResult => ({
+  kind: 'refused',
+  refusal: 'value-limit',
+  detail: `the value would grow to ${bytes} bytes; the limit is ${valueLimitBytes}`,
+});
 
 const notText = (key: string) =>
   ({ kind: 'refused', refusal: 'not-text', detail: `the value of "${key}" is not valid UTF-8` }) as const;
@@ -29,7 +40,7 @@ const put: WriteResult = { kind: 'put' };
 const appended: WriteResult = { kind: 'append' };
 
 /** The operations of KVService on the versioned store, which holds keys and values as bytes. */
-export class VersionedTexts {
+export class VersionedTexts implements StateStore {
   /**
    * Results of gets of long values, while a reply holds them. One read barrier can release thousands of gets at once, and a text
    * for each would block the event loop and fill the memory.
@@ -42,6 +53,10 @@ export class VersionedTexts {
     return this.versions.keyCount;
   }
 
+  get counters(): StoreCounters {
+    return this.versions;
+  }
+
   get({ key }: GetOperation): Result {
     const version = this.versions.get(utf8Of(key).text);
     if (version === undefined) return { kind: 'get', value: '', found: false };
@@ -51,7 +66,6 @@ export class VersionedTexts {
     return result;
   }
 
-  /** All keys with their values, unless one of them is not text. */
   *texts(): Generator<readonly [key: string, value: string]> {
     for (const version of this.versions.range({ key: '', end: unlimited })) {
       const [key, value] = [textOf(version.key), textOf(version.value)];
@@ -59,8 +73,12 @@ export class VersionedTexts {
     }
   }
 
-  /** Applies a write in a revision of its own, as `Store.write`. The key has no lease afterwards. */
-  write(write: BytesWrite): WriteResult {
+  canHold(): boolean {
+    return true;
+  }
+
+  /** Applies a write in a revision of its own. The key has no lease afterwards. */
+  apply(write: BytesWrite): WriteResult {
     const { kind, key, value } = write;
     switch (kind) {
       case 'put':
@@ -73,16 +91,15 @@ export class VersionedTexts {
     }
   }
 
+  snapshot(): StoreSnapshot {
+    const view = this.versions.view();
+    return { counters: view, chunks: (limit) => storeChunks(view, limit) };
+  }
+
   #append(key: HashedBytes, suffix: HashedBytes): WriteResult {
     const before = this.versions.get(key.text);
     const bytes = (before?.value.length ?? 0) + suffix.text.length;
-    if (bytes > valueLimitBytes) {
-      return {
-        kind: 'refused',
-        refusal: 'value-limit',
-        detail: `the value would grow to ${bytes} bytes; the limit is ${valueLimitBytes}`,
-      };
-    }
+    if (bytes > valueLimitBytes) return valueTooLarge(bytes);
     this.#put(key, before === undefined ? suffix : appendBytes(valueOf(before), suffix.text));
     return appended;
   }

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { stateVersions } from '../../src/state/limits.js';
+import { stateVersions } from '../../src/state/versions.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import type { EndpointStatus, ReachableStatus } from '../../src/status/report.js';
 import { runCommandLine } from '../cli/fake-terminal.js';

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { LeaseService } from '../../gen/etcdserverpb/rpc.js';
-import { valueLimitBytes, versionedStoreSince } from '../../src/state/limits.js';
+import { valueLimitBytes } from '../../src/state/limits.js';
+import { stateVersionOf } from '../../src/state/versions.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { openChannel, unaryCall } from '../../src/rpc/channel.js';
 import { EtcdClient, put, range, remove } from '../api/etcd/etcd-client.js';
@@ -105,7 +106,7 @@ async function expectVersions(endpoint: string, { values, past, lease }: Content
 
 /** Compares every key: at each replica if the cluster has the etcd API, and otherwise through a clerk of `software`. */
 export async function expectContents(cluster: MixedCluster, software: Software, contents: Contents) {
-  if ((await cluster.stateVersion()) >= versionedStoreSince) {
+  if (stateVersionOf(await cluster.stateVersion()).hasVersionedStore) {
     for (const endpoint of cluster.endpoints) await cluster.watching(expectVersions(endpoint, contents));
     return;
   }

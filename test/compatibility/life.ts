@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { membershipSince, valueLimitBytes, versionedStoreSince } from '../../src/state/limits.js';
+import { valueLimitBytes } from '../../src/state/limits.js';
+import { stateVersionOf } from '../../src/state/versions.js';
 import type { ReachableStatus } from '../../src/status/report.js';
 import { runCommandLine } from '../cli/fake-terminal.js';
 import { rejection } from '../support/rejection.js';
@@ -73,8 +74,8 @@ export async function createCluster(cluster: MixedCluster, software: Software): 
   await cluster.start(software);
   const stateVersion = await cluster.stateVersion();
   await withClerk(cluster, software, (clerk) => writeTexts(clerk, contents));
-  if (stateVersion >= versionedStoreSince) await writeVersions(cluster.endpointOf(1), contents);
-  if (stateVersion >= membershipSince) {
+  if (stateVersionOf(stateVersion).hasVersionedStore) await writeVersions(cluster.endpointOf(1), contents);
+  if (stateVersionOf(stateVersion).hasMembership) {
     await cluster.start(software, [4]);
     await software.run('member', 'replace', '3', '--timeout', '2m', '--endpoints', cluster.endpointOf(1));
     await cluster.stop('SIGKILL', [3]);

@@ -216,9 +216,8 @@ export const membershipMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/machine.js',
-        find: 'this.#founders(membership.nextId) : membership;',
-        replace:
-          'this.#founders(membership.nextId) : { ...membership, epochs: membership.epochs.slice(-1) };',
+        find: 'version.hasMembership ? membership :',
+        replace: 'version.hasMembership ? { ...membership, epochs: membership.epochs.slice(-1) } :',
       },
     ],
   },

@@ -4,9 +4,11 @@ import { digestOf } from '../../src/state/digest.js';
 import { Hasher, HashSum, type Hash64 } from '../../src/runtime/hash.js';
 import { appendText, hashText, sliceEnd } from '../../src/state/hashed-text.js';
 import { RecentRequests } from '../../src/state/recent-requests.js';
-import { defaultSessionParameters, valueLimitBytes, versionedStoreSince } from '../../src/state/limits.js';
+import { defaultSessionParameters, valueLimitBytes } from '../../src/state/limits.js';
+import { stateVersionOf } from '../../src/state/versions.js';
 import type { Command } from '../../src/state/operation.js';
-import { entryHash, Store } from '../../src/state/legacy/store.js';
+import { entryHash } from '../../src/state/legacy/entries.js';
+import { Store } from '../../src/state/legacy/store.js';
 import { foundedBy } from '../../src/replicated-log/membership.js';
 import { logsWithDuplicates, session, writeCommand } from '../support/commands.js';
 import {
@@ -110,7 +112,8 @@ describe('the digest of the state', () => {
         const reference = new ReferenceState(smallParameters, initialStateVersion);
         for (const command of log) {
           // The digests of later versions are compared with those of restored states.
-          if (command.kind === 'raise-version' && command.stateVersion >= versionedStoreSince) continue;
+          if (command.kind === 'raise-version' && stateVersionOf(command.stateVersion).hasVersionedStore)
+            continue;
           applyNext(machine, command);
           reference.apply(command);
           expect(digestHex(machine)).to.equal(referenceDigest(reference));
@@ -233,9 +236,9 @@ describe('the digest changes', () => {
 
   it('with the state version', () => {
     const { sessions } = smallMachine();
-    const [store, requests, membership] = [new Store(), new RecentRequests(), foundedBy([])];
+    const [store, requests, membership] = [new Store().counters, new RecentRequests(), foundedBy([])];
     const [one, two] = [2, 3].map((stateVersion) =>
-      digestOf({ store, sessions, requests, stateVersion, membership }),
+      digestOf({ store, sessions, requests, version: stateVersionOf(stateVersion), membership }),
     );
     expect(one).not.to.deep.equal(two);
   });

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { encodeCommand, UnknownCommand } from '../../src/state/codec/command.js';
-import { defaultSessionParameters, stateVersions, valueLimitBytes } from '../../src/state/limits.js';
+import { defaultSessionParameters, valueLimitBytes } from '../../src/state/limits.js';
+import { stateVersions } from '../../src/state/versions.js';
 import type { Command, Result } from '../../src/state/operation.js';
 import { KeyValueStateMachine, UnsupportedVersion } from '../../src/state/machine.js';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';

@@ -1,4 +1,4 @@
-import { stateVersions } from '../../state/limits.js';
+import { stateVersions } from '../../state/versions.js';
 import { incarnation, type Incarnation } from '../../replicated-log/ids.js';
 import type { StateSnapshot } from '../../replicated-log/state-machine.js';
 import type { Clock } from '../../runtime/clock.js';

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { stateVersions } from '../../state/limits.js';
+import { isSupportedVersion, stateVersions } from '../../state/versions.js';
 import { incarnation, replicaId, type Incarnation, type ReplicaId } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import { readChecksummedFile } from '../../storage/checksummed-file.js';
@@ -72,7 +72,7 @@ export function identityFrom(value: unknown): DirectoryIdentity {
   }
   const { minimum, maximum } = stateVersions;
   const { initialStateVersion } = parsed.data;
-  if (initialStateVersion < minimum || initialStateVersion > maximum) {
+  if (!isSupportedVersion(initialStateVersion)) {
     throw new StorageDamage(
       identityFile,
       `its log begins with state version ${initialStateVersion}`,

@@ -2,7 +2,7 @@ import type {
   JoinRequest as JoinRequestMessage,
   JoinResponse as JoinResponseMessage,
 } from '../../../gen/synod/peer/v1/peer.js';
-import { stateVersions } from '../../state/limits.js';
+import { isSupportedVersion, stateVersions } from '../../state/versions.js';
 import { incarnation, replicaId, type Incarnation } from '../../replicated-log/ids.js';
 import { isWildcard, parseAddress } from '../../rpc/address.js';
 import { addressFromWire, memberFromWire, memberToWire } from './handshake-wire.js';
@@ -53,7 +53,7 @@ export function joinedClusterFromWire(message: JoinResponseMessage): JoinedClust
   const founders = message.founders.map(memberFromWire);
   if (clusterId === '' || sessionParameters === undefined || founders.length === 0)
     throw new RangeError('the answer does not describe a cluster');
-  if (initialStateVersion < stateVersions.minimum || initialStateVersion > stateVersions.maximum)
+  if (!isSupportedVersion(initialStateVersion))
     throw new RangeError(
       `the log of the cluster begins with state version ${initialStateVersion}; this software applies state versions ` +
         `${stateVersions.minimum} to ${stateVersions.maximum}`,

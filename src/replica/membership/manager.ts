@@ -1,5 +1,4 @@
 import { encodeCommand } from '../../state/codec/command.js';
-import { membershipSince } from '../../state/limits.js';
 import type { Result } from '../../state/operation.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
@@ -72,7 +71,7 @@ export class MembershipManager {
     this.operations = new MemberOperations({
       registry,
       membership: () => state.membership,
-      isAvailable: () => state.stateVersion >= membershipSince,
+      isAvailable: () => state.version.hasMembership,
       isDiskFull: options.isDiskFull,
       changedAt: () => this.#changedAt,
       propose,
@@ -82,7 +81,7 @@ export class MembershipManager {
     });
     this.#changes = new MembershipChanges({
       ...options,
-      membership: () => (state.stateVersion < membershipSince ? undefined : state.membership),
+      membership: () => (state.version.hasMembership ? state.membership : undefined),
       stateChanged: state.changed,
       propose: (command) => propose(command, closing),
     });

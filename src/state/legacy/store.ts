@@ -1,34 +1,29 @@
 import type sortedBTree from 'sorted-btree';
 import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js';
-import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
+import { HashSum, type Hash64 } from '../../runtime/hash.js';
+import type { BytesWrite } from '../codec/write-decoder.js';
 import { chainHash } from '../fnv.js';
 import { appendText, emptyText, hashText, type HashedText } from '../hashed-text.js';
 import { valueLimitBytes } from '../limits.js';
+import { compareKeys, type StoreCounters } from '../mvcc/store.js';
 import type { GetOperation, Result, WriteOperation, WriteResult } from '../operation.js';
+import type { EntryFragment, StoreSnapshot } from '../snapshot/format.js';
+import type { StateStore } from '../store.js';
+import { textOf, valueTooLarge } from '../versioned-texts.js';
+import { writeIdentity, type WriteIdentity } from '../write-identity.js';
+import { countersOfEntries, entryChunks, entryHash, hashWithKey, keyHash } from './entries.js';
 
-/** The length separates the key from the value in the hash. */
-const keyHash = (key: string): Hash64 => new Hasher().text(key).number(key.length);
-const hashWithKey = (key: Hash64, value: HashedText): Hash64 =>
-  new Hasher(key).hash64(value).number(value.bytes).finish();
+const operationOf = ({ kind, key, value }: BytesWrite): WriteOperation => ({
+  kind,
+  key: textOf(key.text) ?? '',
+  value: textOf(value.text) ?? '',
+});
 
-/** An entry of a snapshot. */
-export interface HashedEntry {
-  readonly key: HashedText;
-  readonly value: HashedText;
+/** Returns the identity that a write has up to state version 2. */
+export function textWriteIdentity(write: BytesWrite): WriteIdentity {
+  const operation = operationOf(write);
+  return writeIdentity(operation, hashText(operation.value));
 }
-
-export const entryHash = ({ key, value }: HashedEntry): Hash64 =>
-  hashWithKey(new Hasher(key).number(key.text.length), value);
-
-/** An immutable view of all entries. */
-export interface EntriesView {
-  readonly size: number;
-  readonly sum: Hash64;
-  /** In key order. */
-  entries(): Iterable<readonly [key: string, value: HashedText]>;
-}
-
-const compareKeys = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0);
 
 interface InitialEntries {
   readonly keys: string[];
@@ -40,8 +35,9 @@ interface InitialEntries {
 /** Entries of a node in the B-tree. */
 const nodeSize = 32;
 
-/** The key/value pairs of state versions 1 and 2, sorted by the UTF-16 code units of the key. */
-export class Store {
+/** The key/value pairs of state versions 1 to 3, sorted by the UTF-16 code units of the key. */
+export class Store implements StateStore {
+  readonly versions = undefined;
   readonly #entries: sortedBTree.default<string, HashedText>;
   readonly #sum = new HashSum();
 
@@ -55,9 +51,8 @@ export class Store {
     return this.#entries.size;
   }
 
-  /** Sum of the hashes of all entries, updated at each write. */
-  get sum(): Hash64 {
-    return this.#sum;
+  get counters(): StoreCounters {
+    return countersOfEntries(this.size, this.#sum);
   }
 
   get({ key }: GetOperation): Result {
@@ -65,54 +60,45 @@ export class Store {
     return { kind: 'get', value: value?.text ?? '', found: value !== undefined };
   }
 
-  /** Returns the empty text for a missing key. */
-  valueOf(key: string): HashedText {
-    return this.#entries.get(key) ?? emptyText;
+  canHold({ key, value }: BytesWrite): boolean {
+    return textOf(key.text) !== undefined && textOf(value.text) !== undefined;
   }
 
-  /**
-   * Applies a write. An Append that would exceed the value limit is rejected and changes nothing.
-   * @param value of the operation, if the caller has hashed it already
-   */
-  write({ kind, key, value: text }: WriteOperation, value = hashText(text)): WriteResult {
+  apply(write: BytesWrite): WriteResult {
+    return this.write(operationOf(write));
+  }
+
+  /** Applies a write. An Append that would exceed the value limit is rejected and changes nothing. */
+  write({ kind, key, value }: WriteOperation): WriteResult {
     const before = this.#entries.get(key);
     switch (kind) {
       case 'put':
-        this.#set(key, before, value);
+        this.#set(key, before, hashText(value));
         return { kind: 'put' };
       case 'append':
         return this.#append(key, before, value);
       case 'put-hash': {
         const previousValue = before?.text ?? '';
-        this.#set(key, before, hashText(chainHash(previousValue, text)));
+        this.#set(key, before, hashText(chainHash(previousValue, value)));
         return { kind: 'put-hash', previousValue };
       }
     }
   }
 
-  /** All keys with their values. */
   *texts(): Generator<readonly [key: string, value: string]> {
     for (const [key, { text }] of this.#entries.entries()) yield [key, text];
   }
 
-  /** Returns an immutable view in constant time: the B-tree copies its nodes on write. */
-  view(): EntriesView {
+  /** Takes constant time: the B-tree copies its nodes on write. */
+  snapshot(): StoreSnapshot {
     const entries = this.#entries.clone();
-    const { first, second } = this.#sum;
-    return { size: entries.size, sum: { first, second }, entries: () => entries.entries() };
+    return { counters: this.counters, chunks: (limit) => entryChunks(entries.entries(), limit) };
   }
 
-  #append(key: string, before: HashedText | undefined, suffix: HashedText): WriteResult {
-    const value = before ?? emptyText;
-    const bytes = value.bytes + suffix.bytes;
-    if (bytes > valueLimitBytes) {
-      return {
-        kind: 'refused',
-        refusal: 'value-limit',
-        detail: `the value would grow to ${bytes} bytes; the limit is ${valueLimitBytes}`,
-      };
-    }
-    this.#set(key, before, appendText(value, suffix.text, suffix.bytes));
+  #append(key: string, before: HashedText | undefined, suffix: string): WriteResult {
+    const value = appendText(before ?? emptyText, suffix);
+    if (value.bytes > valueLimitBytes) return valueTooLarge(value.bytes);
+    this.#set(key, before, value);
     return { kind: 'append' };
   }
 
@@ -130,17 +116,12 @@ export class StoreBuilder {
   readonly #values: HashedText[] = [];
   readonly #sum = new HashSum();
 
-  get size(): number {
-    return this.#keys.length;
-  }
-
-  /** Sum of the hashes of all entries. */
-  get sum(): Hash64 {
-    return this.#sum;
+  get counters(): StoreCounters {
+    return countersOfEntries(this.#keys.length, this.#sum);
   }
 
   /** Keys must be added in ascending order. */
-  add(entry: HashedEntry): void {
+  add(entry: EntryFragment): void {
     this.#keys.push(entry.key.text);
     this.#values.push(entry.value);
     this.#sum.add(entryHash(entry));

@@ -3,7 +3,7 @@ import { Leases } from '../mvcc/leases.js';
 import { StoreBuilder } from '../mvcc/restore.js';
 import { compareKeys } from '../mvcc/store.js';
 import { versionOf } from '../mvcc/version.js';
-import type { Store } from './store.js';
+import type { StateStore } from '../store.js';
 import { VersionedTexts } from '../versioned-texts.js';
 import { utf8Of } from '../codec/write-decoder.js';
 
@@ -11,7 +11,7 @@ import { utf8Of } from '../codec/write-decoder.js';
 const upgradeRevision = 2;
 
 /** Converts the store of state version 3 for state version 4. Takes about a second for a million keys. */
-export function versionedStoreOf(store: Store, limits: HistoryLimits): VersionedTexts {
+export function versionedStoreOf(store: StateStore, limits: HistoryLimits): VersionedTexts {
   const counters = {
     revision: upgradeRevision,
     compactRevision: upgradeRevision,
@@ -19,7 +19,7 @@ export function versionedStoreOf(store: Store, limits: HistoryLimits): Versioned
     limits,
   };
   const builder = new StoreBuilder(counters, new Leases());
-  const versions = Array.from(store.view().entries(), ([name, { text }]) => {
+  const versions = Array.from(store.texts(), ([name, text]) => {
     const key = utf8Of(name);
     return versionOf(key.text, key, utf8Of(text), 1, 1, 0, 1, undefined);
   });

@@ -1,6 +1,6 @@
-import { digestOf, type DigestedState } from '../digest.js';
 import { Store } from './store.js';
-import type { VersionedTexts } from '../versioned-texts.js';
+import type { StateStore } from '../store.js';
+import { withByteHashes, withVersionedStore, type StateVersion } from '../versions.js';
 import { InvalidSnapshot, type SnapshotHeader } from '../snapshot/format.js';
 
 /**
@@ -8,13 +8,15 @@ import { InvalidSnapshot, type SnapshotHeader } from '../snapshot/format.js';
  * so the current values are all that they could see.
  */
 export const hasVersionsOfThree = ({ formatVersion, stateVersion, revisions }: SnapshotHeader): boolean =>
-  stateVersion === 3 && formatVersion === 2 && revisions !== undefined;
+  stateVersion === withByteHashes.number &&
+  formatVersion === withVersionedStore.snapshotFormat &&
+  revisions !== undefined;
 
-/** The digest in the footer of such a snapshot, which ends before the limit of the history. */
-export const digestOfThree = (state: DigestedState): Uint8Array => digestOf(state).subarray(0, 104);
+/** The digest in the footer of such a snapshot ends before the limit of the history. */
+export const threeWithVersions: StateVersion = { ...withByteHashes, digestBytes: 104 };
 
 /** @throws InvalidSnapshot if the conversion would lose a key */
-export function textsOfThree(versions: VersionedTexts): Store {
+export function textsOfThree(versions: StateStore): Store {
   const store = new Store();
   for (const [key, value] of versions.texts()) store.write({ kind: 'put', key, value });
   if (store.size !== versions.size)

@@ -6,29 +6,31 @@ import type { Membership } from '../../replicated-log/membership.js';
 import type { SnapshotBuilder } from '../../replicated-log/state-machine.js';
 import { digestOf } from '../digest.js';
 import { Hasher } from '../../runtime/hash.js';
-import { describeSessionParameters, stateVersions, type SessionParameters } from '../limits.js';
+import { describeSessionParameters, type SessionParameters } from '../limits.js';
 import { RecentRequests } from '../recent-requests.js';
 import { Sessions } from '../sessions.js';
-import { StoreBuilder as TextStoreBuilder, type Store } from '../legacy/store.js';
+import { StoreBuilder as TextStoreBuilder } from '../legacy/store.js';
+import type { StateStore } from '../store.js';
 import { VersionedTexts } from '../versioned-texts.js';
 import {
-  chunkLimitBytes,
-  formatVersionOf,
-  InvalidSnapshot,
-  UnsupportedSnapshot,
-  type SnapshotHeader,
-} from './format.js';
+  isSupportedVersion,
+  latestVersion,
+  stateVersionOf,
+  stateVersions,
+  type StateVersion,
+} from '../versions.js';
+import { chunkLimitBytes, InvalidSnapshot, UnsupportedSnapshot, type SnapshotHeader } from './format.js';
 import { SnapshotReader } from './reader.js';
-import { digestOfThree, hasVersionsOfThree, textsOfThree } from '../legacy/version-three.js';
+import { hasVersionsOfThree, textsOfThree, threeWithVersions } from '../legacy/version-three.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 import { snapshotChecksum, toHex } from './writer.js';
 
 /** State restored from a snapshot. */
 export interface BuiltState {
-  readonly store: Store | VersionedTexts;
+  readonly store: StateStore;
   readonly sessions: Sessions;
   readonly requests: RecentRequests;
-  readonly stateVersion: number;
+  readonly version: StateVersion;
   readonly through: Slot | undefined;
   readonly membership: Membership;
 }
@@ -40,20 +42,20 @@ type Phase =
 
 function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
   const { minimum, maximum } = stateVersions;
-  const latest = formatVersionOf(maximum);
+  const latest = latestVersion.snapshotFormat;
   if (header.formatVersion > latest) {
     throw new UnsupportedSnapshot(
       `its format version is ${header.formatVersion}; this version reads up to ${latest}`,
     );
   }
-  if (header.stateVersion < minimum || header.stateVersion > maximum) {
+  if (!isSupportedVersion(header.stateVersion)) {
     throw new UnsupportedSnapshot(
       `its state version is ${header.stateVersion}; this version applies ${minimum} to ${maximum}`,
     );
   }
+  const { snapshotFormat, hasVersionedStore } = stateVersionOf(header.stateVersion);
   const isOwnFormat =
-    header.formatVersion === formatVersionOf(header.stateVersion) &&
-    (header.formatVersion === 1) === (header.revisions === undefined);
+    header.formatVersion === snapshotFormat && hasVersionedStore === (header.revisions !== undefined);
   if (!isOwnFormat && !hasVersionsOfThree(header)) {
     throw new InvalidSnapshot(
       `its format version is ${header.formatVersion}, but its state version ${header.stateVersion}`,
@@ -71,8 +73,10 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
 
 /** Builds a state from the chunks of a snapshot, separately from the current state. Unusable after an error. */
 export class StateBuilder implements SnapshotBuilder {
-  /** The latter is used from format 2 on. */
-  #store: TextStoreBuilder | StoreBuilder = new TextStoreBuilder();
+  /** Receives the entries of format 1. */
+  readonly #entries = new TextStoreBuilder();
+  /** Receives the leases and versions of later formats; undefined in format 1. */
+  #versions: StoreBuilder | undefined;
   readonly #reader: SnapshotReader;
   #sessions: Sessions;
   readonly #requests = new RecentRequests();
@@ -90,15 +94,9 @@ export class StateBuilder implements SnapshotBuilder {
       header: (header) => this.#open(header),
       session: (session) => this.#sessions.restore(session),
       request: (request) => this.#requests.add(request),
-      entry: (entry) => {
-        if (this.#store instanceof TextStoreBuilder) this.#store.add(entry);
-      },
-      lease: (lease) => {
-        if (this.#store instanceof StoreBuilder) this.#store.leases.restore(lease);
-      },
-      version: (kind, version) => {
-        if (this.#store instanceof StoreBuilder) this.#store.add(kind, version);
-      },
+      entry: (entry) => this.#entries.add(entry),
+      lease: (lease) => this.#versions?.leases.restore(lease),
+      version: (kind, version) => this.#versions?.add(kind, version),
     });
   }
 
@@ -122,20 +120,24 @@ export class StateBuilder implements SnapshotBuilder {
       const { completed } = this.#reader;
       if (completed === undefined) throw new InvalidSnapshot('it has no footer');
       const { stateVersion, through, membership } = completed.header;
-      const [sessions, requests] = [this.#sessions, this.#requests];
-      const rest = { sessions, requests, stateVersion, membership };
+      const version = stateVersionOf(stateVersion);
+      const rest = { sessions: this.#sessions, requests: this.#requests, version, membership };
       const isConverted = hasVersionsOfThree(completed.header);
-      const digest = (isConverted ? digestOfThree : digestOf)({ store: this.#store, ...rest });
+      const digest = digestOf({
+        ...rest,
+        store: this.#versions ?? this.#entries.counters,
+        version: isConverted ? threeWithVersions : version,
+      });
       const checksum = snapshotChecksum(digest, this.#hash);
       if (Buffer.compare(checksum, completed.checksum) !== 0) {
         throw new InvalidSnapshot(
           `its digest and hash are ${toHex(completed.checksum)}; those of the content are ${toHex(checksum)}`,
         );
       }
-      const built = this.#finishStore();
-      const texts = isConverted && built instanceof VersionedTexts ? textsOfThree(built) : undefined;
-      this.#phase = { kind: 'finished', state: { store: texts ?? built, ...rest, through } };
-      return { through, digest: texts === undefined ? digest : digestOf({ store: texts, ...rest }) };
+      const built = this.#versions ? new VersionedTexts(this.#versions.finish()) : this.#entries.finish();
+      const store = isConverted ? textsOfThree(built) : built;
+      this.#phase = { kind: 'finished', state: { store, ...rest, through } };
+      return { through, digest: isConverted ? digestOf({ store: store.counters, ...rest }) : digest };
     });
   }
 
@@ -149,19 +151,13 @@ export class StateBuilder implements SnapshotBuilder {
     checkHeader(header, this.sessionParameters);
     if (header.revisions !== undefined) {
       const { lastRenewal, ...revisions } = header.revisions;
-      this.#store = new StoreBuilder(revisions, new Leases(lastRenewal));
+      this.#versions = new StoreBuilder(revisions, new Leases(lastRenewal));
     }
     this.#sessions = new Sessions(this.sessionParameters, {
       firstClientId: header.firstClientId,
       nextClientId: header.nextClientId,
       uses: header.sessionUses,
     });
-  }
-
-  #finishStore(): Store | VersionedTexts {
-    return this.#store instanceof StoreBuilder
-      ? new VersionedTexts(this.#store.finish())
-      : this.#store.finish();
   }
 
   #whileBuilding<Value>(work: () => Value): Value {

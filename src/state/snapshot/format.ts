@@ -1,18 +1,12 @@
 import type { Lease, LeasesView } from '../mvcc/leases.js';
-import type { StoreRevisions } from '../mvcc/store.js';
+import type { StoreCounters, StoreRevisions } from '../mvcc/store.js';
 import type { HashedBytes, Version } from '../mvcc/version.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Membership } from '../../replicated-log/membership.js';
 import type { Hash64 } from '../../runtime/hash.js';
-import { membershipSince, versionedStoreSince, type SessionParameters } from '../limits.js';
+import type { HashedText } from '../hashed-text.js';
+import type { SessionParameters } from '../limits.js';
 import type { ClientId, WriteResult } from '../operation.js';
-import type { HashedEntry } from '../legacy/store.js';
-
-/** The format of a state version. Earlier software can load the snapshots of the state versions that it applies. */
-export function formatVersionOf(stateVersion: number): number {
-  if (stateVersion < versionedStoreSince) return 1;
-  return stateVersion < membershipSince ? 2 : 3;
-}
 
 /** Limit of an encoded chunk. */
 export const chunkLimitBytes = 256 * 1024;
@@ -59,7 +53,10 @@ export interface RequestFragment {
 }
 
 /** An entry, or part of one whose value does not fit into a chunk. */
-export type EntryFragment = HashedEntry;
+export interface EntryFragment {
+  readonly key: HashedText;
+  readonly value: HashedText;
+}
 
 /** A version, or part of one whose value does not fit into a chunk. */
 export interface VersionFragment extends Pick<Version, 'modRevision' | 'index' | 'version' | 'lease'> {
@@ -85,6 +82,13 @@ export type ChunkContent =
   /** Leading bytes of the key of the next version, which has only the rest. */
   | { readonly kind: 'key-start'; readonly text: string }
   | { readonly kind: 'footer'; readonly checksum: Uint8Array };
+
+/** The content of a store at one point in the log. */
+export interface StoreSnapshot {
+  readonly counters: StoreCounters;
+  /** Returns the content in chunks of at most `limit` fragments. */
+  chunks(limit: number): Iterable<ChunkContent>;
+}
 
 export class InvalidSnapshot extends Error {
   constructor(problem: string) {

@@ -1,7 +1,7 @@
 import type { Opening } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { incarnation, replicaId } from '../../replicated-log/ids.js';
 import { foundedBy, type Membership } from '../../replicated-log/membership.js';
-import { membershipSince } from '../limits.js';
+import { stateVersionOf } from '../versions.js';
 
 type Message = Pick<Opening, 'members' | 'membership'>;
 
@@ -10,7 +10,7 @@ export function membershipToWire(
   { epochs, replicas, nextId, replaceAfterMs = 0 }: Membership,
   { stateVersion }: { readonly stateVersion: number },
 ): Message {
-  if (stateVersion < membershipSince)
+  if (!stateVersionOf(stateVersion).hasMembership)
     return { members: replicas.map(({ id }) => ({ replicaId: id, address: '' })), membership: undefined };
   return {
     members: [],

@@ -12,7 +12,6 @@ import { hashBytes, type HashedBytes } from '../mvcc/version.js';
 import { hash64Bytes, hash64From } from '../../runtime/hash.js';
 import { hashText } from '../hashed-text.js';
 import { clientId, type WriteResult } from '../operation.js';
-import { decodeEntries } from './entries.js';
 import {
   InvalidSnapshot,
   type ChunkContent,
@@ -218,11 +217,8 @@ export const encodeGenerically = (content: ChunkContent): Uint8Array =>
   ChunkMessage.encode({ kind: contentToWire(content) }).finish();
 
 /** @throws Error if the bytes are not a chunk */
-export function decodeChunk(bytes: Uint8Array): ChunkContent {
-  const entries = decodeEntries(bytes);
-  if (entries !== undefined) return { kind: 'entries', entries };
-  return decodeVersions(bytes) ?? decodeGenerically(bytes);
-}
+export const decodeChunk = (bytes: Uint8Array): ChunkContent =>
+  decodeVersions(bytes) ?? decodeGenerically(bytes);
 
 /** @throws Error if the bytes are not a chunk */
 export function decodeGenerically(bytes: Uint8Array): ChunkContent {

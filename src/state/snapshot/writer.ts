@@ -1,8 +1,8 @@
 import { hashLease, type Lease } from '../mvcc/leases.js';
-import type { StoreView } from '../mvcc/store.js';
+import type { StoreCounters } from '../mvcc/store.js';
 import type { Version } from '../mvcc/version.js';
 import type { Slot } from '../../replicated-log/ids.js';
-import { foundedBy, type Membership } from '../../replicated-log/membership.js';
+import type { Membership } from '../../replicated-log/membership.js';
 import type { StateSnapshot } from '../../replicated-log/state-machine.js';
 import { digestOf } from '../digest.js';
 import { hash64Bytes, Hasher, HashSum } from '../../runtime/hash.js';
@@ -10,10 +10,10 @@ import type { SessionParameters } from '../limits.js';
 import { SessionEntry } from '../session-entry.js';
 import type { RestoredSession } from '../sessions.js';
 import { RecentRequests, type RecordedRequest } from '../recent-requests.js';
-import { entryHash } from '../legacy/store.js';
+import { countersOfEntries, entryHash } from '../legacy/entries.js';
+import { stateVersionOf, type StateVersion } from '../versions.js';
 import { contentChunks, type StateContent } from './chunks.js';
 import {
-  formatVersionOf,
   type EntryFragment,
   type SnapshotHeader,
   type ChunkContent,
@@ -26,14 +26,14 @@ import { decodeChunk, encodeChunk } from './wire.js';
 /** An immutable view of the whole state. */
 export interface StateView extends StateContent {
   readonly through: Slot | undefined;
-  readonly stateVersion: number;
+  readonly version: StateVersion;
   readonly membership: Membership;
   readonly sessionParameters: SessionParameters;
   /** Default 1,024. */
   readonly chunkLimitFragments?: number | undefined;
 }
 
-const revisionsOf = (store: StoreView): StoreHeader => ({
+const revisionsOf = (store: StoreCounters): StoreHeader => ({
   revision: store.revision,
   compactRevision: store.compactRevision,
   historyRevision: store.historyRevision,
@@ -42,8 +42,8 @@ const revisionsOf = (store: StoreView): StoreHeader => ({
 });
 
 const headerOf = (view: StateView): SnapshotHeader => ({
-  formatVersion: formatVersionOf(view.stateVersion),
-  stateVersion: view.stateVersion,
+  formatVersion: view.version.snapshotFormat,
+  stateVersion: view.version.number,
   through: view.through,
   membership: view.membership,
   sessionParameters: view.sessionParameters,
@@ -51,9 +51,8 @@ const headerOf = (view: StateView): SnapshotHeader => ({
   nextClientId: view.sessions.nextClientId,
   sessionUses: view.sessions.uses,
   sessionCount: view.sessions.size,
-  ...('entries' in view.store
-    ? { entryCount: view.store.size, revisions: undefined }
-    : { entryCount: view.store.versionCount, revisions: revisionsOf(view.store) }),
+  entryCount: view.store.counters.versionCount,
+  revisions: view.version.hasVersionedStore ? revisionsOf(view.store.counters) : undefined,
 });
 
 /** Recomputes the digest from the content of a snapshot, without the incrementally updated sums. */
@@ -65,7 +64,12 @@ class DigestRecomputation implements SnapshotSink {
   #leaseCount = 0;
   #entryCount = 0;
   #sessionCount = 0;
-  #header: SnapshotHeader | undefined;
+  #header: SnapshotHeader;
+
+  /** @param header is replaced by the one that is read from the first chunk */
+  constructor(header: SnapshotHeader) {
+    this.#header = header;
+  }
 
   header(header: SnapshotHeader): void {
     this.#header = header;
@@ -96,23 +100,23 @@ class DigestRecomputation implements SnapshotSink {
   }
 
   digest(): Uint8Array {
-    const revisions = this.#header?.revisions;
+    const { revisions, firstClientId, nextClientId, sessionUses, stateVersion, membership } = this.#header;
     const leases = { size: this.#leaseCount, sum: this.#leases, lastRenewal: revisions?.lastRenewal ?? 0 };
     return digestOf({
       store:
         revisions === undefined
-          ? { size: this.#entryCount, sum: this.#entries }
+          ? countersOfEntries(this.#entryCount, this.#entries)
           : { ...revisions, versionCount: this.#entryCount, sum: this.#entries, leases },
       sessions: {
         size: this.#sessionCount,
         sum: this.#sessions,
-        firstClientId: this.#header?.firstClientId ?? 0,
-        nextClientId: this.#header?.nextClientId ?? 0,
-        uses: this.#header?.sessionUses ?? 0,
+        firstClientId,
+        nextClientId,
+        uses: sessionUses,
       },
       requests: this.#requests,
-      stateVersion: this.#header?.stateVersion ?? 0,
-      membership: this.#header?.membership ?? foundedBy([]),
+      version: stateVersionOf(stateVersion),
+      membership,
     });
   }
 }
@@ -126,7 +130,8 @@ export const snapshotChecksum = (digest: Uint8Array, chunks: Hasher): Uint8Array
 
 /** Encodes the state. Yields the footer only if the digest recomputed from the encoded chunks is right (R13). */
 function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array> {
-  const recomputation = new DigestRecomputation();
+  const header = headerOf(view);
+  const recomputation = new DigestRecomputation(header);
   const reader = new SnapshotReader(recomputation);
   const hash = new Hasher();
   const encode = (content: ChunkContent): Uint8Array => {
@@ -135,7 +140,7 @@ function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array
     hash.bytes(chunk);
     return chunk;
   };
-  yield encode({ kind: 'header', header: headerOf(view) });
+  yield encode({ kind: 'header', header });
   for (const content of contentChunks(view, view.chunkLimitFragments)) yield encode(content);
   const footer = encode({ kind: 'footer', checksum: snapshotChecksum(digest, hash) });
   const recomputed = recomputation.digest();
@@ -151,6 +156,6 @@ function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array
 export const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
 export function createSnapshot(view: StateView): StateSnapshot {
-  const digest = digestOf(view);
+  const digest = digestOf({ ...view, store: view.store.counters });
   return { through: view.through, digest, chunks: () => encodeState(view, digest) };
 }

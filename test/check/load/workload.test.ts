@@ -56,7 +56,8 @@ describe(`the workload (seed ${seed})`, () => {
       rows[index] = operation.kind === 'append' ? rows[index]! + 1 : 0;
       expect(rows[index]).to.be.at.most(consecutiveAppendLimit);
       store.write(operation);
-      longest = Math.max(longest, store.valueOf(operation.key).text.split(')').length);
+      const result = store.get({ kind: 'get', key: operation.key });
+      if (result.kind === 'get') longest = Math.max(longest, result.value.split(')').length);
     }
     expect(longest).to.be.within(5, clients.length * consecutiveAppendLimit + 1);
   });

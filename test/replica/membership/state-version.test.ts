@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { stateVersions } from '../../../src/state/limits.js';
+import { stateVersions } from '../../../src/state/versions.js';
 import { latestRelease, type Installation } from '../../../src/sim/clusters/software.js';
 import { rejection } from '../../support/rejection.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';

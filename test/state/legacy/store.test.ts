@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { hashText } from '../../../src/state/hashed-text.js';
 import { valueLimitBytes } from '../../../src/state/limits.js';
 import { Store } from '../../../src/state/legacy/store.js';
 import { chainedHash } from '../../support/reference-fnv.js';
@@ -71,18 +72,18 @@ describe('Store', () => {
     expect(store.write({ kind: 'append', key: 'k', value: 'v' })).to.have.property('kind', 'append');
   });
 
-  it('returns views that later writes do not change', () => {
+  it('returns snapshots that later writes do not change', () => {
     store.write({ kind: 'put', key: 'b', value: '1' });
     store.write({ kind: 'append', key: 'a', value: '2' });
-    const view = store.view();
-    const sum = { first: store.sum.first, second: store.sum.second };
+    const snapshot = store.snapshot();
+    const sum = { ...store.counters.sum };
     store.write({ kind: 'append', key: 'a', value: '3' });
     store.write({ kind: 'put', key: 'c', value: '4' });
-    expect(view).to.deep.include({ size: 2, sum });
-    const entries = Array.from(view.entries(), ([key, { text }]) => [key, text]);
-    expect(entries).to.deep.equal([
-      ['a', '2'],
-      ['b', '1'],
-    ]);
+    expect(snapshot.counters).to.deep.include({ versionCount: 2, sum });
+    const entries = [
+      { key: hashText('a'), value: hashText('2') },
+      { key: hashText('b'), value: hashText('1') },
+    ];
+    expect([...snapshot.chunks(10)]).to.deep.equal([{ kind: 'entries', entries }]);
   });
 });

@@ -2,11 +2,10 @@ import { expect } from 'chai';
 import { encodeCommand } from '../../../src/state/codec/command.js';
 import {
   defaultSessionParameters,
-  stateVersions,
   storeOperationLimitBytes,
   valueLimitBytes,
-  versionedStoreSince,
 } from '../../../src/state/limits.js';
+import { stateVersionOf, stateVersions } from '../../../src/state/versions.js';
 import type { Command, Session } from '../../../src/state/operation.js';
 import { chunkLimitBytes } from '../../../src/state/snapshot/format.js';
 import { decodeChunk, encodeChunk } from '../../../src/state/snapshot/wire.js';
@@ -61,7 +60,11 @@ const put = (key: string, value: string) =>
   storeWrite({ kind: 'put', key, value, lease: undefined, keepsLease: false });
 
 describe('a snapshot at the limits of the state', () => {
-  for (let version: number = stateVersions.minimum; version < versionedStoreSince; version += 1) {
+  for (
+    let version: number = stateVersions.minimum;
+    !stateVersionOf(version).hasVersionedStore;
+    version += 1
+  ) {
     it(`separates the keys of state version ${version}, which share one revision after the upgrade`, () => {
       const state = new State(version);
       const keys = Array.from({ length: 1200 }, (_, index) => `key ${index}`);

@@ -19,7 +19,6 @@ import {
 import { decodeChunk, encodeChunk } from '../../../src/state/snapshot/wire.js';
 import { snapshotChecksum } from '../../../src/state/snapshot/writer.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
-import { VersionedTexts } from '../../../src/state/versioned-texts.js';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
 import { foundedBy } from '../../../src/replicated-log/membership.js';
 import { deleteCommand, named, putCommand, session, writeCommand } from '../../support/commands.js';
@@ -380,9 +379,7 @@ describe('InvalidSnapshot describes', () => {
 describe('a snapshot of a state with a wrong digest', () => {
   it('throws instead of yielding the footer', () => {
     const machine = versionedState();
-    const { store } = machine;
-    if (!(store instanceof VersionedTexts)) throw new Error('the store has no versions');
-    Object.assign(store.versions.get('b')!, { value: 'Second' });
+    Object.assign(machine.versions!.get('b')!, { value: 'Second' });
     const written: Uint8Array[] = [];
     const write = () => {
       for (const chunk of machine.snapshot().chunks()) written.push(chunk);

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { encodeCommand } from '../../../src/state/codec/command.js';
-import { defaultSessionParameters, stateVersions, valueLimitBytes } from '../../../src/state/limits.js';
+import { defaultSessionParameters, valueLimitBytes } from '../../../src/state/limits.js';
+import { stateVersions } from '../../../src/state/versions.js';
 import { clientId, type Command } from '../../../src/state/operation.js';
 import { chunkLimitBytes, InvalidSnapshot } from '../../../src/state/snapshot/format.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';

@@ -1,0 +1,80 @@
+/** The rules of one version of the replicated state (R14). Code tests these properties and never the number. */
+export interface StateVersion {
+  readonly number: number;
+  /** The first session id is offset by a random number, so that no two clusters issue the same ids. */
+  readonly hasRandomSessionIds: boolean;
+  /** A recorded reply includes a hash of its write, so that another write with the same sequence is rejected. */
+  readonly recordsWriteHashes: boolean;
+  /** That hash is computed from the bytes of the key and the value instead of their text. */
+  readonly hashesWritesAsBytes: boolean;
+  /** Keys are held in a `VersionedStore`, which adds history, transactions and leases. Earlier versions use legacy/. */
+  readonly hasVersionedStore: boolean;
+  /** A write with a request id is applied at most once. */
+  readonly hasRequestIds: boolean;
+  /** When there are too many sessions, those that have never written expire first. */
+  readonly expiresUnusedSessionsFirst: boolean;
+  /** The membership is part of the state, and commands can change it. */
+  readonly hasMembership: boolean;
+  /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
+  readonly snapshotFormat: number;
+  /** Length of the digest. A version can only append fields; see `digestOf`. */
+  readonly digestBytes: number;
+}
+
+// Released versions must never change: replicas of different releases apply the same log and compare digests.
+
+const initial: StateVersion = {
+  number: 1,
+  hasRandomSessionIds: false,
+  recordsWriteHashes: false,
+  hashesWritesAsBytes: false,
+  hasVersionedStore: false,
+  hasRequestIds: false,
+  expiresUnusedSessionsFirst: false,
+  hasMembership: false,
+  snapshotFormat: 1,
+  digestBytes: 48,
+};
+
+const withWriteHashes: StateVersion = {
+  ...initial,
+  number: 2,
+  hasRandomSessionIds: true,
+  recordsWriteHashes: true,
+  digestBytes: 56,
+};
+
+export const withByteHashes: StateVersion = { ...withWriteHashes, number: 3, hashesWritesAsBytes: true };
+
+export const withVersionedStore: StateVersion = {
+  ...withByteHashes,
+  number: 4,
+  hasVersionedStore: true,
+  hasRequestIds: true,
+  expiresUnusedSessionsFirst: true,
+  snapshotFormat: 2,
+  digestBytes: 124,
+};
+
+const withMembership: StateVersion = {
+  ...withVersionedStore,
+  number: 5,
+  hasMembership: true,
+  snapshotFormat: 3,
+  digestBytes: 132,
+};
+
+const all = [initial, withWriteHashes, withByteHashes, withVersionedStore, withMembership];
+
+/** New clusters start with this version. */
+export const latestVersion = withMembership;
+
+/** The range of state versions that this release can apply. */
+export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;
+
+export const isSupportedVersion = (number: number): boolean =>
+  all.some((version) => version.number === number);
+
+/** Returns the rules of a state version, or those of the nearest one if the number is not supported. */
+export const stateVersionOf = (number: number): StateVersion =>
+  all.findLast((version) => version.number <= number) ?? initial;
