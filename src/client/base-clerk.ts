@@ -38,6 +38,11 @@ export class BaseClerk {
     this.#session = new ClientSession(() => this.#openSession(), options.sequenceWindow);
   }
 
+  /** All calls of a clerk share one loop, so that they all slow down when the cluster is overloaded. */
+  protected get retryLoop(): RetryLoop {
+    return this.#retryLoop;
+  }
+
   /** Returns the value of a key, or "" if the key is missing. @throws ClerkError */
   async get(key: string, limits: CallLimits = {}): Promise<string> {
     const result = await this.#read(key, limits);

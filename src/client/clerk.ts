@@ -20,7 +20,7 @@ import type { Lease } from './lease.js';
 import { acquireLock, holderOf, type Lock, type LockOptions } from './lock.js';
 import { MemberFollower } from './member-follower.js';
 import { PrimarySelector } from './primary-selector.js';
-import { RetryLoop, type CallLimits } from './retry-loop.js';
+import type { CallLimits } from './retry-loop.js';
 import { RoundRobinSelector } from './round-robin-selector.js';
 import { StoreClient, type ListOptions, type WatchOptions } from './store-client.js';
 import { memberListCall, storeConnection } from './store-service.js';
@@ -70,6 +70,7 @@ type ConnectionOptions = ClientCredentials & Pick<ClerkOptions, 'traceparent'>;
  */
 export class Clerk extends BaseClerk {
   readonly #store: StoreClient;
+  /** Aborts as soon as `close` is called. The retry loop stays open until the session is closed. */
   readonly #closing: Cancellation;
 
   constructor(options: ClerkOptions) {
@@ -79,8 +80,7 @@ export class Clerk extends BaseClerk {
     const common = { selector, attemptTimeoutMs, timeoutMs, clock: realClock };
     super({ ...common, sequenceWindow: defaultSessionParameters.sequenceWindow });
     this.#closing = closing;
-    const retryLoop = new RetryLoop({ ...common, closing });
-    this.#store = new StoreClient({ ...common, retryLoop, random: realRandom, closing });
+    this.#store = new StoreClient({ ...common, retryLoop: this.retryLoop, random: realRandom, closing });
   }
 
   /**

@@ -91,14 +91,16 @@ export class RetryLoop {
 
   /**
    * @param attempt called for each attempt, with the replica to use
+   * @param closing replaces the signal of the loop for calls that must be aborted earlier when the clerk closes
    * @throws ClerkError
    */
   run<Reply>(
     attempt: Attempt<Reply>,
     deadlineMs: number,
     signal: CancelSignal | undefined,
+    closing = this.#options.closing,
   ): Promise<Outcome<Reply>> {
-    const { closing, selector } = this.#options;
+    const { selector } = this.#options;
     if (signal === undefined)
       return this.#begin(new Call(attempt, deadlineMs, closing, selector.startCall()));
     const either = anySignal(signal, closing);

@@ -135,13 +135,13 @@ export class StoreClient {
     send: (store: StoreConnection, options: CallOptions) => Promise<Reply>,
     { timeoutMs = this.#options.timeoutMs, signal }: CallLimits = {},
   ): Promise<Reply> {
-    const { clock, random, retryLoop } = this.#options;
+    const { clock, closing, random, retryLoop } = this.#options;
     const requestId = random.hex(32);
     const attempt = async ({ store }: ReplicaConnection, options: CallOptions) => {
       if (store === undefined) throw notOffered();
       return send(store, { ...options, requestId });
     };
-    const reply = await retryLoop.run(attempt, clock.now() + timeoutMs, signal && shareable(signal));
+    const reply = await retryLoop.run(attempt, clock.now() + timeoutMs, signal && shareable(signal), closing);
     if (reply === sessionExpired) throw new Error('a call without a session lost its session');
     return reply;
   }

@@ -1,5 +1,10 @@
 import { expect } from 'chai';
 import { ClerkError } from '../../src/client/errors.js';
+import { RetryLoop } from '../../src/client/retry-loop.js';
+import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
+import { StoreClient } from '../../src/client/store-client.js';
+import { Cancellation } from '../../src/runtime/cancellation.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { rejection } from '../support/rejection.js';
 import { attemptTimeoutMs, clerkFixture, Watched } from './clerk-fixture.js';
 import { callError, granted } from './fake-store.js';
@@ -241,5 +246,19 @@ describe('limits of a call', () => {
     first.answer = (request) => granted(request, () => 0);
     await clerk.put('k', 'w');
     expect(first.sessions.at(-1)).to.deep.equal({ clientId: 1, sequence: 2, acknowledgedThrough: 1 });
+  });
+});
+
+describe('a clerk that is closing its session', () => {
+  it('aborts calls to the versioned store, although their retry loop is still open', async () => {
+    const { clock, endpoints, finish } = clerkFixture(1);
+    const random = seededRandom(1);
+    const selector = new RoundRobinSelector(endpoints, random);
+    const retryLoop = new RetryLoop({ selector, attemptTimeoutMs, clock, closing: new Cancellation() });
+    const closing = new Cancellation();
+    const store = new StoreClient({ selector, retryLoop, clock, random, timeoutMs: 5000, closing });
+    closing.abort();
+    const error = await rejection(finish(store.transact({ then: [{ delete: 'k' }] })));
+    expect(error).to.include({ kind: 'aborted', outcome: 'not-executed' });
   });
 });
