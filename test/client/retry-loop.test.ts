@@ -258,7 +258,7 @@ describe('a clerk that is closing its session', () => {
     const closing = new Cancellation();
     const store = new StoreClient({ selector, retryLoop, clock, random, timeoutMs: 5000, closing });
     closing.abort();
-    const error = await rejection(finish(store.transact({ then: [{ delete: 'k' }] })));
+    const error = await rejection(finish(store.transact({ then: [{ delete: 'k' }] })), ClerkError);
     expect(error).to.include({ kind: 'aborted', outcome: 'not-executed' });
   });
 });
