@@ -2,13 +2,7 @@ import type { Ballot as BallotMessage } from '../../gen/synod/log/v1/ballot.js';
 import { Batch as BatchMessage } from '../../gen/synod/log/v1/batch.js';
 import type { Header as HeaderMessage } from '../../gen/synod/peer/v1/header.js';
 import type { SnapshotChunk as ChunkMessage } from '../../gen/synod/peer/v1/peer.js';
-import {
-  bytesFieldBytes,
-  FieldReader,
-  numberFieldBytes,
-  writeBytesField,
-  writeNumberField,
-} from '../runtime/protobuf.js';
+import { Reader, tagsOf, Writer } from '../runtime/protobuf.js';
 import type { Ballot } from './ballot.js';
 import type { Batch } from './batch.js';
 import type { Header } from './header.js';
@@ -16,50 +10,29 @@ import { incarnation, replicaId, type Slot } from './ids.js';
 import { limits } from './limits.js';
 import type { SnapshotChunk } from './snapshot-chunks.js';
 
-/** The tags of `synod.log.v1.Batch`. */
-const batchTags = { origin: 0x08, incarnation: 0x12, number: 0x18, command: 0x22 } as const;
+const batchTags = tagsOf('synod.log.v1.Batch', { origin: 1, incarnation: 2, number: 3, commands: 4 });
 
-export function encodeBatch({ origin, incarnation, number, commands }: Batch): Uint8Array {
-  const name = Buffer.from(incarnation);
-  let length = numberFieldBytes(origin) + bytesFieldBytes(name.length) + numberFieldBytes(number);
-  for (const command of commands) length += bytesFieldBytes(command.length);
-  const bytes = Buffer.allocUnsafe(length);
-  let end = writeNumberField(bytes, batchTags.origin, origin, 0);
-  end = writeBytesField(bytes, batchTags.incarnation, name, end);
-  end = writeNumberField(bytes, batchTags.number, number, end);
-  for (const command of commands) end = writeBytesField(bytes, batchTags.command, command, end);
-  return bytes;
-}
+export const encodeBatch: (batch: Batch) => Uint8Array = Writer.encoder((writer, batch) => {
+  writer.number(batchTags.origin, batch.origin).text(batchTags.incarnation, batch.incarnation);
+  writer.number(batchTags.number, batch.number);
+  for (const command of batch.commands) writer.bytes(batchTags.commands, command);
+});
 
 /** Decodes a batch without copies if its fields are those of `encodeBatch`, in the same order. */
-function readBatch(bytes: Uint8Array): Batch | undefined {
-  const reader = new FieldReader(bytes);
+function readBatch(bytes: Uint8Array): BatchMessage | undefined {
+  const reader = new Reader(bytes);
   const origin = reader.number(batchTags.origin);
-  const name = reader.bytes(batchTags.incarnation);
+  const incarnation = reader.text(batchTags.incarnation);
   const number = reader.number(batchTags.number);
-  if (origin === undefined || name === undefined || number === undefined) return undefined;
-  const commands: Uint8Array[] = [];
-  for (let command; (command = reader.bytes(batchTags.command)) !== undefined;) commands.push(command);
-  if (!reader.isAtEnd) return undefined;
-  return {
-    origin: replicaId(origin),
-    incarnation: incarnation(bytesToWire(name).toString()),
-    number,
-    commands,
-  };
+  const commands: Buffer[] = [];
+  while (reader.isNext(batchTags.commands)) commands.push(reader.bytes(batchTags.commands));
+  return reader.complete({ origin, incarnation, number, commands });
 }
 
 /** The commands may be views of `bytes`. @throws Error if the bytes are not a batch */
 export function decodeBatch(bytes: Uint8Array): Batch {
-  const batch = readBatch(bytes);
-  if (batch !== undefined) return batch;
-  const message = BatchMessage.decode(bytes);
-  return {
-    origin: replicaId(message.origin),
-    incarnation: incarnation(message.incarnation),
-    number: message.number,
-    commands: message.commands,
-  };
+  const { origin, incarnation: name, number, commands } = readBatch(bytes) ?? BatchMessage.decode(bytes);
+  return { origin: replicaId(origin), incarnation: incarnation(name), number, commands };
 }
 
 /** Wraps the bytes without a copy. */

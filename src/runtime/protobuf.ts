@@ -1,165 +1,369 @@
 import { isUtf8 } from 'node:buffer';
+import { bufferOf } from './bytes.js';
 
 /**
- * Protocol Buffers by hand, for the few messages that every request contains. Generated code handles all others.
+ * A reader and a writer of Protocol Buffers for the messages that every request contains, where generated code would take longer
+ * than the rest of the request. Generated code handles all other messages.
  */
 
-/** Encoded size of a whole number from 0 to 2^53 − 1. */
-export function varintBytes(value: number): number {
-  let bytes = 1;
-  for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) bytes += 1;
-  return bytes;
+/** The numbers of fields by their names. Each is below 16, so that it shares one byte with its wire type. */
+type Tags = Readonly<Record<string, number>>;
+
+/** The declarations of all loaded modules, which a test compares with the descriptors of proto/. */
+export const declaredTags: { readonly message: string; readonly tags: Tags }[] = [];
+
+/** Declares fields of a message, or fields that several messages have in common. A name is in camel case or kebab case. */
+export function tagsOf<Fields extends Tags>(messages: string | readonly string[], tags: Fields): Fields {
+  for (const message of [messages].flat()) declaredTags.push({ message, tags });
+  return tags;
 }
 
-/** Writes a whole number from 0 to 2^53 − 1. Returns the offset behind it. */
-export function writeVarint(target: Uint8Array, value: number, offset: number): number {
-  let rest = value;
-  let end = offset;
-  for (; rest >= 2 ** 31; rest = Math.floor(rest / 128)) target[end++] = (rest % 128) | 128;
-  for (; rest >= 128; rest >>>= 7) target[end++] = (rest & 127) | 128;
-  target[end++] = rest;
-  return end;
-}
-
-/** Encoded size of a field with a number, and a field number below 16. Encoders omit the number 0. */
-export const numberFieldBytes = (value: number): number => (value === 0 ? 0 : 1 + varintBytes(value));
-
-/** Writes a field with a number unless that is 0. Returns the offset behind it. */
-export function writeNumberField(target: Uint8Array, tag: number, value: number, offset: number): number {
-  if (value === 0) return offset;
-  target[offset] = tag;
-  return writeVarint(target, value, offset + 1);
-}
-
-/** Encoded size of a field with `length` bytes, with a field number below 16. */
-export const bytesFieldBytes = (length: number): number => 1 + varintBytes(length) + length;
-
-/** Writes the beginning of a field with bytes, text or a message. Returns the offset of the content. */
-export function writeLength(target: Uint8Array, tag: number, length: number, offset: number): number {
-  target[offset] = tag;
-  return writeVarint(target, length, offset + 1);
-}
-
-/** Writes a field with bytes. Returns the offset behind it. */
-export function writeBytesField(target: Uint8Array, tag: number, bytes: Uint8Array, offset: number): number {
-  const start = writeLength(target, tag, bytes.length, offset);
-  target.set(bytes, start);
-  return start + bytes.length;
-}
-
-/** Encoded size of a field with text of `length` bytes. Encoders omit empty text. */
-export const textFieldBytes = (length: number): number => (length === 0 ? 0 : bytesFieldBytes(length));
-
-/**
- * Writes a field with text unless that is empty. Returns the offset behind it.
- * @param length of the text in UTF-8
- */
-export function writeTextField(
-  target: Buffer,
-  tag: number,
-  text: string,
-  length: number,
-  offset: number,
-): number {
-  if (length === 0) return offset;
-  const start = writeLength(target, tag, length, offset);
-  // Both encodings are equal for ASCII, and Latin-1 is copied faster.
-  return start + target.write(text, start, length === text.length ? 'latin1' : 'utf8');
-}
+const varintType = 0;
+const delimitedType = 2;
 
 /** Up to this length, a loop takes less time than a call of native code. */
-const shortTextBytes = 64;
+const shortReadBytes = 64;
+const shortWriteBytes = 24;
+/** Up to this length, comparing bytes takes less time than decoding them. */
+const comparedBytes = 128;
+const noItems: readonly never[] = [];
 
 function isShortAscii(source: Uint8Array, start: number, end: number): boolean {
-  if (end - start > shortTextBytes) return false;
+  if (end - start > shortReadBytes) return false;
   let bits = 0;
   for (let index = start; index < end; index += 1) bits |= source[index] ?? 0;
   return bits < 0x80;
 }
 
-/** Reads the fields of a message in the order in which encoders write them. */
-export class FieldReader {
-  /** No field begins here or later. */
-  protected end: number;
+/**
+ * Reads the fields of a message in the order in which encoders write them. A missing field has its default value. A malformed field
+ * rejects the message, and all later fields are then missing. The caller therefore checks only once, with `complete`, and leaves a
+ * message that it cannot read to generated code.
+ */
+export class Reader {
+  readonly source: Buffer;
   #position = 0;
+  /** The end of the innermost message that is being read. */
+  #end: number;
+  /** The first binary string. A transaction usually names one key several times. */
+  #first: string | undefined;
 
-  constructor(private readonly source: Uint8Array) {
-    this.end = source.length;
+  /** @param isAbridged cuts each binary string after its first byte, for a caller that checks only the structure */
+  constructor(
+    source: Uint8Array,
+    private readonly isAbridged = false,
+  ) {
+    this.source = bufferOf(source);
+    this.#end = source.length;
   }
 
-  get isAtEnd(): boolean {
-    return this.#position === this.source.length;
-  }
-
-  /** Number of the bytes read. */
+  /** The number of bytes read. */
   get position(): number {
     return this.#position;
   }
 
-  isNext(tag: number): boolean {
-    return this.#position < this.end && this.source[this.#position] === tag;
+  get isRejected(): boolean {
+    return this.#position > this.source.length;
   }
 
-  /** Reads a number, which is 0 if another field comes next. Returns undefined if it is cut off or above 2^53 − 1. */
-  number(tag: number): number | undefined {
-    if (!this.isNext(tag)) return 0;
-    this.#position += 1;
-    return this.#varint();
+  /** Rejects the message, and returns a placeholder for the value that could not be read. */
+  reject<const Value>(placeholder: Value): Value {
+    this.#position = this.source.length + 1;
+    return placeholder;
   }
+
+  /** Returns `value` if the whole message was read and not rejected. */
+  complete<Value>(value: Value): Value | undefined {
+    return this.#position === this.source.length ? value : undefined;
+  }
+
+  isNext(tag: number): boolean {
+    return this.#position < this.#end && (this.source[this.#position] ?? 0) >> 3 === tag;
+  }
+
+  /** Reads a whole number from 0 to 2^53 − 1. */
+  number(tag: number): number {
+    return this.isNext(tag) ? this.varint(varintType) : 0;
+  }
+
+  /** Skips a field with bytes, text or a message. Its content is in `source`, from the returned offset to `position`. */
+  skip(tag: number): number {
+    if (!this.isNext(tag)) return this.#position;
+    const end = this.enter();
+    const start = this.#position;
+    this.#position = end;
+    return start;
+  }
+
+  /** Like `skip`, but rejects the message unless the field has 1 to `limitBytes` bytes of valid UTF-8. */
+  skipText(tag: number, limitBytes: number): number {
+    const start = this.skip(tag);
+    const { source, position: end } = this;
+    if (end === start || end - start > limitBytes) return this.reject(end);
+    return isShortAscii(source, start, end) || isUtf8(source.subarray(start, end)) ? start : this.reject(end);
+  }
+
+  /** Reads bytes without copying them. */
+  bytes(tag: number): Buffer {
+    return this.source.subarray(this.skip(tag), this.#position);
+  }
+
+  /** Reads text, and replaces bytes that are not valid UTF-8. */
+  text(tag: number): string {
+    return this.source.toString('utf8', this.skip(tag), this.#position);
+  }
+
+  /** Reads bytes as a string with one code unit for each byte. Returns undefined if the field is missing. */
+  binaryString(tag: number): string | undefined {
+    if (!this.isNext(tag)) return undefined;
+    const start = this.skip(tag);
+    const end = this.#position;
+    if (this.isAbridged && end > start) return String.fromCharCode(this.source[start] ?? 0);
+    if (this.repeatsFirst(start, end)) return this.#first;
+    const text = this.source.toString('latin1', start, end);
+    this.#first ??= text;
+    return text;
+  }
+
+  /** Reads a nested message, which must be present. `read` must consume all of it. */
+  message<Value>(tag: number, read: (reader: Reader) => Value): Value {
+    const outerEnd = this.#end;
+    this.#end = this.isNext(tag) ? this.enter() : this.reject(0);
+    const value = read(this);
+    if (this.#position !== this.#end) this.reject(undefined);
+    this.#end = outerEnd;
+    return value;
+  }
+
+  /** Reads a repeated field of messages. */
+  list<Item>(tag: number, read: (reader: Reader) => Item): readonly Item[] {
+    if (!this.isNext(tag)) return noItems;
+    // The first push to an empty array would reserve room for 17 items.
+    const items = [this.message(tag, read)];
+    while (this.isNext(tag)) items.push(this.message(tag, read));
+    return items;
+  }
+
+  /** Continues with the fields of a nested message, and returns true, if that message comes next and is the last field. */
+  enterLast(tag: number): boolean {
+    return this.isNext(tag) && (this.enter() === this.#end || this.reject(false));
+  }
+
+  /** Moves to the content of the next field, and returns its end. */
+  private enter(): number {
+    const length = this.varint(delimitedType);
+    if (length <= this.#end - this.#position) return this.#position + length;
+    this.reject(undefined);
+    return this.#position;
+  }
+
+  /** Reads the tag of the next field and the number after it. */
+  private varint(wireType: number): number {
+    const { source } = this;
+    let position = this.#position;
+    if (((source[position++] ?? 0) & 7) !== wireType) return this.reject(0);
+    let value = 0;
+    for (let factor = 1; factor <= 2 ** 49 && position < this.#end; factor *= 128) {
+      const byte = source[position++] ?? 0;
+      value += (byte & 127) * factor;
+      if (byte >= 128) continue;
+      this.#position = position;
+      return value <= Number.MAX_SAFE_INTEGER ? value : this.reject(0);
+    }
+    return this.reject(0);
+  }
+
+  private repeatsFirst(start: number, end: number): boolean {
+    const first = this.#first;
+    if (first?.length !== end - start || first.length > comparedBytes) return false;
+    for (let index = 0; index < first.length; index += 1)
+      if (first.charCodeAt(index) !== this.source[start + index]) return false;
+    return true;
+  }
+}
+
+/** Writes the fields of a message. It is called twice, to measure and to write, and must write the same fields both times. */
+type Write<A, B, C> = (writer: Writer, first: A, second: B, third: C) => unknown;
+
+/** A writer that has recorded more lengths is not reused, so that one long message does not hold memory forever. */
+const reusedLengths = 16 * 1024;
+
+/** The writer for the next message. A message that fails keeps its writer. */
+let idleWriter: Writer | undefined;
+
+function takeWriter(): Writer {
+  const writer = idleWriter ?? new Writer();
+  idleWriter = undefined;
+  return writer;
+}
+
+function varintBytes(value: number): number {
+  if (value < 2 ** 14) return value < 2 ** 7 ? 1 : 2;
+  if (value < 2 ** 28) return value < 2 ** 21 ? 3 : 4;
+  let bytes = 5;
+  for (let limit = 2 ** 35; value >= limit; limit *= 128) bytes += 1;
+  return bytes;
+}
+
+/** Returns the offset after the number. */
+function writeVarint(target: Buffer, value: number, offset: number): number {
+  let end = offset;
+  // Bit operators see only the low 32 bits.
+  let low = value | 0;
+  if (value >= 2 ** 31) {
+    for (; end < offset + 4; low >>= 7) target[end++] = (low & 127) | 128;
+    low = Math.floor(value / 2 ** 28) | 0;
+  }
+  for (; low >= 128; low >>= 7) target[end++] = (low & 127) | 128;
+  target[end] = low;
+  return end + 1;
+}
+
+/** Writes fields in the order of the calls. Like generated code, it omits the number 0 and empty strings. */
+export class Writer {
+  /** Undefined while the message is being measured. */
+  #target: Buffer | undefined;
+  #position = 0;
+  /** The lengths of texts and nested messages, in the order in which they begin. */
+  readonly #lengths: number[] = [];
+  #lengthCount = 0;
+  /** The indexes in `#lengths` of the messages that have begun and not ended. */
+  readonly #open: number[] = [];
+  #depth = 0;
 
   /**
-   * Continues with the content of a field and returns its end. Returns undefined, and stays where it is, if another field comes
-   * next or this one is cut off.
+   * Returns a function that encodes a message into a buffer of its exact size. It has up to three parameters, because passing on a
+   * rest parameter takes as long as writing a short message.
    */
-  enter(tag: number): number | undefined {
-    if (!this.isNext(tag)) return undefined;
-    const start = this.#position;
-    this.#position += 1;
-    const length = this.#varint();
-    if (length !== undefined && length <= this.source.length - this.#position) return this.#position + length;
-    this.#position = start;
-    return undefined;
+  static encoder<A = void, B = void, C = void>(
+    write: Write<A, B, C>,
+  ): (first: A, second: B, third: C) => Buffer {
+    return (first, second, third) => {
+      const writer = takeWriter();
+      write(writer, first, second, third);
+      const target = Buffer.allocUnsafe(writer.#position);
+      writer.restart(target);
+      write(writer, first, second, third);
+      // A gap would expose the former content of the memory.
+      if (writer.release() !== target.length) throw new Error('a message changed while it was encoded');
+      return target;
+    };
   }
 
-  /** @param position end of a field */
-  skipTo(position: number): void {
-    this.#position = position;
+  /** Returns a function that computes the encoded size of a message. */
+  static sizer<A, B = void, C = void>(write: Write<A, B, C>): (first: A, second: B, third: C) => number {
+    return (first, second, third) => {
+      const writer = takeWriter();
+      write(writer, first, second, third);
+      return writer.release();
+    };
   }
 
-  /** Reads bytes, text or a message without a copy. Returns undefined as `enter` does. */
-  bytes(tag: number): Uint8Array | undefined {
-    const end = this.enter(tag);
-    if (end === undefined) return undefined;
-    const start = this.#position;
-    this.#position = end;
-    return this.source.subarray(start, end);
+  /** The number of bytes written. It is exact outside of nested messages. */
+  get position(): number {
+    return this.#position;
   }
 
-  /** Skips a text of 1 to `limitBytes` bytes, and returns its start. Returns undefined unless there is a valid one. */
-  skipText(tag: number, limitBytes: number): number | undefined {
-    const end = this.enter(tag);
-    const start = this.#position;
-    if (end === undefined || end === start || end - start > limitBytes) return undefined;
-    this.#position = end;
-    return isShortAscii(this.source, start, end) || isUtf8(this.source.subarray(start, end))
-      ? start
-      : undefined;
+  /** Writes a whole number from 0 to 2^53 − 1. */
+  number(tag: number, value: number): this {
+    return value === 0 ? this : this.varint(tag, varintType, value);
   }
 
-  #varint(): number | undefined {
-    const first = this.source[this.#position];
-    if (first !== undefined && first < 128) {
-      this.#position += 1;
-      return first;
+  /** Writes a signed number of 64 bits, even 0, unless it is undefined. A string holds a number in decimal. */
+  optionalNumber(tag: number, value: number | string | undefined): this {
+    if (value === undefined) return this;
+    const number = Number(value);
+    if (number >= 0 && number <= Number.MAX_SAFE_INTEGER) return this.varint(tag, varintType, number);
+    const bytes = [(tag << 3) | varintType];
+    let rest = BigInt.asUintN(64, BigInt(value));
+    for (; rest >= 128n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128);
+    bytes.push(Number(rest));
+    return this.fields(Buffer.from(bytes));
+  }
+
+  /** Writes bytes or an encoded message, even if empty. */
+  bytes(tag: number, bytes: Uint8Array): this {
+    return this.varint(tag, delimitedType, bytes.length).fields(bytes);
+  }
+
+  /** Copies fields that are already encoded. */
+  fields(bytes: Uint8Array): this {
+    this.#target?.set(bytes, this.#position);
+    this.#position += bytes.length;
+    return this;
+  }
+
+  /** Writes text as UTF-8. */
+  text(tag: number, text: string): this {
+    if (text === '') return this;
+    const index = this.#lengthCount++;
+    if (this.#target === undefined) this.#lengths[index] = Buffer.byteLength(text);
+    return this.string(tag, text, this.#lengths[index] ?? 0);
+  }
+
+  /** Writes a string with one code unit for each byte. */
+  binaryString(tag: number, text: string): this {
+    return text === '' ? this : this.string(tag, text, text.length);
+  }
+
+  /** Like `binaryString`, but writes an empty string and omits undefined. */
+  optionalBinaryString(tag: number, text: string | undefined): this {
+    return text === undefined ? this : this.string(tag, text, text.length);
+  }
+
+  /** Begins a nested message, which contains the fields up to the matching `end`. */
+  begin(tag: number): this {
+    const index = this.#lengthCount++;
+    if (this.#target !== undefined) return this.varint(tag, delimitedType, this.#lengths[index] ?? 0);
+    this.#lengths[index] = this.#position;
+    this.#open[this.#depth++] = index;
+    return this;
+  }
+
+  end(): this {
+    if (this.#target !== undefined) return this;
+    const index = this.#open[--this.#depth] ?? 0;
+    const length = this.#position - (this.#lengths[index] ?? 0);
+    this.#lengths[index] = length;
+    // Only now is the size of the tag and the length known.
+    this.#position += 1 + varintBytes(length);
+    return this;
+  }
+
+  private string(tag: number, text: string, length: number): this {
+    const target = this.#target;
+    const start = this.varint(tag, delimitedType, length).#position;
+    this.#position += length;
+    if (target === undefined) return this;
+    // UTF-8 and Latin-1 are equal for ASCII, and Latin-1 is copied faster.
+    if (length !== text.length) target.write(text, start, 'utf8');
+    else if (length > shortWriteBytes) target.write(text, start, 'latin1');
+    else for (let index = 0; index < length; index += 1) target[start + index] = text.charCodeAt(index);
+    return this;
+  }
+
+  /** Writes the tag of a field and the number after it. */
+  private varint(tag: number, wireType: number, value: number): this {
+    const target = this.#target;
+    if (target === undefined) this.#position += 1 + varintBytes(value);
+    else {
+      target[this.#position] = (tag << 3) | wireType;
+      this.#position = writeVarint(target, value, this.#position + 1);
     }
-    let value = 0;
-    for (let factor = 1; factor <= 2 ** 49; factor *= 128) {
-      const byte = this.source[this.#position];
-      if (byte === undefined) return undefined;
-      this.#position += 1;
-      value += (byte & 127) * factor;
-      if (byte < 128) return Number.isSafeInteger(value) ? value : undefined;
-    }
-    return undefined;
+    return this;
+  }
+
+  private restart(target: Buffer | undefined): void {
+    this.#target = target;
+    this.#position = 0;
+    this.#lengthCount = 0;
+  }
+
+  /** Makes the writer available for the next message, and returns the size of this one. */
+  private release(): number {
+    const size = this.#position;
+    if (this.#lengthCount <= reusedLengths) idleWriter = this;
+    this.restart(undefined);
+    return size;
   }
 }

@@ -1,5 +1,5 @@
 import { memberCommandProblem } from '../replicated-log/membership-check.js';
-import { FieldReader } from '../runtime/protobuf.js';
+import { Reader } from '../runtime/protobuf.js';
 import { decodeGenerically, idOffsetLimit } from './codec/command.js';
 import { commandTags, enterWrite, readSession, skipArguments } from './codec/encoded-write.js';
 import type { Session } from './operation.js';
@@ -9,10 +9,11 @@ import { operationProblem, requestIdProblem, sessionProblem } from './validate.j
 
 /** Returns the session of a valid write in the encoding of `encodeWriteCommand`, without decoding key and value. */
 function sessionOfWrite(command: Uint8Array): Session | undefined {
-  const reader = new FieldReader(command);
-  const session = readSession(reader, commandTags.session);
-  const isWrite = enterWrite(reader, command.length) !== undefined;
-  return isWrite && skipArguments(reader) && reader.isAtEnd ? session : undefined;
+  const reader = new Reader(command);
+  const session = reader.message(commandTags.session, readSession);
+  if (enterWrite(reader, commandTags) === undefined) return undefined;
+  skipArguments(reader);
+  return reader.complete(session);
 }
 
 /** What a command is checked against. */

@@ -1,5 +1,5 @@
 import { Hasher, sameHash, type Hash64 } from '../runtime/hash.js';
-import { FieldReader } from '../runtime/protobuf.js';
+import { Reader } from '../runtime/protobuf.js';
 import { commandTags } from './codec/encoded-write.js';
 import { hashText, type HashedText } from './hashed-text.js';
 import type { WriteOperation } from './operation.js';
@@ -59,7 +59,8 @@ function earlierHashOf({ kind, key, value }: BytesWrite): Hash64 {
 
 /** @param command encoded `store-write` */
 export function storeWriteIdentity(command: Uint8Array): WriteIdentity {
-  const reader = new FieldReader(command);
+  const reader = new Reader(command);
   // Copies of a write differ in the acknowledgement.
-  return identityOf(new Hasher().bytes(command, reader.enter(commandTags.session)).finish());
+  reader.skip(commandTags.session);
+  return identityOf(new Hasher().bytes(command, reader.isRejected ? 0 : reader.position).finish());
 }

@@ -8,8 +8,12 @@ import {
 } from '../../src/state/codec/command.js';
 import { clientId, type Command } from '../../src/state/operation.js';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
-import { encodeGenerically } from '../../src/state/codec/store-wire.js';
-import { decodeTransaction, encodeTransaction } from '../../src/state/codec/transaction-codec.js';
+import { Command as CommandMessage, Transaction } from '../../gen/synod/kv/v1/command.js';
+import {
+  decodeTransaction,
+  encodeTransaction,
+  transactionBytes,
+} from '../../src/state/codec/transaction-codec.js';
 import { commands, deleteCommand, putCommand, session, writeCommand } from '../support/commands.js';
 import { transactions } from './mvcc/transactions.js';
 import { idsOf } from '../support/registries.js';
@@ -81,18 +85,23 @@ describe('the encoding of commands', () => {
     );
   });
 
-  it('is the same for transactions by hand and by generated code', () => {
-    let known = 0;
+  it('has the bytes of generated code for transactions', () => {
     fc.assert(
-      fc.property(transactions, (transaction) => {
+      fc.property(transactions, fc.maxSafeInteger(), (generated, operand) => {
+        const range = { key: 'k', end: '' };
+        const compare = { range, relation: 'less', target: 'mod', operand } as const;
+        const transaction = { ...generated, compares: [...generated.compares, compare] };
         const bytes = encodeTransaction(transaction);
-        if (bytes === undefined) return;
-        known += 1;
-        expect(Buffer.from(bytes)).to.deep.equal(Buffer.from(encodeGenerically(transaction)));
+        expect(transactionBytes(transaction)).to.equal(bytes.length);
+        const kind = { $case: 'transaction', value: Transaction.decode(bytes) } as const;
+        expect(bytes).to.deep.equal(Buffer.from(Transaction.encode(kind.value).finish()));
+        const command = CommandMessage.encode({ session: session(1, 1), requestId: '', kind }).finish();
+        expect(decodeGenerically(command)).to.deep.include({
+          operation: { kind: 'transaction', transaction },
+        });
       }),
       { numRuns: 1000 },
     );
-    expect(known).to.be.above(100);
   });
 
   it('is read alike by the decoder for transactions and by generated code, also if damaged', () => {

@@ -1,16 +1,16 @@
+import { isUtf8 } from 'node:buffer';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { decodeCommand, encodeCommand } from '../../src/state/codec/command.js';
-import { hashText } from '../../src/state/hashed-text.js';
 import type { Command } from '../../src/state/operation.js';
-import { decodeWrite, type HashedWrite } from '../../src/state/codec/write-decoder.js';
+import { bytesWriteOf, decodeBytesWrite, type SessionWrite } from '../../src/state/codec/write-decoder.js';
 import { commands, session, writeCommand } from '../support/commands.js';
 
 /** What generated code makes of the same bytes. */
-function decodedGenerically(bytes: Uint8Array): HashedWrite | undefined {
+function decodedGenerically(bytes: Uint8Array): SessionWrite | undefined {
   const command = decodeCommand(bytes);
   if (command.kind !== 'write') return undefined;
-  return { session: command.session, operation: command.operation, value: hashText(command.operation.value) };
+  return { session: command.session, ...bytesWriteOf(command.operation) };
 }
 
 const texts = fc.oneof(
@@ -31,12 +31,12 @@ const writes: fc.Arbitrary<Command> = fc
     writeCommand(session(id, sequence, through), kind, key, value),
   );
 
-describe('decodeWrite', () => {
+describe('decodeBytesWrite', () => {
   it('decodes every write that encodeCommand encodes, like generated code', () => {
     fc.assert(
       fc.property(writes, (command) => {
         const bytes = encodeCommand(command);
-        expect(decodeWrite(bytes)).to.deep.equal(decodedGenerically(bytes)).and.not.equal(undefined);
+        expect(decodeBytesWrite(bytes)).to.deep.equal(decodedGenerically(bytes)).and.not.equal(undefined);
       }),
       { numRuns: 1000 },
     );
@@ -47,7 +47,7 @@ describe('decodeWrite', () => {
       fc.property(
         commands.filter(({ kind }) => kind !== 'write'),
         (command) => {
-          expect(decodeWrite(encodeCommand(command))).to.equal(undefined);
+          expect(decodeBytesWrite(encodeCommand(command))).to.equal(undefined);
         },
       ),
     );
@@ -61,8 +61,10 @@ describe('decodeWrite', () => {
         const whole = encodeCommand(command);
         const bytes = whole.slice(0, whole.length - missing);
         for (const [at, byte] of bytesAt) bytes[at % Math.min(bytes.length, 40)] = byte;
-        const write = decodeWrite(bytes);
+        const write = decodeBytesWrite(bytes);
         if (write === undefined) return;
+        // Generated code replaces bytes that are not UTF-8.
+        if (![write.key, write.value].every(({ text }) => isUtf8(Buffer.from(text, 'latin1')))) return;
         decoded += 1;
         expect(write).to.deep.equal(decodedGenerically(bytes));
       }),

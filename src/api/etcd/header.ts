@@ -1,7 +1,7 @@
 import { ResponseHeader } from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { Hasher } from '../../runtime/hash.js';
-import { numberFieldBytes, writeNumberField } from '../../runtime/protobuf.js';
+import { tagsOf, Writer } from '../../runtime/protobuf.js';
 
 /** A number of 64 bits that identifies a text. Never 0, which means "none" to clients of etcd. */
 function numberOf(text: string): bigint {
@@ -16,8 +16,11 @@ export const clusterNumber = (clusterId: string): bigint => numberOf(clusterId);
 export const memberNumber = (clusterId: string, replica: number): bigint =>
   numberOf(`${clusterId}/${replica}`);
 
-/** Tags of `ResponseHeader`, after the numbers of cluster and member. */
-const tags = { revision: 0x18, raftTerm: 0x20 } as const;
+export const headerTags = tagsOf('etcdserverpb.ResponseHeader', { revision: 3, raftTerm: 4 });
+
+const encodeHeader = Writer.encoder((writer, ids: Uint8Array, revision: number, round: number) =>
+  writer.fields(ids).number(headerTags.revision, revision).number(headerTags.raftTerm, round),
+);
 
 /** Headers of responses. */
 export class Headers {
@@ -35,16 +38,7 @@ export class Headers {
   /** The bytes of `at(revision)`. */
   encodedAt(revision: number): Uint8Array {
     const round = this.#currentRound();
-    const ids = this.#encodedIds;
-    const header = Buffer.allocUnsafe(ids.length + numberFieldBytes(revision) + numberFieldBytes(round));
-    header.set(ids);
-    writeNumberField(
-      header,
-      tags.raftTerm,
-      round,
-      writeNumberField(header, tags.revision, revision, ids.length),
-    );
-    return header;
+    return encodeHeader(this.#encodedIds, revision, round);
   }
 
   /** Updates the numbers of cluster and member, and returns the round of the leader. */

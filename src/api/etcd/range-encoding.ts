@@ -1,33 +1,20 @@
-import { KeyValue } from '../../../gen/mvccpb/kv.js';
-import type { LeaseId, Version } from '../../state/mvcc/version.js';
+import type { Version } from '../../state/mvcc/version.js';
 import type { Clock } from '../../runtime/clock.js';
-import {
-  bytesFieldBytes,
-  numberFieldBytes,
-  textFieldBytes,
-  varintBytes,
-  writeBytesField,
-  writeLength,
-  writeNumberField,
-  writeTextField,
-} from '../../runtime/protobuf.js';
-import type { Field } from '../../runtime/protobuf-fields.js';
+import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Selected } from './range.js';
 import { TimeSlices } from './time-slices.js';
 
-/** Tags of `RangeResponse`, `KeyValue` and `RangeStreamResponse`. */
-const tags = {
-  header: 0x0a,
-  keyValue: 0x12,
-  more: 0x18,
-  count: 0x20,
-  key: 0x0a,
-  createRevision: 0x10,
-  modRevision: 0x18,
-  version: 0x20,
-  value: 0x2a,
-  rangeResponse: 0x0a,
-} as const;
+export const rangeTags = tagsOf('etcdserverpb.RangeResponse', { header: 1, kvs: 2, more: 3, count: 4 });
+export const putTags = tagsOf('etcdserverpb.PutResponse', { header: 1, prevKv: 2 });
+const streamTags = tagsOf('etcdserverpb.RangeStreamResponse', { rangeResponse: 1 });
+const tags = tagsOf('mvccpb.KeyValue', {
+  key: 1,
+  createRevision: 2,
+  modRevision: 3,
+  version: 4,
+  value: 5,
+  lease: 6,
+});
 
 /** A part ends with the key that reaches this length. */
 const partBytes = 64 * 1024;
@@ -46,105 +33,54 @@ export interface EncodedReply {
 
 const noBytes = Buffer.alloc(0);
 
-/** The field `lease`, whose number can have 64 bits. */
-const leaseField = (lease: LeaseId | undefined): Uint8Array =>
-  lease === undefined
-    ? noBytes
-    : KeyValue.encode({
-        ...{ key: noBytes, value: noBytes, createRevision: 0n, modRevision: 0n, version: 0n },
-        lease: BigInt(lease),
-      }).finish();
-
-/** Encoded size of a `KeyValue`. */
-function sizeOf(version: Version, keysOnly: boolean): number {
-  const bytes =
-    textFieldBytes(version.key.length) +
-    numberFieldBytes(version.createRevision) +
-    numberFieldBytes(version.modRevision) +
-    numberFieldBytes(version.version);
-  return keysOnly ? bytes : bytes + textFieldBytes(version.value.length) + leaseField(version.lease).length;
+/** Writes a field with a `KeyValue`. */
+export function writeKeyValue(writer: Writer, tag: number, version: Version, keysOnly = false): void {
+  writer.begin(tag).binaryString(tags.key, version.key).number(tags.createRevision, version.createRevision);
+  writer.number(tags.modRevision, version.modRevision).number(tags.version, version.version);
+  if (!keysOnly) writer.binaryString(tags.value, version.value).optionalNumber(tags.lease, version.lease);
+  writer.end();
 }
 
-function writeKeyValue(
-  target: Buffer,
-  version: Version,
-  keysOnly: boolean,
-  offset: number,
-  tag: number = tags.keyValue,
-): number {
-  let end = writeLength(target, tag, sizeOf(version, keysOnly), offset);
-  end = writeTextField(target, tags.key, version.key, version.key.length, end);
-  end = writeNumberField(target, tags.createRevision, version.createRevision, end);
-  end = writeNumberField(target, tags.modRevision, version.modRevision, end);
-  end = writeNumberField(target, tags.version, version.version, end);
-  if (keysOnly) return end;
-  end = writeTextField(target, tags.value, version.value, version.value.length, end);
-  const lease = leaseField(version.lease);
-  target.set(lease, end);
-  return end + lease.length;
-}
-
-/** A field with a `KeyValue`. */
-export const keyValueField = (tag: number, version: Version, keysOnly: boolean): Field => ({
-  bytes: bytesFieldBytes(sizeOf(version, keysOnly)),
-  write: (target, offset) => writeKeyValue(target, version, keysOnly, offset, tag),
-});
+const keyValueBytes = Writer.sizer((writer, version: Version, keysOnly: boolean) =>
+  writeKeyValue(writer, rangeTags.kvs, version, keysOnly),
+);
 
 /** Encodes the field `kvs` of a response in parts. */
 function* keyValueParts({ versions, keysOnly }: RangeReply): Generator<Buffer> {
-  for (let start = 0; start < versions.length;) {
-    let length = 0;
-    let next = start;
-    for (; length < partBytes && next < versions.length; next += 1) {
+  let next = 0;
+  const encodePart = Writer.encoder((writer, start: number) => {
+    for (next = start; writer.position < partBytes && next < versions.length; next += 1) {
       const version = versions[next];
-      if (version !== undefined) length += bytesFieldBytes(sizeOf(version, keysOnly));
+      if (version !== undefined) writeKeyValue(writer, rangeTags.kvs, version, keysOnly);
     }
-    const part = Buffer.allocUnsafe(length);
-    let end = 0;
-    for (const version of versions.slice(start, next)) end = writeKeyValue(part, version, keysOnly, end);
-    yield part;
-    start = next;
-  }
+  });
+  while (next < versions.length) yield encodePart(next);
 }
 
-/** Encoded size of the fields of a response without `kvs`. */
-const sizeOfRest = ({ header, more, count }: RangeReply): number =>
-  bytesFieldBytes(header.length) + numberFieldBytes(Number(more)) + numberFieldBytes(count);
+/** Encodes the fields of a response other than `kvs`. */
+const encodeRest = Writer.encoder((writer, { header, more, count }: RangeReply) =>
+  writer.bytes(rangeTags.header, header).number(rangeTags.more, Number(more)).number(rangeTags.count, count),
+);
 
-function writeRest(target: Uint8Array, { header, more, count }: RangeReply): number {
-  const end = writeBytesField(target, tags.header, header, 0);
-  return writeNumberField(target, tags.count, count, writeNumberField(target, tags.more, Number(more), end));
-}
+/** Encodes the response to a request for one key. */
+export const encodeKey: (header: Uint8Array, version: Version | undefined) => Uint8Array = Writer.encoder(
+  (writer, header, version) => {
+    writer.bytes(rangeTags.header, header);
+    if (version !== undefined) writeKeyValue(writer.number(rangeTags.count, 1), rangeTags.kvs, version);
+  },
+);
 
-function encodeRest(reply: RangeReply): Uint8Array {
-  const bytes = Buffer.allocUnsafe(sizeOfRest(reply));
-  writeRest(bytes, reply);
-  return bytes;
-}
-
-/** Encodes the reply to a request for one key. */
-export function encodeKey(header: Uint8Array, version: Version | undefined): Uint8Array {
-  const reply = { header, versions: [], more: false, count: version === undefined ? 0 : 1, keysOnly: false };
-  const restBytes = sizeOfRest(reply);
-  if (version === undefined) return encodeRest(reply);
-  const bytes = Buffer.allocUnsafe(restBytes + bytesFieldBytes(sizeOf(version, false)));
-  writeKeyValue(bytes, version, false, writeRest(bytes, reply));
-  return bytes;
-}
-
-/** The bytes of a PutResponse without a former value. */
-export function encodePut(header: Uint8Array): Uint8Array {
-  const bytes = Buffer.allocUnsafe(bytesFieldBytes(header.length));
-  writeBytesField(bytes, tags.header, header, 0);
-  return bytes;
-}
+/** Encodes a PutResponse without a previous value. */
+export const encodePut: (header: Uint8Array) => Uint8Array = Writer.encoder((writer, header) =>
+  writer.bytes(putTags.header, header),
+);
 
 /** Encodes a `RangeResponse`. */
 export async function encodeRange(reply: RangeReply, clock: Clock): Promise<EncodedReply> {
   const rest = encodeRest(reply);
   let { length } = rest;
   await new TimeSlices(clock).forEach(reply.versions, (version) => {
-    length += bytesFieldBytes(sizeOf(version, reply.keysOnly));
+    length += keyValueBytes(version, reply.keysOnly);
   });
   const parts = function* () {
     yield rest;
@@ -157,15 +93,12 @@ export async function encodeRange(reply: RangeReply, clock: Clock): Promise<Enco
 export function* encodeRangeStream(reply: RangeReply): Generator<Buffer> {
   let last: Uint8Array = noBytes;
   for (const part of keyValueParts(reply)) {
-    if (last.length > 0) yield streamResponse(last);
+    if (last.length > 0) yield encodeStreamResponse(last, noBytes);
     last = part;
   }
-  yield streamResponse(last, encodeRest(reply));
+  yield encodeStreamResponse(last, encodeRest(reply));
 }
 
-function streamResponse(...fields: readonly Uint8Array[]): Buffer {
-  const length = fields.reduce((sum, bytes) => sum + bytes.length, 0);
-  const start = Buffer.allocUnsafe(1 + varintBytes(length));
-  writeLength(start, tags.rangeResponse, length, 0);
-  return Buffer.concat([start, ...fields]);
-}
+const encodeStreamResponse = Writer.encoder((writer, keyValues: Uint8Array, rest: Uint8Array) =>
+  writer.begin(streamTags.rangeResponse).fields(keyValues).fields(rest).end(),
+);

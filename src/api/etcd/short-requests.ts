@@ -1,9 +1,7 @@
 import { readWriteRequest, type WriteRequest } from '../../state/codec/wire.js';
-import { toBinaryString } from '../../runtime/bytes.js';
-import { FieldReader } from '../../runtime/protobuf.js';
+import { Reader, tagsOf } from '../../runtime/protobuf.js';
 
-/** Tag of the field `key` in a RangeRequest. */
-const keyTag = 0x0a;
+const tags = tagsOf('etcdserverpb.RangeRequest', { key: 1 });
 
 /** A RangeRequest for the present value of one key. */
 export interface KeyRequest {
@@ -12,11 +10,9 @@ export interface KeyRequest {
 
 /** Returns undefined unless the message has a key and nothing else. */
 export function readKeyRequest(message: Uint8Array): KeyRequest | undefined {
-  const reader = new FieldReader(message);
-  const key = reader.bytes(keyTag);
-  return key === undefined || key.length === 0 || !reader.isAtEnd
-    ? undefined
-    : { onlyKey: toBinaryString(key) };
+  const reader = new Reader(message);
+  const onlyKey = reader.binaryString(tags.key) ?? '';
+  return onlyKey === '' ? undefined : reader.complete({ onlyKey });
 }
 
 /**

@@ -1,137 +1,111 @@
-import {
-  DeleteRangeRequest,
-  PutRequest,
-  RangeRequest,
-  type RequestOp,
-  type TxnRequest,
-} from '../../../gen/etcdserverpb/rpc.js';
+import type { RequestOp, TxnRequest } from '../../../gen/etcdserverpb/rpc.js';
 import type { OperationReply, Outcome, Transaction, TransactionReply } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
-import {
-  bytesField,
-  encodeMessage,
-  messageField,
-  numberField,
-  type Field,
-} from '../../runtime/protobuf-fields.js';
-import {
-  bytesFieldBytes,
-  numberFieldBytes,
-  writeBytesField,
-  writeLength,
-  writeNumberField,
-} from '../../runtime/protobuf.js';
-import { select } from './range.js';
-import { keyValueField } from './range-encoding.js';
+import { tagsOf, Writer } from '../../runtime/protobuf.js';
+import { headerTags } from './header.js';
+import { select, type Selected } from './range.js';
+import { putTags, rangeTags, writeKeyValue } from './range-encoding.js';
 
-/** Tags of the messages in a TxnResponse. Each response begins with a header. */
-const tags = {
-  header: 0x0a,
-  revision: 0x18,
-  transaction: { succeeded: 0x10, responses: 0x1a },
-  response: { range: 0x0a, put: 0x12, deleteRange: 0x1a, transaction: 0x22 },
-  range: { kvs: 0x12, more: 0x18, count: 0x20 },
-  put: { prevKv: 0x12 },
-  deleteRange: { deleted: 0x10, prevKvs: 0x1a },
-} as const;
+const transactionTags = tagsOf('etcdserverpb.TxnResponse', { header: 1, succeeded: 2, responses: 3 });
+const responseTags = tagsOf('etcdserverpb.ResponseOp', {
+  responseRange: 1,
+  responsePut: 2,
+  responseDeleteRange: 3,
+  responseTxn: 4,
+});
+const deletionTags = tagsOf('etcdserverpb.DeleteRangeResponse', { header: 1, deleted: 2, prevKvs: 3 });
 
-const noBytes = Buffer.alloc(0);
-const withoutOptions = {
-  read: { $case: 'requestRange', value: RangeRequest.decode(noBytes) },
-  put: { $case: 'requestPut', value: PutRequest.decode(noBytes) },
-  delete: { $case: 'requestDeleteRange', value: DeleteRangeRequest.decode(noBytes) },
-  transaction: undefined,
-} as const;
+/** Begins a response within a transaction, whose header has only a revision. */
+const beginResponse = (writer: Writer, tag: number, headerTag: number, revision: number): Writer =>
+  writer.begin(tag).begin(headerTag).number(headerTags.revision, revision).end();
 
-const encodedHeader = (header: Uint8Array): Field => bytesField(tags.header, header);
-
-/** The header of a response within a transaction. */
-const revisionHeader = (revision: number): Field =>
-  messageField(tags.header, [numberField(tags.revision, revision)]);
-
-const keyValues = (tag: number, versions: readonly Version[], keysOnly = false): Field[] =>
-  versions.map((version) => keyValueField(tag, version, keysOnly));
-
-/** @param before what the put replaced, if the client asks for it */
-const putFields = (header: Field, before: readonly Version[]): Field[] => [
-  header,
-  ...keyValues(tags.put.prevKv, before),
-];
-
-/** @param before the deleted keys, if the client asks for them */
-const deletionFields = (header: Field, deleted: number, before: readonly Version[]): Field[] => [
-  header,
-  numberField(tags.deleteRange.deleted, deleted),
-  ...keyValues(tags.deleteRange.prevKvs, before),
-];
-
-const transactionFields = (
-  request: TxnRequest | undefined,
-  header: Field,
-  { succeeded, operations }: TransactionReply,
-): Field[] => {
-  const requests = succeeded ? request?.success : request?.failure;
-  return [
-    header,
-    numberField(tags.transaction.succeeded, Number(succeeded)),
-    ...operations.map((reply, index) =>
-      messageField(tags.transaction.responses, [responseField(requests?.[index], reply)]),
-    ),
-  ];
-};
-
-function responseField(operation: RequestOp | undefined, reply: OperationReply): Field {
-  const request = operation?.request ?? withoutOptions[reply.operation.kind];
-  const { versions } = reply;
-  const header = revisionHeader(reply.revision);
-  switch (request?.$case) {
-    case 'requestRange': {
-      const selected = select(request.value, versions);
-      return messageField(tags.response.range, [
-        header,
-        ...keyValues(tags.range.kvs, selected.versions, selected.keysOnly),
-        numberField(tags.range.more, Number(selected.more)),
-        numberField(tags.range.count, selected.count),
-      ]);
-    }
-    case 'requestPut':
-      return messageField(tags.response.put, putFields(header, request.value.prevKv ? versions : []));
-    case 'requestDeleteRange':
-      return messageField(
-        tags.response.deleteRange,
-        deletionFields(header, versions.length, request.value.prevKv ? versions : []),
-      );
-    case 'requestTxn':
-      if (reply.reply === undefined) break;
-      return messageField(
-        tags.response.transaction,
-        transactionFields(request.value, revisionHeader(0), reply.reply),
-      );
-    case undefined:
-  }
-  throw new Error('the reply of a transaction does not belong to the request');
+function writeKeyValues(writer: Writer, tag: number, versions: readonly Version[], keysOnly = false): Writer {
+  for (const version of versions) writeKeyValue(writer, tag, version, keysOnly);
+  return writer;
 }
 
-/** Encodes a PutResponse with what the put replaced. */
-export const encodePutReply = (header: Uint8Array, before: readonly Version[]): Uint8Array =>
-  encodeMessage(putFields(encodedHeader(header), before));
+const selectAll = (versions: readonly Version[]): Selected => ({
+  versions,
+  more: false,
+  count: versions.length,
+  keysOnly: false,
+});
 
-/** Encodes a DeleteRangeResponse. */
-export const encodeDeletionReply = (
+/** @param request has the options of the operation; undefined if it has none */
+function writeResponse(writer: Writer, request: RequestOp['request'], reply: OperationReply): Writer {
+  const { operation, versions, revision } = reply;
+  const hasPrevious = request !== undefined && 'prevKv' in request.value && request.value.prevKv;
+  switch (operation.kind) {
+    case 'read': {
+      const selected =
+        request?.$case === 'requestRange' ? select(request.value, versions) : selectAll(versions);
+      beginResponse(writer, responseTags.responseRange, rangeTags.header, revision);
+      writeKeyValues(writer, rangeTags.kvs, selected.versions, selected.keysOnly);
+      return writer
+        .number(rangeTags.more, Number(selected.more))
+        .number(rangeTags.count, selected.count)
+        .end();
+    }
+    case 'put':
+      beginResponse(writer, responseTags.responsePut, putTags.header, revision);
+      if (hasPrevious) writeKeyValues(writer, putTags.prevKv, versions);
+      return writer.end();
+    case 'delete':
+      beginResponse(writer, responseTags.responseDeleteRange, deletionTags.header, revision);
+      writer.number(deletionTags.deleted, versions.length);
+      if (hasPrevious) writeKeyValues(writer, deletionTags.prevKvs, versions);
+      return writer.end();
+    case 'transaction':
+      if (request?.$case !== 'requestTxn' || reply.reply === undefined)
+        throw new Error('the reply of a transaction does not belong to the request');
+      beginResponse(writer, responseTags.responseTxn, transactionTags.header, 0);
+      return writeResponses(writer, request.value, reply.reply).end();
+  }
+}
+
+/** Writes the fields of a TxnResponse that follow its header. */
+function writeResponses(writer: Writer, request: TxnRequest | undefined, reply: TransactionReply): Writer {
+  const requests = reply.succeeded ? request?.success : request?.failure;
+  writer.number(transactionTags.succeeded, Number(reply.succeeded));
+  let index = 0;
+  for (const operation of reply.operations)
+    writeResponse(writer.begin(transactionTags.responses), requests?.[index++]?.request, operation).end();
+  return writer;
+}
+
+/** Encodes a PutResponse with the version that the put replaced. */
+export const encodePutReply: (header: Uint8Array, before: readonly Version[]) => Uint8Array = Writer.encoder(
+  (writer, header, before) => writeKeyValues(writer.bytes(putTags.header, header), putTags.prevKv, before),
+);
+
+/** Encodes a DeleteRangeResponse. `before` has the deleted keys if the client asks for them. */
+export const encodeDeletionReply: (
   header: Uint8Array,
   deleted: number,
   before: readonly Version[],
-): Uint8Array => encodeMessage(deletionFields(encodedHeader(header), deleted, before));
+) => Uint8Array = Writer.encoder((writer, header, deleted, before) => {
+  writer.bytes(deletionTags.header, header).number(deletionTags.deleted, deleted);
+  writeKeyValues(writer, deletionTags.prevKvs, before);
+});
 
-/**
- * Encodes a TxnResponse.
- * @param request has the options of the operations; undefined if none has any
- */
-export const encodeTransactionReply = (
+/** Encodes a TxnResponse. `request` has the options of the operations, and is undefined if none has any. */
+export const encodeTransactionReply: (
   request: TxnRequest | undefined,
   header: Uint8Array,
   reply: TransactionReply,
-): Uint8Array => encodeMessage(transactionFields(request, encodedHeader(header), reply));
+) => Uint8Array = Writer.encoder((writer, request, header, reply) =>
+  writeResponses(writer.bytes(transactionTags.header, header), request, reply),
+);
+
+const encodePuts = Writer.encoder((writer, header: Uint8Array, outcome: Outcome, count: number) => {
+  writer
+    .bytes(transactionTags.header, header)
+    .number(transactionTags.succeeded, Number(outcome.succeeded[0]));
+  for (let index = 0; index < count; index += 1) {
+    writer.begin(transactionTags.responses);
+    beginResponse(writer, responseTags.responsePut, putTags.header, outcome.revision).end().end();
+  }
+});
 
 /** As `encodeTransactionReply` without options, from the outcome alone. Returns undefined unless the branch taken has only puts. */
 export function encodeReplyOfPuts(
@@ -139,24 +113,6 @@ export function encodeReplyOfPuts(
   header: Uint8Array,
   outcome: Outcome,
 ): Uint8Array | undefined {
-  const succeeded = Number(outcome.succeeded[0]);
-  const branch = succeeded === 1 ? success : failure;
-  if (branch.some(({ kind }) => kind !== 'put')) return undefined;
-  const headerBytes = numberFieldBytes(outcome.revision);
-  const putBytes = bytesFieldBytes(headerBytes);
-  const responseBytes = bytesFieldBytes(putBytes);
-  const reply = Buffer.allocUnsafe(
-    bytesFieldBytes(header.length) +
-      numberFieldBytes(succeeded) +
-      branch.length * bytesFieldBytes(responseBytes),
-  );
-  let end = writeBytesField(reply, tags.header, header, 0);
-  end = writeNumberField(reply, tags.transaction.succeeded, succeeded, end);
-  while (end < reply.length) {
-    end = writeLength(reply, tags.transaction.responses, responseBytes, end);
-    end = writeLength(reply, tags.response.put, putBytes, end);
-    end = writeLength(reply, tags.header, headerBytes, end);
-    end = writeNumberField(reply, tags.revision, outcome.revision, end);
-  }
-  return reply;
+  const branch = outcome.succeeded[0] === true ? success : failure;
+  return branch.every(({ kind }) => kind === 'put') ? encodePuts(header, outcome, branch.length) : undefined;
 }

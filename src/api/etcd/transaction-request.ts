@@ -1,58 +1,67 @@
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import type { Compare, Transaction, TransactionOperation } from '../../state/mvcc/transaction.js';
-import { NestedReader } from '../../runtime/nested-reader.js';
+import { Reader, tagsOf } from '../../runtime/protobuf.js';
 import { operationLimit } from './transaction-check.js';
 
-/** Tags of the messages in a TxnRequest. */
-const tags = {
-  transaction: { compare: 0x0a, success: 0x12, failure: 0x1a },
-  compare: { result: 0x08, target: 0x10, key: 0x1a, version: 0x20, create: 0x28, mod: 0x30, value: 0x3a },
-  operation: { range: 0x0a, put: 0x12, deleteRange: 0x1a },
-  range: { key: 0x0a, rangeEnd: 0x12 },
-  put: { key: 0x0a, value: 0x12, lease: 0x18 },
-} as const;
+const transactionTags = tagsOf('etcdserverpb.TxnRequest', { compare: 1, success: 2, failure: 3 });
+const compareTags = tagsOf('etcdserverpb.Compare', {
+  result: 1,
+  target: 2,
+  key: 3,
+  version: 4,
+  createRevision: 5,
+  modRevision: 6,
+  value: 7,
+});
+const operationTags = tagsOf('etcdserverpb.RequestOp', {
+  requestRange: 1,
+  requestPut: 2,
+  requestDeleteRange: 3,
+});
+const rangeTags = tagsOf(['etcdserverpb.RangeRequest', 'etcdserverpb.DeleteRangeRequest'], {
+  key: 1,
+  rangeEnd: 2,
+});
+const putTags = tagsOf('etcdserverpb.PutRequest', { key: 1, value: 2, lease: 3 });
+
+const operandTags = { ...compareTags, create: compareTags.createRevision, mod: compareTags.modRevision };
 
 /** By the numbers of `CompareResult` and `CompareTarget`. */
 const relations = ['equal', 'greater', 'less', 'not-equal'] as const;
 const targets = ['version', 'create', 'mod', 'value'] as const;
 
-/** An empty field means the same as none. */
-function readKey(reader: NestedReader, tag: number): string | undefined {
+/** An empty field means the same as a missing one. */
+function readBound(reader: Reader, tag: number): string | undefined {
   const key = reader.binaryString(tag);
   return key === '' ? undefined : key;
 }
 
-function readCompare(reader: NestedReader): Compare | undefined {
-  const relation = relations[reader.number(tags.compare.result) ?? relations.length];
-  const target = targets[reader.number(tags.compare.target) ?? targets.length];
-  const key = readKey(reader, tags.compare.key);
-  if (relation === undefined || target === undefined || key === undefined) return undefined;
-  const range = { key, end: undefined };
-  if (target === 'value')
-    return { range, relation, target, operand: reader.binaryString(tags.compare.value) ?? '' };
-  const operand = reader.number(tags.compare[target]);
-  return operand === undefined ? undefined : { range, relation, target, operand };
+const readKey = (reader: Reader, tag: number): string => readBound(reader, tag) ?? reader.reject('');
+
+function readCompare(reader: Reader): Compare {
+  const relation = relations[reader.number(compareTags.result)] ?? reader.reject('equal');
+  const target = targets[reader.number(compareTags.target)] ?? reader.reject('value');
+  const range = { key: readKey(reader, compareTags.key), end: undefined };
+  return target === 'value'
+    ? { range, relation, target, operand: reader.binaryString(compareTags.value) ?? '' }
+    : { range, relation, target, operand: reader.number(operandTags[target]) };
 }
 
-function readRange(reader: NestedReader): KeyRange | undefined {
-  const key = readKey(reader, tags.range.key);
-  return key === undefined ? undefined : { key, end: readKey(reader, tags.range.rangeEnd) };
-}
+const readRange = (reader: Reader): KeyRange => ({
+  key: readKey(reader, rangeTags.key),
+  end: readBound(reader, rangeTags.rangeEnd),
+});
 
-function readPut(reader: NestedReader): TransactionOperation | undefined {
-  const key = readKey(reader, tags.put.key);
-  const value = reader.binaryString(tags.put.value) ?? '';
-  const lease = reader.number(tags.put.lease);
-  if (key === undefined || lease === undefined) return undefined;
-  return { kind: 'put', key, value, lease: lease === 0 ? undefined : String(lease), keepsLease: false };
-}
-
-function readOperation(reader: NestedReader): TransactionOperation | undefined {
-  if (reader.isNext(tags.operation.put)) return reader.message(tags.operation.put, readPut);
-  const isRead = reader.isNext(tags.operation.range);
-  const range = reader.message(isRead ? tags.operation.range : tags.operation.deleteRange, readRange);
-  if (range === undefined) return undefined;
-  return isRead ? { kind: 'read', range, revision: undefined } : { kind: 'delete', range };
+function readOperation(reader: Reader): TransactionOperation {
+  if (reader.enterLast(operationTags.requestPut)) {
+    const key = readKey(reader, putTags.key);
+    const value = reader.binaryString(putTags.value) ?? '';
+    const lease = reader.number(putTags.lease);
+    return { kind: 'put', key, value, lease: lease === 0 ? undefined : String(lease), keepsLease: false };
+  }
+  return reader.enterLast(operationTags.requestRange)
+    ? { kind: 'read', range: readRange(reader), revision: undefined }
+    : { kind: 'delete', range: reader.message(operationTags.requestDeleteRange, readRange) };
 }
 
 /**
@@ -60,15 +69,13 @@ function readOperation(reader: NestedReader): TransactionOperation | undefined {
  * which generated code decodes.
  */
 export function readTransactionRequest(message: Buffer): Transaction | undefined {
-  const reader = new NestedReader(message);
-  const compares = reader.list(tags.transaction.compare, readCompare);
-  const success = compares && reader.list(tags.transaction.success, readOperation);
-  const failure = success && reader.list(tags.transaction.failure, readOperation);
-  if (compares === undefined || success === undefined || failure === undefined || !reader.isAtEnd)
-    return undefined;
+  const reader = new Reader(message);
+  const compares = reader.list(transactionTags.compare, readCompare);
+  const success = reader.list(transactionTags.success, readOperation);
+  const failure = reader.list(transactionTags.failure, readOperation);
   const count = Math.max(compares.length, success.length, failure.length);
   // Without any operation, a request counts as serializable.
   return count > operationLimit || success.length + failure.length === 0
     ? undefined
-    : { compares, success, failure };
+    : reader.complete({ compares, success, failure });
 }

@@ -1,64 +1,52 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { Status } from '../../../gen/google/rpc/status.js';
-import {
-  KVServiceService as definition,
-  PipelineRequest,
-  PutHashResponse,
-} from '../../../gen/synod/kv/v1/kv.js';
+import { KVServiceService as definition, PipelineRequest } from '../../../gen/synod/kv/v1/kv.js';
 import { clientId, type Result } from '../../state/operation.js';
 import type { ReceivedFrame, ResultFrame } from '../../state/pipeline-frame.js';
 import { resultTags, responseTags } from '../../state/codec/pipeline-wire.js';
-import { encodeGetResponse, operationFromWire } from '../../state/codec/wire.js';
+import { operationFromWire, writeGetResponse } from '../../state/codec/wire.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { toRpcStatus } from '../../rpc/status.js';
-import {
-  bytesFieldBytes,
-  numberFieldBytes,
-  textFieldBytes,
-  writeBytesField,
-  writeLength,
-  writeNumberField,
-  writeTextField,
-} from '../../runtime/protobuf.js';
+import { tagsOf, Writer } from '../../runtime/protobuf.js';
 
-const noBytes = Buffer.alloc(0);
+const putHashTags = tagsOf('synod.kv.v1.PutHashResponse', { previousValue: 1 });
 
-function encodeOutcome(outcome: Result | Error): { readonly tag: number; readonly bytes: Uint8Array } {
-  if (outcome instanceof Error) {
-    return { tag: resultTags.error, bytes: Status.encode(toRpcStatus(toCallError(outcome))).finish() };
-  }
+/** The result of an operation, or its error as an encoded `google.rpc.Status`. */
+type Outcome = Result | Uint8Array;
+
+function writeOutcome(writer: Writer, outcome: Outcome): Writer {
+  if (outcome instanceof Uint8Array) return writer.bytes(resultTags.error, outcome);
   switch (outcome.kind) {
     case 'get':
-      return { tag: resultTags.get, bytes: encodeGetResponse(outcome) };
+      return writeGetResponse(writer.begin(resultTags.get), outcome).end();
     case 'put':
-      return { tag: resultTags.put, bytes: noBytes };
     case 'append':
-      return { tag: resultTags.append, bytes: noBytes };
+      return writer.begin(resultTags[outcome.kind]).end();
     case 'put-hash':
-      return { tag: resultTags['put-hash'], bytes: PutHashResponse.encode(outcome).finish() };
+      return writer
+        .begin(resultTags['put-hash'])
+        .text(putHashTags.previousValue, outcome.previousValue)
+        .end();
     default:
       throw new Error(`${outcome.kind} is not the result of an operation`);
   }
 }
 
-/** The bytes of a PipelineResponse. */
-export function encodeResultFrame({ results, leader = '', members }: ResultFrame): Buffer {
-  const encoded = results.map(({ tag, outcome }) => {
-    const content = encodeOutcome(outcome);
-    return { tag, content, bytes: numberFieldBytes(tag) + bytesFieldBytes(content.bytes.length) };
-  });
-  const leaderBytes = Buffer.byteLength(leader);
-  const total = encoded.reduce((sum, { bytes }) => sum + bytesFieldBytes(bytes), 0);
-  const target = Buffer.allocUnsafe(total + textFieldBytes(leaderBytes) + numberFieldBytes(members));
-  let end = 0;
-  for (const { tag, content, bytes } of encoded) {
-    end = writeLength(target, responseTags.result, bytes, end);
-    end = writeNumberField(target, resultTags.tag, tag, end);
-    end = writeBytesField(target, content.tag, content.bytes, end);
+const encodeOutcomes = Writer.encoder((writer, frame: ResultFrame, outcomes: readonly Outcome[]) => {
+  let index = 0;
+  for (const outcome of outcomes) {
+    writer.begin(responseTags.results).number(resultTags.tag, frame.results[index++]?.tag ?? 0);
+    writeOutcome(writer, outcome).end();
   }
-  end = writeTextField(target, responseTags.leader, leader, leaderBytes, end);
-  writeNumberField(target, responseTags.members, members, end);
-  return target;
+  writer.text(responseTags.leader, frame.leader ?? '').number(responseTags.members, frame.members);
+});
+
+/** Encodes a PipelineResponse. */
+export function encodeResultFrame(frame: ResultFrame): Buffer {
+  const outcomes = frame.results.map(({ outcome }) =>
+    outcome instanceof Error ? Status.encode(toRpcStatus(toCallError(outcome))).finish() : outcome,
+  );
+  return encodeOutcomes(frame, outcomes);
 }
 
 const fromWire = (frame: PipelineRequest): ReceivedFrame => ({

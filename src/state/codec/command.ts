@@ -4,42 +4,28 @@ import type { Random } from '../../runtime/random.js';
 import { encodeWrite, encodeWriteCommand } from './encoded-write.js';
 import { memberCommandFromWire, memberCommandToWire } from './member-wire.js';
 import { clientId, type Command, type Session, type WriteOperation } from '../operation.js';
-import { encodeStoreOperation, leaseCommandToWire, storeCommandFromWire } from './store-wire.js';
+import { encodeStoreOperation, storeCommandFromWire } from './store-wire.js';
 import { decodeTransaction } from './transaction-codec.js';
 
-const messageOf = (command: Exclude<Command, { readonly kind: 'write' | 'store-write' }>): Message => {
+/** Encodes the known fields only. A later version could otherwise apply fields that this one ignores. */
+function kindToWire(command: Exclude<Command, { readonly kind: 'write' | 'store-write' }>): Message['kind'] {
   switch (command.kind) {
     case 'get':
-      return { session: undefined, requestId: '', kind: { $case: 'get', value: { key: command.key } } };
+      return { $case: 'get', value: { key: command.key } };
     case 'open-session':
-      return {
-        session: undefined,
-        requestId: '',
-        kind: { $case: 'openSession', value: { idOffset: command.idOffset } },
-      };
+      return { $case: 'openSession', value: { idOffset: command.idOffset } };
     case 'close-session':
-      return {
-        session: undefined,
-        requestId: '',
-        kind: { $case: 'closeSession', value: { clientId: command.clientId } },
-      };
+      return { $case: 'closeSession', value: { clientId: command.clientId } };
     case 'raise-version':
-      return {
-        session: undefined,
-        requestId: '',
-        kind: { $case: 'raiseVersion', value: { stateVersion: command.stateVersion } },
-      };
+      return { $case: 'raiseVersion', value: { stateVersion: command.stateVersion } };
     case 'renew-leases':
+      return { $case: 'renewLeases', value: { ids: [...command.ids] } };
     case 'expire-lease':
-      return leaseCommandToWire(command);
-    case 'register':
-    case 'announce':
-    case 'set-member-policy':
-    case 'change-members':
-    case 'settle-members':
+      return { $case: 'expireLease', value: { id: command.id, renewal: command.renewal } };
+    default:
       return memberCommandToWire(command);
   }
-};
+}
 
 /** Random offsets are below this bound. Ids stay safe integers, and those of two clusters hardly ever overlap. */
 export const idOffsetLimit = 2 ** 48;
@@ -59,7 +45,7 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'store-write':
       return encodeWriteCommand(named(encodeStoreOperation(command.operation), command), command.session);
     default:
-      return CommandMessage.encode(messageOf(command)).finish();
+      return CommandMessage.encode({ session: undefined, requestId: '', kind: kindToWire(command) }).finish();
   }
 }
 

@@ -4,7 +4,7 @@ import type { MemberCommand } from '../../replicated-log/membership.js';
 
 type Kind = CommandMessage['kind'];
 
-function kindToWire(command: MemberCommand): Kind {
+export function memberCommandToWire(command: MemberCommand): Kind {
   switch (command.kind) {
     case 'register': {
       const { id, directory, address } = command;
@@ -24,12 +24,6 @@ function kindToWire(command: MemberCommand): Kind {
       return { $case: 'settleMembers', value: { epoch: command.epoch } };
   }
 }
-
-export const memberCommandToWire = (command: MemberCommand): CommandMessage => ({
-  session: undefined,
-  requestId: '',
-  kind: kindToWire(command),
-});
 
 /** Returns undefined for other commands. @throws RangeError if an id is invalid */
 export function memberCommandFromWire(kind: Kind): MemberCommand | undefined {

@@ -4,15 +4,8 @@ import type {
   OperationResult,
   Session as SessionMessage,
 } from '../../../gen/synod/kv/v1/kv.js';
-import { bufferOf } from '../../runtime/bytes.js';
-import {
-  FieldReader,
-  numberFieldBytes,
-  textFieldBytes,
-  writeNumberField,
-  writeTextField,
-} from '../../runtime/protobuf.js';
-import { argumentTags, readSession, skipArguments, type EncodedWrite } from './encoded-write.js';
+import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
+import { readSession, readWrite, type EncodedWrite } from './encoded-write.js';
 import { keyLimitBytes } from '../limits.js';
 import {
   clientId,
@@ -59,8 +52,12 @@ export type KeyValueRequest = Request | WriteRequest;
 /** A request as a replica receives it. */
 export type ReceivedRequest = KeyValueRequest | StoreRequest;
 
-/** Tag of PutRequest, AppendRequest and PutHashRequest, after the arguments. */
-const sessionTag = 0x1a;
+const writeTags = tagsOf(
+  ['synod.kv.v1.PutRequest', 'synod.kv.v1.AppendRequest', 'synod.kv.v1.PutHashRequest'],
+  { session: 3 },
+);
+export const getTags = tagsOf(['synod.kv.v1.GetRequest', 'synod.kv.v1.GetOperation'], { key: 1 });
+export const getResponseTags = tagsOf('synod.kv.v1.GetResponse', { value: 1, found: 2 });
 
 /**
  * Reads a PutRequest, AppendRequest or PutHashRequest without decoding key and value. Returns undefined unless the message is
@@ -70,45 +67,29 @@ export function readWriteRequest(
   kind: WriteOperation['kind'],
   message: Uint8Array,
 ): WriteRequest | undefined {
-  const reader = new FieldReader(message);
-  if (!skipArguments(reader)) return undefined;
-  const write = { kind, fields: message.subarray(0, reader.position) };
-  if (reader.isAtEnd) return { kind: 'write', write, session: undefined };
-  const session = readSession(reader, sessionTag);
-  const isWhole = reader.position === message.length;
-  return session === undefined || !isWhole ? undefined : { kind: 'write', write, session };
+  const reader = new Reader(message);
+  const write = readWrite(reader, kind);
+  const session = reader.isNext(writeTags.session)
+    ? reader.message(writeTags.session, readSession)
+    : undefined;
+  return reader.complete({ kind: 'write', write, session });
 }
+
+export const readGet = (reader: Reader): GetOperation => ({
+  kind: 'get',
+  key: reader.source.toString('utf8', reader.skipText(getTags.key, keyLimitBytes), reader.position),
+});
 
 /** Reads a GetRequest. Returns undefined unless the key is valid and the only field. */
 export function readGetRequest(message: Uint8Array): GetOperation | undefined {
-  const reader = new FieldReader(message);
-  const start = reader.skipText(argumentTags.key, keyLimitBytes);
-  if (start === undefined || !reader.isAtEnd) return undefined;
-  return { kind: 'get', key: bufferOf(message).toString('utf8', start) };
+  const reader = new Reader(message);
+  return reader.complete(readGet(reader));
 }
 
-/** Tags of GetResponse. */
-const getTags = { value: 0x0a, found: 0x10 } as const;
+export const writeGetResponse = (writer: Writer, { value, found }: GetResponse): Writer =>
+  writer.text(getResponseTags.value, value).number(getResponseTags.found, Number(found));
 
-/** The bytes of a GetResponse. */
-export function encodeGetResponse({ value, found }: GetResponse): Buffer {
-  const length = Buffer.byteLength(value);
-  const bytes = Buffer.allocUnsafe(textFieldBytes(length) + numberFieldBytes(Number(found)));
-  const end = writeTextField(bytes, getTags.value, value, length, 0);
-  writeNumberField(bytes, getTags.found, Number(found), end);
-  return bytes;
-}
-
-/** Reads a GetResponse. Returns undefined unless it contains only the known fields in order. */
-export function readGetResponse(message: Uint8Array): Result | undefined {
-  const reader = new FieldReader(message);
-  const value = reader.isNext(getTags.value) ? reader.bytes(getTags.value) : noBytes;
-  const found = reader.number(getTags.found);
-  if (value === undefined || found === undefined || !reader.isAtEnd) return undefined;
-  return { kind: 'get', value: bufferOf(value).toString(), found: found !== 0 };
-}
-
-const noBytes = new Uint8Array();
+export const encodeGetResponse = Writer.encoder(writeGetResponse);
 
 /** Decodes the result of an operation of a Pipeline frame; undefined if it is an error or its kind is unknown. */
 export const operationResultFromWire = (result: OperationResult['result']): Result | undefined => {

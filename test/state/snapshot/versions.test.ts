@@ -26,22 +26,21 @@ const contents: fc.Arbitrary<VersionsContent> = fc.record({
 });
 
 describe('the encoding of versions', () => {
-  it('is that of the generated code, or left to it', () => {
-    let encoded = 0;
+  it('is that of the generated code', () => {
+    let known = 0;
     fc.assert(
       fc.property(contents, (content) => {
         const expected = encodeGenerically(content);
         expect(decodeGenerically(expected)).to.deep.equal(content);
-        const chunk = encodeVersions(content);
+        expect(Buffer.compare(encodeVersions(content), expected)).to.equal(0);
         const decoded = decodeVersions(expected);
-        if (chunk === undefined || decoded === undefined) return;
-        encoded += 1;
-        expect(Buffer.compare(chunk, expected)).to.equal(0);
+        if (decoded === undefined) return;
+        known += 1;
         expect(decoded).to.deep.equal(content);
       }),
       { numRuns: 500 },
     );
-    expect(encoded).to.be.above(250);
+    expect(known).to.be.above(250);
   });
 
   it('is never decoded unlike generated code if bytes change', () => {
