@@ -1,4 +1,4 @@
-// Sends one append three times, as a client does that lost the answers. It runs once.
+// Sends one append three times, as a client does that lost the responses. It executes once.
 // Start a cluster with `make run`, then:
 //   node examples/retry.mjs [ENDPOINT]
 import { dirname } from 'node:path';

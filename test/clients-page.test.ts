@@ -5,9 +5,11 @@ import { readFileSync } from 'node:fs';
 const programs = ['etcd/repeat.go', 'node/repeat.js', 'python/repeat.py', 'java/src/RepeatWrites.java'];
 
 describe('docs/clients.md', () => {
-  it('shows the code that is tested', () => {
+  it('links to the interceptors that are tested', () => {
     const page = readFileSync('docs/clients.md', 'utf8');
-    const blocks = [...page.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code]) => code);
-    expect(blocks).to.deep.equal(programs.map((path) => readFileSync(`test/interop/${path}`, 'utf8')));
+    const links = [...page.matchAll(/\]\(\.\.\/(examples\/retries\/[^)]+)\)/g)];
+    expect(links.map(([, path]) => readFileSync(path!, 'utf8'))).to.deep.equal(
+      programs.map((path) => readFileSync(`test/interop/${path}`, 'utf8')),
+    );
   });
 });

@@ -67,12 +67,15 @@ describe('the instructions for a first client', function () {
   });
   after(() => Promise.all([cluster.close(), directory.remove()]));
 
-  it('install the package in an empty folder, and run the program of README.md', async () => {
+  it('install the package in an empty folder, and run the program of docs/clerk.md', async () => {
     const folder = join(directory.path, 'program');
     await mkdir(folder);
     await shell(`npm pack --pack-destination ${directory.path}`, '.');
     await shell(`npm install --prefix . --no-audit ../synod-${version}.tgz`, folder);
-    await writeFile(join(folder, 'hello.mjs'), await codeBlock('README.md', 'Clients', cluster.endpoints));
+    await writeFile(
+      join(folder, 'hello.mjs'),
+      await codeBlock('docs/clerk.md', 'Example', cluster.endpoints),
+    );
     expect(await shell('node hello.mjs', folder)).to.equal('hello, world\n');
     expect(await shell('node_modules/.bin/synod --version', folder)).to.equal(`${version}\n`);
   });

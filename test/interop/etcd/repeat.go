@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// repeatWrites sends a call again until a replica answers. The request id lets the store recognize the copies, so a write runs once.
+// repeatWrites retries a call until a replica responds. The request id lets the store recognize duplicates, so a write executes once.
 func repeatWrites(ctx context.Context, method string, request, reply any, connection *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
 	ctx = metadata.AppendToOutgoingContext(ctx, "synod-request-id", rand.Text())
 	for {

@@ -11,8 +11,8 @@ const repeatedly = retry(handleWhen(isRecoverableError), {
 });
 
 /**
- * Options of etcd3, which sends a call again until a replica answers. The request id lets the store recognize the copies, so a write
- * runs once.
+ * Options with which etcd3 retries a call until a replica responds. The request id lets the store recognize duplicates, so a write
+ * executes once.
  */
 export const repeatWrites = {
   faultHandling: {

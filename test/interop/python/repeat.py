@@ -14,7 +14,7 @@ service_config = {"methodConfig": [{"name": [{}], "retryPolicy": retry_policy}]}
 
 
 class RequestIds(grpc.UnaryUnaryClientInterceptor):
-    """Names each call, so that the store recognizes copies, and a write runs once."""
+    """Gives each call a request id, so that the store recognizes duplicates and a write executes once."""
 
     def intercept_unary_unary(self, continuation, details, request):
         metadata = [*(details.metadata or []), ("synod-request-id", str(uuid.uuid4()))]
@@ -22,6 +22,6 @@ class RequestIds(grpc.UnaryUnaryClientInterceptor):
 
 
 def repeating_channel(target):
-    """Returns a channel on which gRPC repeats calls."""
+    """Returns a channel on which gRPC retries calls."""
     options = [("grpc.service_config", json.dumps(service_config))]
     return grpc.intercept_channel(grpc.insecure_channel(target, options), RequestIds())

@@ -1,6 +1,7 @@
 import { isExhaustive } from '../../support/run-settings.js';
 import { failures } from './failures.js';
 import type { Rule } from './rule.js';
+import { tutorial } from './tutorial.js';
 
 const ready = /^ready: /m;
 const listening = /^replica \d+ pid /m;
@@ -20,30 +21,42 @@ const shortBench: Rule = {
  */
 export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'README.md': [
-    { command: /^make run$/, ready },
-    { command: 'kill', section: 'Quick start', replace: { PID: '$(pid_at 7101)' } },
-    { command: './synod get greeting', prints: /^hello$/m, after: 'serving 7101 7102 7103' },
-    { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
-    { command: './synod status', mention: true },
-    { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
-    { command: 'retry.mjs', prints: /stored: one;$/m },
+    { command: 'make run', ready },
+    { command: './synod get greeting', prints: /^hello$/m },
     { command: 'check --duration', ...shortCheck },
-    { command: 'sim --seeds', before: 'clean_up', replace: { '100': '1' } },
-    { command: "make run ARGS='--engine", ready },
-    { command: 'new Clerk', prints: /^hello, world$/m },
-    { command: 'lock backup', mention: true, replace: { 'make backup': 'echo saved' }, prints: /saved/ },
-    {
-      command: 'watch config/',
-      mention: true,
-      append: `& eventually 'etcdctl --endpoints 127.0.0.1:7101 put config/a b && grep config/a changes'`,
-      replace: { '--prefix': '--prefix > changes' },
-    },
-    { command: './synod shell', mention: true, append: '<<< "get greeting"', prints: /hello/ },
-    { command: 'etcdctl get', prints: /^hello$/m },
-    { command: 'dev --tls', mention: true, before: 'clean_up', ready },
+    { command: 'sim --seeds', replace: { '100': '1' } },
+    { command: 'make test', notRun: 'CI runs it' },
   ],
-  'docs/checker.md': [{ command: 'check --duration', before: 'dev --replicas 1', ...shortCheck }],
-  'docs/clients.md': [{ command: 'AsyncLocalStorage', notRun: 'make interop runs it' }],
+  'docs/tutorial.md': tutorial,
+  'docs/moving-from-etcd.md': [
+    {
+      command: 'make-mirror',
+      // A replica of Synod stands in for etcd.
+      before: `synod serve --id 1 --peers 1=127.0.0.1:2479 & serving 2379 && etcdctl put app/a b`,
+      ready: /^/,
+      after: `eventually 'etcdctl --endpoints 127.0.0.1:7101 get app/a | grep -x b'`,
+    },
+    { command: '2379 get', append: '> etcd.sum' },
+    { command: '7101 get', append: '| cmp etcd.sum' },
+  ],
+  'docs/upgrade.md': [
+    {
+      command: 'synod dev',
+      ready,
+      after: 'etcdctl --endpoints 127.0.0.1:7501 get config/color | grep -x red',
+    },
+  ],
+  'docs/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
+  'docs/checker.md': [{ command: 'check --duration', ...shortCheck }],
+  'docs/clients.md': [
+    { command: 'synod shell', mention: true, append: '<<< "get greeting"', prints: /hello/ },
+    { command: 'retry.mjs', prints: /stored: one;$/m },
+  ],
+  'docs/clerk.md': [{ command: 'new Clerk', prints: /^hello, world$/m }],
+  'docs/paxos.md': [
+    { command: 'make run', ready },
+    { command: 'paxos-library.mjs', prints: /^peer 3: slot 0 is decided/m },
+  ],
   'docs/deployment.md': [
     { command: /^(docker|kubectl)|synod-peers/, notRun: 'test/linux/deploy follows it' },
     { command: /^(make package|npm install --global)/, notRun: 'make interop runs it, with a registry' },
@@ -59,13 +72,8 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'systemctl', on: all, after: 'healthy 1 2 3' },
   ],
   'docs/members.md': [
-    {
-      command: 'serve --join',
-      before: 'dev',
-      replace: { ADDRESS: '127.0.0.1:7101', 'HOST:PORT': '127.0.0.1:7104' },
-      ready: listening,
-      after: 'serving 7101 7102 7103 7104',
-    },
+    { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
+    { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
   ],
   'docs/etcd-api.md': [
     { command: '--prefix gree', prints: /^hello$/m },
@@ -90,6 +98,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'apply.js', ready: /\d.*\n/ },
   ],
   'docs/security.md': [
+    { command: 'dev --tls', mention: true, ready, after: 'clean_up' },
     { command: 'certs tls', before: 'machines', after: 'cp tls/* .' },
     { command: 'synod serve', on: all, replace: { '--id 1': '--id $MACHINE' }, ready: listening },
     { command: 'get greeting', before: 'healthy 1', exitCode: 1, after: 'clean_up' },
@@ -121,5 +130,12 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
 /** Pages that continue in the shell of another page, and use its cluster. */
 export const continuations: Readonly<Record<string, readonly string[]>> = {
   'docs/deployment.md': ['docs/operations.md'],
-  'docs/checker.md': ['docs/monitoring.md', 'docs/etcd-api.md'],
+  'README.md': [
+    'docs/checker.md',
+    'docs/monitoring.md',
+    'docs/etcd-api.md',
+    'docs/clients.md',
+    'docs/clerk.md',
+  ],
+  'docs/tutorial.md': ['docs/moving-from-etcd.md', 'docs/upgrade.md', 'docs/sizing.md', 'docs/members.md'],
 };

@@ -31,20 +31,20 @@ eventually() {
 # Waits until the replicas at these ports serve.
 serving() { for port; do eventually "curl -fs 127.0.0.1:$port/health" || return; done; }
 
-# Starts the cluster of `make run`.
-dev() {
-  synod dev "$@" &> dev.log &
-  eventually 'grep -qs ^ready dev.log'
-}
-
 # Prints the id of the process that listens on a port.
 pid_at() { ss -Hlntp "sport = $1" | grep -oP 'pid=\K\d+' | head -1; }
+
+# Prints the port of the replica that leads, once there is one.
+leader_of() {
+  local port
+  eventually "for port in $*; do curl -s 127.0.0.1:\$port/metrics | grep -x 'synod_leading 1' && break; done" > /dev/null && echo $port
+}
 
 # Ends all other processes of the namespace, and deletes the data of `make run`.
 clean_up() {
   [ $$ = 1 ] || return
   kill -9 -1
-  eventually '[ -z "$(ss -Hlnt)" ]' && rm -rf data dev.log
+  eventually '[ -z "$(ss -Hlnt)" ]' && rm -rf data
 }
 
 # Clusters on the machines db1.example.com to db3.example.com

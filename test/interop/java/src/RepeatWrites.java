@@ -10,7 +10,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
-/** Sends a call again until a replica answers. The request id lets the store recognize the copies, so a write runs once. */
+/** Retries a call until a replica responds. The request id lets the store recognize duplicates, so a write executes once. */
 final class RepeatWrites implements ClientInterceptor {
   private static final Metadata.Key<String> ID =
       Metadata.Key.of("synod-request-id", Metadata.ASCII_STRING_MARSHALLER);
@@ -54,7 +54,7 @@ final class RepeatWrites implements ClientInterceptor {
 
               @Override
               public void onClose(Status status, Metadata trailers) {
-                // A connection that ends during a call is reported as UNKNOWN, with a cause.
+                // A connection that closes during a call is reported as UNKNOWN, with a cause.
                 boolean isLost = status.getCode() == Status.Code.UNAVAILABLE || status.getCause() != null;
                 if (!isLost || number == ATTEMPTS) super.onClose(status, trailers);
                 else CompletableFuture.delayedExecutor(50, TimeUnit.MILLISECONDS).execute(() -> send(number + 1));

@@ -1,0 +1,18 @@
+import type { Rule } from './rule.js';
+
+const untilShown = true;
+const watched = (line: string) => `eventually 'grep -P "^${line}$" changes'`;
+
+/** Follows docs/tutorial.md. The file `changes` is the third terminal, in which the watch runs. */
+export const tutorial: readonly Rule[] = [
+  { command: 'make run', ready: /^ready: /m },
+  { command: /^\.\/synod (get|list)|^etcdctl/, untilShown },
+  { command: 'watch', append: '| tee changes', ready: /blue\n.*large\n/ },
+  { command: 'del', after: `${watched('put config/color\\tgreen')} && ${watched('delete config/size')}` },
+  { command: 'lease show', prints: /^workers\/a$/m },
+  { command: 'lease revoke', after: watched('delete workers/a') },
+  { command: 'lock backup', prints: /^start \d+\ndone\nstart \d+\ndone\n$/ },
+  { command: 'status', prints: /^\d +\S+ +leader +serving/m },
+  { command: 'kill', replace: { PID: '$(pid_at "$(leader_of 7101 7102 7103)")' } },
+  { command: 'color red', after: `${watched('put config/color\\tred')} && serving 7101 7102 7103` },
+];
