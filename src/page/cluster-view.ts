@@ -1,5 +1,4 @@
 import type { GetStatusResponse } from '../../gen/synod/inspect/v1/inspect.js';
-import { reportFromWire } from '../status/client.js';
 import { isRunning } from '../status/findings.js';
 import {
   areLinked,
@@ -10,16 +9,12 @@ import {
   type MemberState,
 } from '../status/members.js';
 import { majorityOf } from '../status/quorum.js';
-import type { ReachableStatus } from '../status/report.js';
+import { reachableStatus, type ReachableStatus } from '../status/report.js';
 import { summarize, type Summary } from '../status/summary.js';
 import type { Answer } from './feed.js';
 import type { ClusterView, Headline, LinkView, LogEnds, MemberView } from './protocol.js';
 
-const reportOf = ({ status }: Answer): ReachableStatus => ({
-  endpoint: status.address,
-  reachable: true,
-  ...reportFromWire(status),
-});
+const reportOf = ({ status }: Answer): ReachableStatus => reachableStatus(status.address, status);
 
 const levels = { ok: 'ok', warning: 'warn', critical: 'bad' } as const;
 

@@ -15,17 +15,12 @@ import type { Server } from '../rpc/server.js';
 
 export const inspectService = 'synod.inspect.v1.InspectService';
 
-const peerToWire = (peer: PeerStatus): PeerMessage => ({
-  replicaId: peer.id,
+const peerToWire = ({ id, lastHeardMsAgo, ...peer }: PeerStatus): PeerMessage => ({
+  ...peer,
+  replicaId: id,
   address: peer.address ?? '',
-  peerAddress: peer.peerAddress,
   incarnation: peer.incarnation ?? '',
-  doneThrough: peer.doneThrough,
-  reach: peer.reach,
-  applied: peer.applied,
-  lastHeardMsAgo: peer.lastHeardMsAgo === undefined ? undefined : Math.round(peer.lastHeardMsAgo),
-  inContact: peer.inContact,
-  refusal: peer.refusal,
+  lastHeardMsAgo: lastHeardMsAgo === undefined ? undefined : Math.round(lastHeardMsAgo),
 });
 
 const leaderToWire = ({ replica, ballot, phase, ...lateness }: LeaderStatus): LeaderMessage => ({

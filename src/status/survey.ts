@@ -27,8 +27,8 @@ export class Surveyor {
   async survey(endpoints: readonly string[], options: CallOptions): Promise<Survey> {
     const brief = { ...options, timeoutMs: Math.min(options.timeoutMs, discoveryTimeoutMs) };
     const [replicas, earlier] = await Promise.all([
-      Promise.all(endpoints.map((endpoint) => this.#fetch(endpoint, options))),
-      Promise.all(this.#discovered.map((endpoint) => this.#fetch(endpoint, brief))),
+      Promise.all(endpoints.map((endpoint) => this.fetch(endpoint, options))),
+      Promise.all(this.#discovered.map((endpoint) => this.fetch(endpoint, brief))),
     ]);
     const answers = answersOf([...replicas, ...earlier]);
     if (answers.length > 0) {
@@ -43,12 +43,23 @@ export class Surveyor {
     }
     const discovered = await Promise.all(
       this.#discovered.map(
-        async (address) =>
-          earlier.find(({ endpoint }) => endpoint === address) ?? this.#fetch(address, brief),
+        async (address) => earlier.find(({ endpoint }) => endpoint === address) ?? this.fetch(address, brief),
       ),
     );
     this.#closeExcept([...endpoints, ...this.#discovered]);
     return { replicas, discovered };
+  }
+
+  /** Fetches the status of one endpoint. Never rejects. */
+  async fetch(endpoint: string, options: CallOptions): Promise<EndpointStatus> {
+    try {
+      const client = this.#clients.get(endpoint) ?? new StatusClient(endpoint, this.credentials);
+      this.#clients.set(endpoint, client);
+      return await client.getStatus(options);
+    } catch (error) {
+      // A replica can name an invalid address, or one to which the token must not be sent.
+      return { endpoint, reachable: false, problem: errorMessage(error) };
+    }
   }
 
   close(): void {
@@ -60,17 +71,6 @@ export class Surveyor {
       if (kept.includes(endpoint)) continue;
       client.close();
       this.#clients.delete(endpoint);
-    }
-  }
-
-  async #fetch(endpoint: string, options: CallOptions): Promise<EndpointStatus> {
-    try {
-      const client = this.#clients.get(endpoint) ?? new StatusClient(endpoint, this.credentials);
-      this.#clients.set(endpoint, client);
-      return await client.getStatus(options);
-    } catch (error) {
-      // A replica can name an invalid address, or one to which the token must not be sent.
-      return { endpoint, reachable: false, problem: errorMessage(error) };
     }
   }
 }

@@ -1,10 +1,8 @@
-import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { printable } from '../../runtime/printable.js';
 import { clientCredentials } from '../credentials.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
-import { StatusClient } from '../../status/client.js';
 import type { EndpointStatus, UnreachableStatus } from '../../status/report.js';
 import { summarize } from '../../status/summary.js';
 import { Surveyor, type Survey } from '../../status/survey.js';
@@ -101,26 +99,12 @@ export async function fetchAll(
   flags: ClientFlags,
   terminal: Terminal,
 ): Promise<EndpointStatus[]> {
-  const credentials = await clientCredentials(flags);
-  const statuses = await Promise.all(
-    endpoints.map((endpoint) => fetchStatus(endpoint, credentials, flags, terminal)),
-  );
+  const surveyor = new Surveyor(await clientCredentials(flags));
+  const options = { timeoutMs: flags.timeout, signal: terminal.interrupted };
+  const statuses = await Promise.all(endpoints.map((endpoint) => surveyor.fetch(endpoint, options)));
+  surveyor.close();
   if (terminal.interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
   return statuses;
-}
-
-async function fetchStatus(
-  endpoint: string,
-  credentials: ClientCredentials,
-  flags: ClientFlags,
-  terminal: Terminal,
-): Promise<EndpointStatus> {
-  const client = new StatusClient(endpoint, credentials);
-  try {
-    return await client.getStatus({ timeoutMs: flags.timeout, signal: terminal.interrupted });
-  } finally {
-    client.close();
-  }
 }
 
 export const noReplicaReachable = (unreachable: readonly UnreachableStatus[]): CommandFailure => {

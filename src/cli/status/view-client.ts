@@ -6,6 +6,7 @@ import { openClientChannel, type ClientCredentials } from '../../rpc/client-chan
 import { errorMessage } from '../../runtime/errors.js';
 import { CommandFailure } from '../errors.js';
 import { describeCallError } from '../../rpc/describe-error.js';
+import { nullIfEmpty } from '../../status/report.js';
 
 /** The `view` of `status --json`. */
 export interface ViewReport {
@@ -30,8 +31,6 @@ export interface ViewStatus {
   readonly servers: readonly string[];
 }
 
-const orNull = (address: string): string | null => (address === '' ? null : address);
-
 /** @throws CommandFailure if the view service does not answer */
 export async function fetchViewStatus(
   viewService: string,
@@ -49,8 +48,8 @@ export async function fetchViewStatus(
       report: {
         viewService,
         viewNumber,
-        primary: orNull(primary),
-        backup: orNull(backup),
+        primary: nullIfEmpty(primary),
+        backup: nullIfEmpty(backup),
         acknowledged,
         backupReady,
         trouble,
