@@ -26,7 +26,7 @@ function headlineOf(
   const common = { level: levels[severity], tolerance, command };
   // A replica cannot distinguish its own isolation from the failure of the others.
   return state === 'no-majority' && seenFrom !== undefined
-    ? { ...common, sentence: `Replica ${seenFrom} reaches no majority and does not serve.`, advice: text }
+    ? { ...common, sentence: `Replica ${seenFrom} cannot reach a majority and is not serving.`, advice: text }
     : { ...common, sentence: headline, advice: text };
 }
 
@@ -51,16 +51,16 @@ function conditionOf(
 ): readonly [MemberView['health'], string] {
   const { report } = member;
   if (report === undefined)
-    return isRunning(member, all) ? ['impaired', 'no answer here'] : ['down', 'does not answer'];
-  if (hasFullDisk(member)) return ['impaired', 'disk is full'];
-  if (isCatchingUp(report)) return ['impaired', 'catches up'];
+    return isRunning(member, all) ? ['impaired', 'unreachable from here'] : ['down', 'not responding'];
+  if (hasFullDisk(member)) return ['impaired', 'disk full'];
+  if (isCatchingUp(report)) return ['impaired', 'catching up'];
   if (!report.serving)
     return [
       'impaired',
-      leader !== undefined && leader !== member && !areLinked(member, leader) ? 'cut off' : 'does not serve',
+      leader !== undefined && leader !== member && !areLinked(member, leader) ? 'cut off' : 'not serving',
     ];
-  if (!member.isVoter) return ['serving', 'learns'];
-  return ['serving', member === leader ? 'leads' : report.leader === null ? 'serves' : 'follows'];
+  if (!member.isVoter) return ['serving', 'learner'];
+  return ['serving', member === leader ? 'leader' : report.leader === null ? 'serving' : 'follower'];
 }
 
 type Topology = Pick<ClusterView, 'members' | 'links' | 'majority'>;
@@ -85,7 +85,7 @@ function votingTopology(answers: readonly Answer[], current: readonly ReachableS
       isVoter,
       health,
       state,
-      isLeader: state === 'leads',
+      isLeader: state === 'leader',
       log,
       slotsBehind,
       ...resourcesOf(answer),
@@ -109,7 +109,7 @@ function viewTopology(answers: readonly Answer[]): Topology {
   const hasIds = new Set([0, ...answers.map(({ status }) => status.replicaId)]).size > answers.length;
   const members = answers.map((answer, index): MemberView => {
     const { replicaId, address, serving, view } = answer.status;
-    const state = answer.isCurrent ? (view?.role ?? '') : 'does not answer';
+    const state = answer.isCurrent ? (view?.role ?? '') : 'not responding';
     const health = answer.isCurrent ? (serving ? 'serving' : 'impaired') : 'down';
     return {
       id: hasIds ? replicaId : index + 1,

@@ -19,10 +19,14 @@ export function limitConnections(
   const limit = (server: Server, kind: 'clients' | 'peers', part: number) => {
     const connections = Math.floor(part * descriptors);
     server.limitConnections(connections, () =>
-      logger.warn('connection-limit-reached', 'new connections replace idle ones, or are refused', {
-        kind,
-        connections,
-      }),
+      logger.warn(
+        'connection-limit-reached',
+        'connection limit reached; new connections replace idle ones or are refused',
+        {
+          kind,
+          connections,
+        },
+      ),
     );
   };
   if (clients !== undefined) limit(clients, 'clients', clientPart);

@@ -94,9 +94,10 @@ async function writeState(
 
 const nothingToSave = (dataDirectory: string, problems: readonly string[]): SnapshotError =>
   new SnapshotError(
-    [`${dataDirectory} has neither a readable snapshot nor a log from its first slot on`, ...problems].join(
-      '; ',
-    ),
+    [
+      `${dataDirectory} has neither a readable snapshot nor a log that starts at the first slot`,
+      ...problems,
+    ].join('; '),
   );
 
 /** No process can change a directory through a read-only mount, so it needs no lock. */

@@ -97,7 +97,5 @@ export const engines = {
 export function engineNamed(name: string): StartableEngine {
   const engine = Object.values(engines).find((candidate) => candidate.name === name);
   if (engine !== undefined) return engine;
-  throw new DirectoryMismatch(
-    `the data directory belongs to an application of its own (${name}), not to a replica`,
-  );
+  throw new DirectoryMismatch(`the data directory belongs to a standalone peer (${name}), not to a replica`);
 }

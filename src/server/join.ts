@@ -140,10 +140,10 @@ function refusalOf({ reason, message, clusterId }: CallError, { joined }: JoinRe
   if (reason === 'MEMBER_REMOVED') return new RemovedFromCluster(message);
   if (reason === 'WRONG_CLUSTER')
     return new DirectoryMismatch(
-      `the data directory belongs to cluster ${joined?.clusterId}, and the members named by --join to cluster ${clusterId}. ` +
-        'Choose another directory, or name members of its cluster',
+      `the data directory belongs to cluster ${joined?.clusterId}, but the members in --join belong to cluster ${clusterId}. ` +
+        'Choose another directory, or specify members of its cluster',
     );
-  return new JoinError(`the cluster takes no new replica: ${message}`);
+  return new JoinError(`the cluster rejected the new replica: ${message}`);
 }
 
 /** An address for clients is as good as the peer address that belongs to it. */
@@ -184,9 +184,9 @@ function problemOf(endpoints: readonly string[], failures: Failures): string {
   const unable = endpoints.filter((endpoint) => isUnimplemented(failures.get(endpoint)));
   if (unable.length > 0)
     return (
-      `${unable.join(', ')} takes no new replicas: name the address of a replica for its peers, as in \`synod status\`, or upgrade ` +
-      'the cluster if it runs an earlier version of Synod'
+      `${unable.join(', ')} does not accept new replicas: specify the peer address of a replica, as shown by \`synod status\`, or upgrade ` +
+      'the cluster if it runs an older version of Synod'
     );
   const problems = [...failures].map(([endpoint, error]) => `${endpoint}: ${errorMessage(error)}`).join('; ');
-  return `no member of the cluster answered (${problems})`;
+  return `no member of the cluster responded (${problems})`;
 }

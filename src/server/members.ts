@@ -30,7 +30,7 @@ export class OptionsError extends Error {
 /** @throws OptionsError unless `value` is a number above 0 */
 export function checkPositive(name: string, value: number): number {
   if (Number.isFinite(value) && value > 0) return value;
-  throw new OptionsError(`${name} is ${value}; it is a number of milliseconds above 0`);
+  throw new OptionsError(`${name} is ${value}; it must be a number greater than 0`);
 }
 
 /** @throws OptionsError unless `text` is an address */

@@ -62,7 +62,7 @@ export interface SavedSnapshot {
  * @throws CallError of the last endpoint tried; NoSpaceError, StorageFailure of the disk
  */
 export async function saveSnapshot(options: SaveOptions): Promise<SavedSnapshot> {
-  let failure: unknown = new SnapshotError('no endpoint is given');
+  let failure: unknown = new SnapshotError('no endpoint was specified');
   for (const endpoint of options.endpoints) {
     try {
       return await saveFrom(endpoint, options);
@@ -107,7 +107,7 @@ async function saveFrom(endpoint: string, options: SaveOptions): Promise<SavedSn
     throw new CallError({
       code: 'UNAVAILABLE',
       reason: 'UNKNOWN',
-      message: `${endpoint} ended the stream before the last chunk`,
+      message: `${endpoint} closed the stream before the last chunk`,
     });
   } catch (error) {
     if (!expired.aborted || signal.aborted) throw error;
@@ -127,7 +127,7 @@ function verifiedChunk(chunk: SnapshotChunk): SnapshotChunk {
   throw new CallError({
     code: 'UNAVAILABLE',
     reason: 'UNKNOWN',
-    message: `the checksum of chunk ${chunk.number} is wrong`,
+    message: `checksum mismatch in chunk ${chunk.number}`,
   });
 }
 

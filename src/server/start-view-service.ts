@@ -88,5 +88,5 @@ export async function startViewService(options: StartViewServiceOptions): Promis
 
 function checkDeadPings(value: number): number {
   if (Number.isSafeInteger(value) && value > 0) return value;
-  throw new OptionsError(`deadPings is ${value}; it is a whole number above 0`);
+  throw new OptionsError(`deadPings is ${value}; it must be an integer greater than 0`);
 }

@@ -28,7 +28,11 @@ export type PeerTls = Required<ServerTls>;
 const credentialFiles = ({ cert, key, ca }: ServerTls, logger: Logger): CredentialFiles => {
   const paths: CredentialPaths = { identity: { cert, key }, ...(ca !== undefined && { ca }) };
   return new CredentialFiles(paths, (problem) =>
-    logger.warn('certificates-unusable', 'the earlier certificates stay in use', { error: problem }),
+    logger.warn(
+      'certificates-unusable',
+      'cannot load the new certificates; the previous ones remain in use',
+      { error: problem },
+    ),
   );
 };
 
@@ -51,7 +55,7 @@ export const fromReplicasOnly = (handler: MethodHandler): MethodHandler => {
 const notAReplica = new CallError({
   code: 'PERMISSION_DENIED',
   reason: 'ACCESS_DENIED',
-  message: 'only a server with the certificate of a replica may join the views',
+  message: 'only a server with a peer certificate can join a view',
 });
 
 export const clientListenerTls = (tls: ServerTls, logger: Logger): ListenerTls => ({
@@ -87,7 +91,7 @@ export async function openTls({ tls, peerTls }: Given<TlsOptions>, logger: Logge
   const { certificate } = await files.refresh();
   if (certificate === undefined || peerRoleOf(certificate) === undefined) {
     throw new CredentialsError(
-      `${peerTls.cert}: is not for a replica; expected a URI like ${peerRole('CLUSTER')} among its alternative names`,
+      `${peerTls.cert}: is not a peer certificate; expected a URI like ${peerRole('CLUSTER')} among its subject alternative names`,
     );
   }
   const log = new HandshakeLog(realClock, logger);

@@ -40,15 +40,15 @@ const down: Check = (members, all) => {
   const since = silentMs === Infinity ? '' : ` for ${formatSilence(silentMs)}`;
   const command = `\`synod member ${first.isVoter ? 'replace' : 'remove'} ${first.id}\``;
   const advice = isInMemory(all)
-    ? `A replica in memory cannot start again. If it has ended: ${command}`
-    : `Start ${found.length === 1 ? 'it' : 'each'} again with its data directory. If that is lost: ${command}`;
-  return { state: 'down', detail: `${subject(found, 'has', 'have')} not answered${since}. ${advice}` };
+    ? `An in-memory replica cannot restart. If it has exited, run: ${command}`
+    : `Restart ${found.length === 1 ? 'it' : 'each'} with its data directory. If the directory is lost, run: ${command}`;
+  return { state: 'down', detail: `${subject(found, 'has', 'have')} not responded${since}. ${advice}` };
 };
 
 const unreachable: Check = (members) => {
   const found = members.filter(({ report }) => report === undefined);
   if (found.length === 0) return undefined;
-  const detail = `${subject(found, 'does', 'do')} not answer here, but had contact with other replicas a moment ago.`;
+  const detail = `${subject(found, 'is', 'are')} unreachable from here, but recently had contact with other replicas.`;
   return { state: 'unreachable', detail };
 };
 
@@ -71,8 +71,8 @@ const cutOff: Check = (members, all) => {
 const diskFull: Check = (members) => {
   const found = members.filter(hasFullDisk);
   if (found.length === 0) return undefined;
-  const fact = subject(found, 'has a full disk and does', 'have full disks and do');
-  return { state: 'disk-full', detail: `${fact} not vote. Free space there; no restart is needed.` };
+  const fact = subject(found, 'has a full disk and is', 'have full disks and are');
+  return { state: 'disk-full', detail: `${fact} not voting. Free up disk space; no restart is needed.` };
 };
 
 export const trouble: Check = (members) => {
@@ -80,7 +80,7 @@ export const trouble: Check = (members) => {
     .flatMap((member) => member.report ?? [])
     .find((other) => (other.trouble !== '' || !other.serving) && !isCatchingUp(other));
   return (
-    report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble || 'does not serve yet'}.` }
+    report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble || 'not serving yet'}.` }
   );
 };
 
@@ -97,7 +97,7 @@ const linkCut: Check = (members) => {
 const catchingUp: Check = (members) => {
   const found = members.filter(({ report }) => report !== undefined && isCatchingUp(report));
   if (found.length === 0) return undefined;
-  return { state: 'catching-up', detail: `${subject(found, 'catches', 'catch')} up. Nothing to do.` };
+  return { state: 'catching-up', detail: `${subject(found, 'is', 'are')} catching up. No action is needed.` };
 };
 
 /** The worst finding. Those of voters come before those of learners. */

@@ -19,9 +19,9 @@ export interface Summary {
   readonly state: Outage | Finding['state'] | 'no-backup' | 'changing' | 'healthy';
   /** `critical`: writes fail. `warning`: an operator should look. */
   readonly severity: 'ok' | 'warning' | 'critical';
-  /** `2 of 3 replicas serve.` */
+  /** `2 of 3 replicas are serving.` */
   readonly headline: string;
-  /** `One may fail.` Empty if the store does not serve, or the number is unknown. */
+  /** `The cluster can tolerate one failure.` Empty if the cluster is unavailable, or the number is unknown. */
   readonly tolerance: string;
   /** The worst problem, and what to do. Commands are in backticks. */
   readonly detail: string;
@@ -33,8 +33,8 @@ export interface Summary {
   readonly mayFail: number;
 }
 
-const notServing = 'The store does not serve.';
-const nothingToDo = 'Nothing to do.';
+const notServing = 'The cluster is unavailable.';
+const nothingToDo = 'No action is needed.';
 
 const outage = (state: Summary['state'], voters: number, detail: string, headline = notServing): Summary => ({
   state,
@@ -47,10 +47,12 @@ const outage = (state: Summary['state'], voters: number, detail: string, headlin
   mayFail: 0,
 });
 
-const numerals = ['None', 'One', 'Two', 'Three', 'Four', 'Five', 'Six', 'Seven'];
+const numerals = ['zero', 'one', 'two', 'three', 'four', 'five', 'six', 'seven'];
 
-const toleranceText = (count: number, isUsual: boolean): string =>
-  `${numerals[count] ?? count} may fail${count === 0 && !isUsual ? ' now' : ''}.`;
+function toleranceText(count: number, isUsual: boolean): string {
+  if (count === 0) return `The cluster cannot tolerate ${isUsual ? 'a' : 'another'} failure.`;
+  return `The cluster can tolerate ${numerals[count] ?? count} ${count === 1 ? 'failure' : 'failures'}.`;
+}
 
 /** Summarizes the answers of all members. A member without an entry counts as one that has not answered. */
 export function summarize(statuses: readonly EndpointStatus[]): Summary {
@@ -61,7 +63,7 @@ export function summarize(statuses: readonly EndpointStatus[]): Summary {
       'no-answer',
       0,
       'Check the addresses and the network, or start the replicas.',
-      'No replica answers.',
+      'No replica is responding.',
     );
   }
   if (answers.every(({ view }) => view !== null)) return summarizeView(answers);
@@ -83,23 +85,27 @@ function outageOf(members: readonly MemberState[]): Summary | undefined {
     return outage('no-majority', count, lostMajority(voters, running, isInMemory(members)));
   const full = running.filter(hasFullDisk);
   if (running.length - full.length < majority) {
-    const advice = `Free space for ${nameReplicas(full)}. Writes then go on by themselves.`;
-    return outage('read-only', count, advice, 'The store answers reads only: disks are full.');
+    const advice = `Free up disk space on ${nameReplicas(full)}. Writes then resume automatically.`;
+    return outage('read-only', count, advice, 'The cluster is read-only: disks are full.');
   }
   if (members.some(({ report }) => report?.serving)) return undefined;
   if (mayFail(running, majority, areLinked) < 0) {
-    const fact = `${running.length} of ${count} replicas run, but no ${majority} of them reach each other.`;
-    return outage('partitioned', count, `${fact} Restore the network; the store then serves by itself.`);
+    const fact = `${running.length} of ${count} replicas are running, but no ${majority} of them can reach each other.`;
+    return outage(
+      'partitioned',
+      count,
+      `${fact} Restore the network; the cluster then recovers automatically.`,
+    );
   }
   if (voters.some(({ report }) => report?.trouble.startsWith('no leader'))) {
     return outage(
       'electing',
       count,
-      'Calls wait for it, usually less than half a second.',
-      'A new leader is being chosen.',
+      'Requests wait for the election, which usually takes less than half a second.',
+      'A leader election is in progress.',
     );
   }
-  return outage('trouble', count, trouble(members, members)?.detail ?? 'The replicas catch up.');
+  return outage('trouble', count, trouble(members, members)?.detail ?? 'The replicas are catching up.');
 }
 
 function lostMajority(
@@ -110,12 +116,12 @@ function lostMajority(
   const majority = majorityOf(voters.length);
   const missing = voters.filter((voter) => !running.includes(voter));
   const needed = majority - running.length;
-  const fact = `Only ${running.length} of ${voters.length} replicas ${running.length === 1 ? 'answers' : 'answer'}; it takes ${majority}.`;
+  const fact = `Only ${running.length} of ${voters.length} replicas ${running.length === 1 ? 'is' : 'are'} responding; a majority is ${majority}.`;
   if (inMemory)
-    return `${fact} Restore the network. If the others have ended, start a new cluster: their state was in memory.`;
-  const choice = needed === missing.length ? '' : `${numerals[needed]?.toLowerCase() ?? needed} of `;
+    return `${fact} Restore the network. If the others have exited, start a new cluster: their state was in memory.`;
+  const choice = needed === missing.length ? '' : `${numerals[needed] ?? needed} of `;
   const directories = needed === 1 ? 'its data directory' : 'their data directories';
-  return `${fact} Start ${choice}${nameReplicas(missing)} again with ${directories}, or restore the network. Nothing acknowledged is lost.`;
+  return `${fact} Restart ${choice}${nameReplicas(missing)} with ${directories}, or restore the network. No acknowledged write is lost.`;
 }
 
 const serves = ({ report }: MemberState): boolean =>
@@ -137,7 +143,7 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
   return {
     state,
     severity: ['healthy', 'changing', 'catching-up'].includes(state) ? 'ok' : 'warning',
-    headline: `${isUnknown ? 'At least ' : ''}${serving} of ${voters.length} ${replicas} ${serving === 1 ? 'serves' : 'serve'}.`,
+    headline: `${isUnknown ? 'At least ' : ''}${serving} of ${voters.length} ${replicas} ${serving === 1 ? 'is' : 'are'} serving.`,
     tolerance: isUnknown ? '' : toleranceText(tolerated, voters.length < 3),
     detail,
     serving,
@@ -153,11 +159,11 @@ function withoutFinding(
   if (voters?.settled === false) {
     return {
       state: 'changing',
-      detail: 'The voters are changing. Keep all replicas running until that has ended.',
+      detail: 'A membership change is in progress. Keep all replicas running until it completes.',
     };
   }
   const learners = members.filter(({ isVoter }) => !isVoter);
-  const note = learners.length === 0 ? '' : ` Without a vote: ${nameReplicas(learners)}.`;
+  const note = learners.length === 0 ? '' : ` Not voting: ${nameReplicas(learners)}.`;
   return { state: 'healthy', detail: `${nothingToDo}${note}` };
 }
 
@@ -165,15 +171,15 @@ function withoutFinding(
 function summarizeView(answers: readonly ReachableStatus[]): Summary {
   const [view] = answers.flatMap((answer) => answer.view ?? []).sort((a, b) => b.viewNumber - a.viewNumber);
   if (!view?.primary)
-    return outage('no-primary', 2, 'There is no view yet. Check that the view service runs.');
+    return outage('no-primary', 2, 'There is no view yet. Check that the view service is running.');
   const primary = answers.find(({ address }) => address === view.primary);
   const backup = answers.find(({ address }) => address === view.backup);
   if (primary?.serving !== true) {
-    const fact = `The primary, ${view.primary}, does not ${primary === undefined ? 'answer' : 'serve'}`;
+    const fact = `The primary, ${view.primary}, is not ${primary === undefined ? 'responding' : 'serving'}`;
     const reason = primary?.trouble ? `: ${primary.trouble}` : '';
     const outlook =
       backup?.serving === true && view.acknowledged
-        ? 'The backup takes over if the view service runs.'
+        ? 'The backup takes over if the view service is running.'
         : 'No backup can take over.';
     return outage('no-primary', 2, `${fact}${reason}. ${outlook}`);
   }
@@ -187,16 +193,16 @@ function summarizeView(answers: readonly ReachableStatus[]): Summary {
     const detail =
       view.backup === null
         ? 'Start another server; it becomes the backup.'
-        : `The backup, ${view.backup}, ${backup === undefined ? 'does not answer' : 'has no state yet'}.`;
+        : `The backup, ${view.backup}, ${backup === undefined ? 'is not responding' : 'has no state yet'}.`;
     return {
       ...degraded,
       state: 'no-backup',
-      headline: 'The primary serves without a backup.',
+      headline: 'The primary is serving without a backup.',
       detail,
       serving: 1,
     };
   }
-  const both = { ...degraded, headline: 'The primary and its backup serve.', serving: 2 };
+  const both = { ...degraded, headline: 'The primary and its backup are serving.', serving: 2 };
   const troubled = [primary, backup].find((server) => server.trouble !== '');
   return troubled === undefined
     ? {

@@ -105,7 +105,7 @@ describe('A replica that joins a cluster', () => {
     await (await joining(peersOf(one), data)).close();
     const error = await rejection(joining(peersOf(other), data), DirectoryMismatch);
     expect(error.message).to.match(
-      /^the data directory belongs to cluster \w+, and the members .* to cluster \w+\./,
+      /^the data directory belongs to cluster \w+, but the members .* to cluster \w+\./,
     );
   });
 
@@ -122,7 +122,7 @@ describe('A replica that joins a cluster', () => {
   it('reports that no member answers', async () => {
     const [port] = await freePorts(1);
     const error = await rejection(joining([`127.0.0.1:${port}`]), JoinError);
-    expect(error.message).to.match(/^no member of the cluster answered \(127\.0\.0\.1:\d+: .*ECONNREFUSED/);
+    expect(error.message).to.match(/^no member of the cluster responded \(127\.0\.0\.1:\d+: .*ECONNREFUSED/);
   });
 
   it('cannot become a voter before it has caught up', async () => {

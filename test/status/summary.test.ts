@@ -65,84 +65,92 @@ const server = (id: number, backup: string | null = '127.0.0.1:7102') =>
   });
 
 const cases: [name: string, answers: ReachableStatus[], start: string][] = [
-  ['a healthy cluster', cluster({}), 'ok: 3 of 3 replicas serve. One may fail. Nothing to do.'],
-  ['a single replica', cluster({ voters: 1 }), 'ok: 1 of 1 replica serves. None may fail. Nothing'],
+  [
+    'a healthy cluster',
+    cluster({}),
+    'ok: 3 of 3 replicas are serving. The cluster can tolerate one failure. No action is needed.',
+  ],
+  [
+    'a single replica',
+    cluster({ voters: 1 }),
+    'ok: 1 of 1 replica is serving. The cluster cannot tolerate a failure. No action',
+  ],
   ['repeated endpoints', [...cluster({}), ...cluster({})], 'ok: 3 of 3'],
-  ['no answer', [], 'critical: No replica answers.'],
+  ['no answer', [], 'critical: No replica is responding.'],
   [
     'a stopped voter',
     cluster({ down: [3] }),
-    'warning: 2 of 3 replicas serve. None may fail now. Replica 3 has not answered for 12 s. Start it again with its data directory. If that is lost: `synod member replace 3`',
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 has not responded for 12 s. Restart it with its data directory. If the directory is lost, run: `synod member replace 3`',
   ],
   [
     'a stopped voter in memory',
     cluster({ down: [3], all: { storage: null } }),
-    'warning: 2 of 3 replicas serve. None may fail now. Replica 3 has not answered for 12 s. A replica in memory cannot',
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 has not responded for 12 s. An in-memory replica cannot',
   ],
   [
     'a learner',
     cluster({ learners: 1 }),
-    'ok: 3 of 3 replicas serve. One may fail. Nothing to do. Without a vote: replica 4.',
+    'ok: 3 of 3 replicas are serving. The cluster can tolerate one failure. No action is needed. Not voting: replica 4.',
   ],
   [
     'a stopped learner',
     cluster({ learners: 1, down: [4] }),
-    'warning: 3 of 3 replicas serve. One may fail. Replica 4 has not',
+    'warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 4 has not',
   ],
   [
     'voters that only their peers reach',
     cluster({}).slice(0, 1),
-    'warning: At least 1 of 3 replicas serves. Replicas 2 and 3 do not answer here',
+    'warning: At least 1 of 3 replicas is serving. Replicas 2 and 3 are unreachable from here',
   ],
   [
     'a lost majority, which learners do not replace',
     cluster({ voters: 5, learners: 2, down: [1, 2, 3], all: isolated }),
-    'critical: The store does not serve. Only 2 of 5 replicas answer; it takes 3. Start one of replicas 1, 2 and 3 again',
+    'critical: The cluster is unavailable. Only 2 of 5 replicas are responding; a majority is 3. Restart one of replicas 1, 2 and 3 with',
   ],
   [
     'a split network',
     cluster({ cuts: ['1-2', '1-3', '2-3'], all: isolated }),
-    'critical: The store does not serve. 3 of 3 replicas run, but no 2',
+    'critical: The cluster is unavailable. 3 of 3 replicas are running, but no 2',
   ],
   [
     'an isolated voter',
     cluster({ cuts: ['1-3', '2-3'], each: { 3: isolated } }),
-    'warning: 2 of 3 replicas serve. None may fail now. Replica 3 cannot reach the leader, replica 1.',
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 cannot reach the leader, replica 1.',
   ],
   [
     'an isolated voter without leaders',
     cluster({ cuts: ['1-3', '2-3'], all: { leader: null }, each: { 3: isolated } }),
-    'warning: 2 of 3 replicas serve. None may fail now. Replica 3 cannot reach a majority.',
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 cannot reach a majority.',
   ],
   [
     'a cut between followers',
     cluster({ cuts: ['2-3'] }),
-    'warning: 3 of 3 replicas serve. None may fail now. Replica 2 cannot reach replica 3.',
+    'warning: 3 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 2 cannot reach replica 3.',
   ],
   [
     'an election',
     cluster({ down: [1], all: { serving: false, trouble: 'no leader that can commit' } }),
-    'warning: A new leader is being chosen.',
+    'warning: A leader election is in progress.',
   ],
   [
     'a full disk',
     cluster({ each: { 2: full } }),
-    'warning: 2 of 3 replicas serve. None may fail now. Replica 2 has a full disk',
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 2 has a full disk',
   ],
   [
     'a full disk and a stopped voter',
     cluster({ down: [3], each: { 2: full } }),
-    'critical: The store answers reads only: disks are full. Free space for replica 2.',
+    'critical: The cluster is read-only: disks are full. Free up disk space on replica 2.',
   ],
   [
     'a damaged log',
     cluster({ each: { 2: { trouble: 'its log is damaged' } } }),
-    'warning: 3 of 3 replicas serve. None may fail now. Replica 2: its log is damaged.',
+    'warning: 3 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 2: its log is damaged.',
   ],
   [
     'a voter that catches up',
     cluster({ each: { 2: { peers: [1, 2, 3].map((id) => peerReport(id, { applied: 9000 })) } } }),
-    'ok: 2 of 3 replicas serve. One may fail. Replica 2 catches up.',
+    'ok: 2 of 3 replicas are serving. The cluster can tolerate one failure. Replica 2 is catching up.',
   ],
   [
     'two clusters',
@@ -152,17 +160,17 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
   [
     'primary and backup',
     [server(1), server(2), server(3)],
-    'ok: The primary and its backup serve. One may fail.',
+    'ok: The primary and its backup are serving. The cluster can tolerate one failure.',
   ],
   [
     'a primary alone',
     [server(1, null)],
-    'warning: The primary serves without a backup. None may fail now. Start another',
+    'warning: The primary is serving without a backup. The cluster cannot tolerate another failure. Start another',
   ],
   [
     'a backup alone',
     [server(2)],
-    'critical: The store does not serve. The primary, 127.0.0.1:7101, does not answer. The backup takes',
+    'critical: The cluster is unavailable. The primary, 127.0.0.1:7101, is not responding. The backup takes',
   ],
 ];
 

@@ -74,7 +74,7 @@ function valueOf(option: Option, node: unknown): unknown {
 /** The value as it is written, so that the cluster id 007 does not become 7. @throws RangeError */
 function textOf(node: unknown): string {
   if (isScalar(node) && node.value !== null && node.source !== undefined) return node.source;
-  throw new RangeError('Expected a value, written as for the flag');
+  throw new RangeError('Expected a value, in the same syntax as the flag');
 }
 
 function unknownSetting(name: string): string {

@@ -84,5 +84,5 @@ async function runUntilStopped(
 const withServerName = (name: string, { details }: CommandFailure): CommandFailure =>
   new CommandFailure({
     ...details,
-    message: `${name} stopped itself to protect the data: ${details.message}`,
+    message: `${name} shut down to protect its data: ${details.message}`,
   });

@@ -23,7 +23,7 @@ export interface PeerTlsFlags {
 export function serverTls({ tlsCert: cert, tlsKey: key, tlsCa: ca }: ServerTlsFlags): ServerTls | undefined {
   if (cert === undefined && key === undefined && ca === undefined) return undefined;
   if (cert === undefined || key === undefined)
-    throw new OptionsError('TLS for clients needs --tls-cert and --tls-key');
+    throw new OptionsError('TLS for client connections requires --tls-cert and --tls-key');
   return { cert, key, ...(ca !== undefined && { ca }) };
 }
 
@@ -35,7 +35,9 @@ export function peerTls({
 }: PeerTlsFlags): PeerTls | undefined {
   if (cert === undefined && key === undefined && ca === undefined) return undefined;
   if (cert !== undefined && key !== undefined && ca !== undefined) return { cert, key, ca };
-  throw new OptionsError('TLS among replicas needs --peer-tls-cert, --peer-tls-key and --peer-tls-ca');
+  throw new OptionsError(
+    'TLS for peer connections requires --peer-tls-cert, --peer-tls-key and --peer-tls-ca',
+  );
 }
 
 /** A listener without TLS. */

@@ -51,7 +51,7 @@ function roleOf(member: MemberState, members: readonly MemberState[]): string {
 }
 
 function stateCells(report: ReachableStatus | undefined): string[] {
-  if (report === undefined) return ['no answer', none, none, none];
+  if (report === undefined) return ['unreachable', none, none, none];
   const { applied, keys, storage } = report;
   const size = storage === null ? 'memory' : formatSize(storage.logBytes + storage.snapshotBytes);
   return [stateOf(report), String(applied ?? none), String(keys), size];

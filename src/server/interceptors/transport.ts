@@ -62,7 +62,11 @@ export function transportOf(call: ServerCall, method: Method): Chain & StreamRec
       waiting.push(message);
       waitingBytes += message.length + requestOverheadBytes;
       if (waitingBytes <= waitingLimitBytes) deliver();
-      else end({ code: statusCode.resourceExhausted, message: 'too many requests wait for an interceptor' });
+      else
+        end({
+          code: statusCode.resourceExhausted,
+          message: 'too many requests are waiting for an interceptor',
+        });
     },
     onHalfClose: () => {
       waiting.push('half-close');

@@ -18,7 +18,11 @@ describe('synod status', () => {
   const healthy = () =>
     until('all serve', hangLimitMs, async () => {
       const { stdout } = await status([]);
-      return stdout.startsWith('3 of 3 replicas serve. One may fail.\nNothing to do.\n') ? stdout : undefined;
+      return stdout.startsWith(
+        '3 of 3 replicas are serving. The cluster can tolerate one failure.\nNo action is needed.\n',
+      )
+        ? stdout
+        : undefined;
     });
 
   before(async () => {
@@ -64,9 +68,12 @@ describe('synod status', () => {
     const terminal = new FakeTerminal();
     const watching = status(['--watch'], terminal);
     try {
-      await printed(terminal, '3 of 3 replicas serve.');
+      await printed(terminal, '3 of 3 replicas are serving.');
       await cluster.replicas[0]!.close();
-      await printed(terminal, '2 of 3 replicas serve. None may fail now.\nReplica 1 has not answered');
+      await printed(
+        terminal,
+        '2 of 3 replicas are serving. The cluster cannot tolerate another failure.\nReplica 1 has not responded',
+      );
     } finally {
       terminal.interrupt();
     }
