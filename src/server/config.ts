@@ -1,3 +1,4 @@
+import { serverAddress } from '../engines/primary-backup/ids.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { defaultLogLimits } from '../replica/snapshots/compactor.js';
 import { replicaId } from '../replicated-log/ids.js';
@@ -140,7 +141,7 @@ export function primaryBackupConfig({
   peerInterceptors,
   ...options
 }: Given<StartPrimaryBackupOptions>): PrimaryBackupConfig {
-  const address = formatAddress(parseAddress(options.address));
+  const address = serverAddress(formatAddress(parseAddress(options.address)));
   const listeners = planPrimaryBackupListeners(options, options);
   return {
     ...options,
