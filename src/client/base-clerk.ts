@@ -230,6 +230,6 @@ function argumentProblem({ kind: _, ...texts }: Operation): string | undefined {
 
 const unexpected = (result: Result | typeof sessionExpired): never => {
   throw new Error(
-    `the store answered ${typeof result === 'symbol' ? 'that a session expired' : result.kind}`,
+    `unexpected response from the server: ${typeof result === 'symbol' ? 'session expired' : result.kind}`,
   );
 };

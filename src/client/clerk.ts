@@ -230,7 +230,7 @@ function selectorFor(
   const connect = (endpoint: string) =>
     connectToReplica(endpoint, credentials, (hash) => membersHash.emit(hash));
   if (endpoints !== undefined && viewService !== undefined) {
-    throw new RangeError('a clerk takes endpoints or a view service, not both');
+    throw new RangeError('specify either endpoints or viewService, not both');
   }
   if (viewService !== undefined) {
     return new PrimarySelector({
@@ -241,8 +241,8 @@ function selectorFor(
       random: realRandom,
     });
   }
-  if (endpoints === undefined) throw new RangeError('a clerk needs endpoints or a view service');
-  if (endpoints.length === 0) throw new RangeError('a clerk needs at least one endpoint');
+  if (endpoints === undefined) throw new RangeError('either endpoints or viewService is required');
+  if (endpoints.length === 0) throw new RangeError('at least one endpoint is required');
   const binding = new ClusterBinding(endpoints.map(connect), realClock);
   const selector = new RoundRobinSelector(binding.endpoints, realRandom);
   const follower = new MemberFollower({

@@ -125,7 +125,7 @@ async function untilDeleted(
 const notAcquired = (reason: 'aborted' | 'timed-out'): ClerkError =>
   new ClerkError({
     kind: reason,
-    message: reason === 'aborted' ? 'the wait for the lock was aborted' : 'the lock was not free in time',
+    message: reason === 'aborted' ? 'the wait for the lock was aborted' : 'timed out waiting for the lock',
     outcome: 'not-executed',
     failures: [],
   });

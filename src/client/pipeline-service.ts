@@ -13,7 +13,7 @@ import { fromRpcStatus } from '../rpc/status.js';
 const outcomeFromWire = (result: OperationResult['result']): Result | Error =>
   result?.$case === 'error'
     ? fromRpcStatus(result.value)
-    : (operationResultFromWire(result) ?? new Error('the kind of the result is unknown'));
+    : (operationResultFromWire(result) ?? new Error('the response has an unknown result type'));
 
 const fromWire = ({ results, leader, members }: PipelineResponse): ResultFrame => ({
   results: results.map(({ tag, result }) => ({ tag, outcome: outcomeFromWire(result) })),

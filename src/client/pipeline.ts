@@ -71,7 +71,7 @@ class PendingOperation {
     if (outcome instanceof CallError) this.reject(outcome);
     else if (outcome instanceof Error) this.reject(failure('INTERNAL', outcome.message));
     else if (outcome.kind === kind) this.resolve(outcome);
-    else this.reject(failure('INTERNAL', `the replica answered ${kind} with ${outcome.kind}`));
+    else this.reject(failure('INTERNAL', `unexpected ${outcome.kind} response to a ${kind} request`));
   }
 }
 
@@ -209,7 +209,7 @@ class OperationStream {
   #fail(error: Error | undefined): void {
     this.#close();
     const outcome =
-      error instanceof CallError ? error : failure('UNAVAILABLE', error?.message ?? 'the stream ended');
+      error instanceof CallError ? error : failure('UNAVAILABLE', error?.message ?? 'the stream was closed');
     this.#abandonIf(
       () => true,
       () => outcome,
@@ -225,4 +225,4 @@ class OperationStream {
 
 const cancelled = (): CallError => failure('CANCELLED', 'the call was cancelled');
 const timedOut = ({ options }: PendingOperation): CallError =>
-  failure('DEADLINE_EXCEEDED', `no answer within ${Math.round(options.timeoutMs)} ms`);
+  failure('DEADLINE_EXCEEDED', `no response within ${Math.round(options.timeoutMs)} ms`);

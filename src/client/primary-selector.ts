@@ -143,7 +143,7 @@ export class PrimarySelector implements EndpointSelector {
     if (isAborted(signal)) return;
     this.#nextRequestMs = clock.now() + requestIntervalMs;
     const isFirst = this.#target === undefined && this.failures.problemAt(viewService.address) === undefined;
-    if (isFirst) this.failures.record(viewService.address, 'no answer yet');
+    if (isFirst) this.failures.record(viewService.address, 'no response yet');
     try {
       const view = await viewService.getView(undefined, { timeoutMs, signal });
       if (!isAborted(signal)) this.#setView(view);

@@ -181,9 +181,11 @@ export class RetryLoop {
 
   /** Creates the error of a call without an answer. Its message contains the last failure of each endpoint. */
   incompleteCallError(kind: 'timed-out' | 'aborted' | 'session-ended', executed: Executed): ClerkError {
-    const reason = { 'timed-out': 'timed out', aborted: 'was aborted', 'session-ended': 'lost its session' }[
-      kind
-    ];
+    const reason = {
+      'timed-out': 'timed out',
+      aborted: 'was aborted',
+      'session-ended': 'failed because its session expired',
+    }[kind];
     const failures = this.#options.selector.failures.all;
     const tried = failures.map(({ endpoint, problem }) => `${endpoint}: ${problem}`).join('; ');
     return new ClerkError({

@@ -53,7 +53,7 @@ const notOffered = (): CallError =>
   new CallError({
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
-    message: 'the engine primary-backup has no versioned store',
+    message: 'this operation is not supported by the primary-backup engine',
   });
 
 /** The calls of a clerk to the versioned store. Each write runs at most once, even if several attempts were sent (R8). */
@@ -142,7 +142,7 @@ export class StoreClient {
       return send(store, { ...options, requestId });
     };
     const reply = await retryLoop.run(attempt, clock.now() + timeoutMs, signal && shareable(signal), closing);
-    if (reply === sessionExpired) throw new Error('a call without a session lost its session');
+    if (reply === sessionExpired) throw new Error('unexpected response from the server: session expired');
     return reply;
   }
 

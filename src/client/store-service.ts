@@ -69,7 +69,7 @@ async function renewLease(channel: Client, id: string, { signal, timeoutMs }: Ca
   throw new CallError({
     code: 'UNAVAILABLE',
     reason: 'UNKNOWN',
-    message: 'the stream ended without a reply',
+    message: 'the stream was closed before a response was received',
   });
 }
 

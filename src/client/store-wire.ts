@@ -144,7 +144,7 @@ export const watchToWire = ({ keys, fromRevision }: Watch): WatchRequest => ({
 });
 
 function changeFromWire({ type, kv, prevKv }: Event): Change {
-  if (kv === undefined) throw new Error('the store sent a change without a key');
+  if (kv === undefined) throw new Error('the server sent a watch event without a key');
   const previous = prevKv && entryOf(prevKv);
   return type === EventType.PUT
     ? { kind: 'put', entry: entryOf(kv), previous }
@@ -158,7 +158,7 @@ function cancelledWatch({ compactRevision, cancelReason }: WatchResponse): CallE
       ? [
           'OUT_OF_RANGE',
           'REVISION_COMPACTED',
-          `the changes before revision ${compactRevision} are not kept any more`,
+          `the changes before revision ${compactRevision} have been compacted`,
         ]
       : ['PERMISSION_DENIED', 'ACCESS_DENIED', cancelReason];
   return new CallError({ code, reason, message });

@@ -47,4 +47,4 @@ export const defaultSessionParameters: SessionParameters = {
 /** One line for error messages about a mismatch. */
 export const describeSessionParameters = (parameters: SessionParameters): string =>
   `${parameters.sessionLimit} sessions, ${parameters.repliesLimitBytes} bytes of replies, ` +
-  `${parameters.sessionRepliesLimitBytes} a session, window ${parameters.sequenceWindow}`;
+  `${parameters.sessionRepliesLimitBytes} bytes per session, window ${parameters.sequenceWindow}`;

@@ -75,7 +75,7 @@ export class CheckpointSchedule {
 /** A RaiseVersion to a version that this software cannot apply (R14). */
 export class UnsupportedVersion extends Error {
   constructor(version: number, maximum: number) {
-    super(`the log asks for state version ${version}; this software applies up to ${maximum}`);
+    super(`the log requires state version ${version}, but this release supports only up to ${maximum}`);
     this.name = 'UnsupportedVersion';
   }
 }

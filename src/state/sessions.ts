@@ -40,7 +40,7 @@ const repeatedWrite = (id: ClientId, recorded: RecordedReply, identity: WriteIde
     : {
         kind: 'refused',
         refusal: 'sequence-reused',
-        detail: `sequence ${recorded.sequence} of session ${id} belongs to another write; each write needs its own`,
+        detail: `sequence ${recorded.sequence} of session ${id} was already used for a different write`,
       };
 
 const run: WriteDecision = { kind: 'run' };
@@ -160,7 +160,7 @@ export class Sessions {
       return {
         kind: 'refused',
         refusal: 'already-acknowledged',
-        detail: `sequence ${sequence} of session ${id} is already acknowledged, through ${entry.acknowledgedThrough}`,
+        detail: `sequence ${sequence} of session ${id} is already acknowledged; the client has acknowledged through ${entry.acknowledgedThrough}`,
       };
     }
     const recorded = entry.reply(sequence);
@@ -171,8 +171,8 @@ export class Sessions {
         kind: 'refused',
         refusal: 'replies-full',
         detail:
-          `session ${id} holds ${entry.repliesBytes} bytes of replies; the limit is ${sessionRepliesLimitBytes}. ` +
-          'Acknowledge what has arrived and retry',
+          `session ${id} holds ${entry.repliesBytes} bytes of unacknowledged responses; the limit is ${sessionRepliesLimitBytes}. ` +
+          'Acknowledge the responses you have received and retry',
       };
     }
     return run;
@@ -224,11 +224,15 @@ export class Sessions {
   /** Sessions that ended before the random offset was added count as never issued. */
   #refuseUnknown(id: ClientId): WriteDecision {
     return id >= this.#firstClientId && id < this.#nextClientId
-      ? { kind: 'refused', refusal: 'expired', detail: `session ${id} has ended; call OpenSession` }
+      ? {
+          kind: 'refused',
+          refusal: 'expired',
+          detail: `session ${id} has expired or was closed; call OpenSession`,
+        }
       : {
           kind: 'refused',
           refusal: 'never-issued',
-          detail: `this cluster has no session ${id}; call OpenSession`,
+          detail: `session ${id} does not exist in this cluster; call OpenSession`,
         };
   }
 
@@ -293,7 +297,7 @@ export class Sessions {
     const usedAt = this.#byUse.minKey();
     const entry = usedAt === undefined ? undefined : this.#byUse.get(usedAt);
     if (entry === undefined || this.#entries.get(entry.id) !== entry) {
-      throw new Error('the order in which sessions were used is damaged: rebuild this replica');
+      throw new Error('the session table is corrupt: rebuild this replica');
     }
     this.#remove(entry);
   }

@@ -265,7 +265,7 @@ describe('the error of a timed-out call with a view service', () => {
     fixture.view.answer = 'silence';
     const error = await timedOut(300);
     expect(error).to.have.property('outcome', 'not-executed');
-    expect(error.message).to.equal('the call timed out (view: no answer yet)');
+    expect(error.message).to.equal('the call timed out (view: no response yet)');
     expect(fixture.a.requests).to.deep.equal([]);
   });
 

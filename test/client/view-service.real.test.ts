@@ -143,7 +143,7 @@ describe('a clerk with a view service over gRPC', () => {
 
   it('requires either endpoints or a view service with a valid address', () => {
     const clerkOf = (options: object) => () => new Clerk(options as ClerkOptions);
-    expect(clerkOf({})).to.throw(RangeError, 'needs endpoints or a view service');
+    expect(clerkOf({})).to.throw(RangeError, 'either endpoints or viewService is required');
     expect(clerkOf({ endpoints: ['a:1'], viewService: 'a:2' })).to.throw(RangeError, 'not both');
     expect(clerkOf({ viewService: 'nowhere' })).to.throw(RangeError, 'nowhere');
   });

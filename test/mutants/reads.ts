@@ -324,11 +324,11 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/pipeline.js',
-        find: "const outcome = error instanceof CallError ? error : failure('UNAVAILABLE', error?.message ?? 'the stream ended');",
+        find: "const outcome = error instanceof CallError ? error : failure('UNAVAILABLE', error?.message ?? 'the stream was closed');",
         replace: `const outcome = new CallError({
             code: 'UNAVAILABLE',
             reason: 'NOT_PROPOSED',
-            message: 'the stream ended',
+            message: 'the stream was closed',
         });`,
       },
     ],

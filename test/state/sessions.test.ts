@@ -48,11 +48,11 @@ describe('the session table', () => {
     const sessions = withSessions(1);
     const unissued = sessions.beginWrite(session(2, 1), content);
     expect(unissued).to.include({ kind: 'refused', refusal: 'never-issued' });
-    expect(unissued).to.have.property('detail').that.includes('no session 2');
+    expect(unissued).to.have.property('detail').that.includes('session 2 does not exist');
     sessions.close(session(1, 1).clientId);
     const ended = sessions.beginWrite(session(1, 1), content);
     expect(ended).to.include({ kind: 'refused', refusal: 'expired' });
-    expect(ended).to.have.property('detail').that.includes('session 1 has ended');
+    expect(ended).to.have.property('detail').that.includes('session 1 has expired');
   });
 
   it('adds the first random offset to the counter of ids, and keeps the sessions opened before', () => {

@@ -32,7 +32,7 @@ export async function raiseStateVersion(options: StateVersionOptions): Promise<v
     if (stateVersion > current()) {
       await log.propose(encodeCommand({ kind: 'raise-version', stateVersion }), closing).then(
         () =>
-          logger.info('state-version-raised', 'every member supports a later state version', {
+          logger.info('state-version-raised', 'raised the state version; all members support it', {
             stateVersion,
           }),
         // Only a leader proposes in some engines. The next round shows whether the version is still to be raised.

@@ -20,6 +20,8 @@ export function textsOfThree(versions: StateStore): Store {
   const store = new Store();
   for (const [key, value] of versions.texts()) store.write({ kind: 'put', key, value });
   if (store.size !== versions.size)
-    throw new InvalidSnapshot('it has bytes that are not text in state version 3');
+    throw new InvalidSnapshot(
+      'it contains a key or value that is not valid UTF-8, which state version 3 requires',
+    );
   return store;
 }

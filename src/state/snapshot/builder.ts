@@ -45,12 +45,12 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
   const latest = latestVersion.snapshotFormat;
   if (header.formatVersion > latest) {
     throw new UnsupportedSnapshot(
-      `its format version is ${header.formatVersion}; this version reads up to ${latest}`,
+      `its format version is ${header.formatVersion}; this release supports up to ${latest}`,
     );
   }
   if (!isSupportedVersion(header.stateVersion)) {
     throw new UnsupportedSnapshot(
-      `its state version is ${header.stateVersion}; this version applies ${minimum} to ${maximum}`,
+      `its state version is ${header.stateVersion}; this release supports ${minimum} to ${maximum}`,
     );
   }
   const { snapshotFormat, hasVersionedStore } = stateVersionOf(header.stateVersion);
@@ -58,7 +58,7 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
     header.formatVersion === snapshotFormat && hasVersionedStore === (header.revisions !== undefined);
   if (!isOwnFormat && !hasVersionsOfThree(header)) {
     throw new InvalidSnapshot(
-      `its format version is ${header.formatVersion}, but its state version ${header.stateVersion}`,
+      `its format version is ${header.formatVersion}, which does not match state version ${header.stateVersion}`,
     );
   }
   const problem = membershipProblem(header.membership);
@@ -66,7 +66,7 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
   const theirs = describeSessionParameters(header.sessionParameters);
   if (theirs !== describeSessionParameters(own)) {
     throw new InvalidSnapshot(
-      `its session parameters are ${theirs}; ours are ${describeSessionParameters(own)}`,
+      `its session parameters are ${theirs}; this replica uses ${describeSessionParameters(own)}`,
     );
   }
 }
@@ -131,7 +131,7 @@ export class StateBuilder implements SnapshotBuilder {
       const checksum = snapshotChecksum(digest, this.#hash);
       if (Buffer.compare(checksum, completed.checksum) !== 0) {
         throw new InvalidSnapshot(
-          `its digest and hash are ${toHex(completed.checksum)}; those of the content are ${toHex(checksum)}`,
+          `its digest and hash are ${toHex(completed.checksum)}, but its content yields ${toHex(checksum)}`,
         );
       }
       const built = this.#versions ? new VersionedTexts(this.#versions.finish()) : this.#entries.finish();

@@ -146,7 +146,7 @@ function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array
   const recomputed = recomputation.digest();
   if (Buffer.compare(recomputed, digest) !== 0) {
     throw new Error(
-      `the digest of the encoded state is ${toHex(recomputed)}; the one updated while applying is ${toHex(digest)}. ` +
+      `the digest of the encoded state is ${toHex(recomputed)}, but the running digest is ${toHex(digest)}. ` +
         'The state in memory is damaged: rebuild this replica',
     );
   }

@@ -244,21 +244,21 @@ describe('InvalidSnapshot describes', () => {
 
   it('different session parameters, with both values', () => {
     const problem = problemOf(contents, { ...sessionParameters, sequenceWindow: 512 });
-    expect(problem).to.include('window 1024; ours are').and.to.include('window 512');
+    expect(problem).to.include('window 1024; this replica uses').and.to.include('window 512');
   });
 
   it('an unsupported format or state version, with the supported ones', () => {
     expect(problemOf(withHeader({ formatVersion: 4 }))).to.include(
-      'format version is 4; this version reads up to 3',
+      'format version is 4; this release supports up to 3',
     );
     expect(problemOf(withHeader({ stateVersion: 6 }))).to.include(
-      'state version is 6; this version applies 1 to 5',
+      'state version is 6; this release supports 1 to 5',
     );
     expect(problemOf(withHeader({ stateVersion: 4 }))).to.include(
-      'format version is 1, but its state version 4',
+      'format version is 1, which does not match state version 4',
     );
     expect(problemOf(withHeader({ stateVersion: 5 }))).to.include(
-      'format version is 1, but its state version 5',
+      'format version is 1, which does not match state version 5',
     );
     expect(problemOf(withHeader({ stateVersion: 0 }))).to.include('state version is 0');
   });
