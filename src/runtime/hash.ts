@@ -49,21 +49,6 @@ export class Hasher implements Hash64 {
     return this;
   }
 
-  /** Hashes ASCII text like `text`. Returns false if a byte is not ASCII; the hash is useless then. */
-  ascii(bytes: Uint8Array, start: number, end: number): boolean {
-    let { first, second } = this;
-    let bits = 0;
-    for (let index = start; index < end; index += 1) {
-      const unit = bytes[index] ?? 0;
-      bits |= unit;
-      first = (rotateLeft(Math.imul(first ^ unit, firstPrime), 13) + firstStep) | 0;
-      second = (rotateLeft(Math.imul(second ^ unit, secondPrime), 17) + secondStep) | 0;
-    }
-    this.first = first;
-    this.second = second;
-    return bits < 0x80;
-  }
-
   /** Hashes the bytes from `start` on, and their number. */
   bytes(bytes: Uint8Array, start = 0): this {
     let { first, second } = this;

@@ -23,22 +23,6 @@ export function appendText(
 
 export const hashText = (text: string): HashedText => (text === '' ? emptyText : appendText(emptyText, text));
 
-/**
- * Decodes and hashes UTF-8, which is much faster if all of it is ASCII.
- * @param decode used for other text
- */
-export function decodeText(
-  bytes: Buffer,
-  start: number,
-  end: number,
-  decode: (bytes: Uint8Array) => string,
-): HashedText {
-  const hasher = new Hasher();
-  if (!hasher.ascii(bytes, start, end)) return hashText(decode(bytes.subarray(start, end)));
-  const { first, second } = hasher;
-  return { text: bytes.toString('latin1', start, end), bytes: end - start, first, second };
-}
-
 /** End of the longest slice from `start` with at most `limitBytes` UTF-8 bytes and only complete code points. */
 export function sliceEnd(text: string, start: number, limitBytes: number): number {
   let end = start;

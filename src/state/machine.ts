@@ -23,8 +23,9 @@ import { Listeners } from '../runtime/events.js';
 import { commandProblem } from './command-check.js';
 import { decodeCommand } from './codec/command.js';
 import { digestOf } from './digest.js';
-import { Store, textWriteIdentity } from './legacy/store.js';
+import { Store } from './legacy/store.js';
 import { versionedStoreOf } from './legacy/upgrade.js';
+import { textHashOf } from './legacy/write-hash.js';
 import { initialHistoryLimits, usedHistoryLimitBytes, type SessionParameters } from './limits.js';
 import type { Command, Result, Session, StoreCommand, WriteResult } from './operation.js';
 import { RecentRequests } from './recent-requests.js';
@@ -35,7 +36,7 @@ import type { StateStore } from './store.js';
 import { VersionedTexts } from './versioned-texts.js';
 import { latestVersion, stateVersionOf, stateVersions, type StateVersion } from './versions.js';
 import { bytesWriteOf, decodeBytesWrite, type BytesWrite } from './codec/write-decoder.js';
-import { BytesWriteIdentity, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
+import { BytesWriteIdentity, identityOf, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
 import type { LogObserver } from '../replicated-log/observer.js';
 
 /** Interval at which the replicas compare their digests (R13). */
@@ -369,7 +370,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   #identityOf(write: BytesWrite): WriteIdentity {
-    return this.#version.hashesWritesAsBytes ? new BytesWriteIdentity(write) : textWriteIdentity(write);
+    return this.#version.hashesWritesAsBytes ? new BytesWriteIdentity(write) : identityOf(textHashOf(write));
   }
 
   #raiseVersion(number: number): Result {

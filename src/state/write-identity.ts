@@ -1,10 +1,8 @@
 import { Hasher, sameHash, type Hash64 } from '../runtime/hash.js';
 import { Reader } from '../runtime/protobuf.js';
 import { commandTags } from './codec/encoded-write.js';
-import { hashText, type HashedText } from './hashed-text.js';
-import type { WriteOperation } from './operation.js';
+import { textHashOf } from './legacy/write-hash.js';
 import { kindNumbers } from './session-entry.js';
-import { textOf } from './versioned-texts.js';
 import type { BytesWrite } from './codec/write-decoder.js';
 
 /** Distinguishes a copy of a write from another write with the same sequence. */
@@ -15,23 +13,10 @@ export interface WriteIdentity {
   hasHash(recorded: Hash64): boolean;
 }
 
-/** Hash of kind, key and value up to state version 2. */
-export const hashWrite = ({ kind, key }: WriteOperation, value: HashedText): Hash64 =>
-  new Hasher()
-    .number(kindNumbers[kind])
-    .text(key)
-    .number(key.length)
-    .hash64(value)
-    .number(value.bytes)
-    .finish();
-
 export const identityOf = (hash: Hash64): WriteIdentity => ({
   hash,
   hasHash: (recorded) => sameHash(recorded, hash),
 });
-
-export const writeIdentity = (operation: WriteOperation, value: HashedText): WriteIdentity =>
-  identityOf(hashWrite(operation, value));
 
 /** Identity from state version 3 on. Recognizes copies of writes that were recorded before. */
 export class BytesWriteIdentity implements WriteIdentity {
@@ -48,13 +33,8 @@ export class BytesWriteIdentity implements WriteIdentity {
   }
 
   hasHash(recorded: Hash64): boolean {
-    return sameHash(recorded, this.hash) || sameHash(recorded, earlierHashOf(this.write));
+    return sameHash(recorded, this.hash) || sameHash(recorded, textHashOf(this.write));
   }
-}
-
-function earlierHashOf({ kind, key, value }: BytesWrite): Hash64 {
-  const [keyText, valueText] = [textOf(key.text) ?? '', textOf(value.text) ?? ''];
-  return hashWrite({ kind, key: keyText, value: valueText }, hashText(valueText));
 }
 
 /** @param command encoded `store-write` */

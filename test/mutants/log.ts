@@ -52,7 +52,7 @@ export const logMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/write-identity.js',
-        find: 'sameHash(recorded, this.hash) || sameHash(recorded, earlierHashOf(this.write))',
+        find: 'sameHash(recorded, this.hash) || sameHash(recorded, textHashOf(this.write))',
         replace: 'sameHash(recorded, this.hash)',
       },
     ],

@@ -10,20 +10,8 @@ import type { GetOperation, Result, WriteOperation, WriteResult } from '../opera
 import type { EntryFragment, StoreSnapshot } from '../snapshot/format.js';
 import type { StateStore } from '../store.js';
 import { textOf, valueTooLarge } from '../versioned-texts.js';
-import { writeIdentity, type WriteIdentity } from '../write-identity.js';
 import { countersOfEntries, entryChunks, entryHash, hashWithKey, keyHash } from './entries.js';
-
-const operationOf = ({ kind, key, value }: BytesWrite): WriteOperation => ({
-  kind,
-  key: textOf(key.text) ?? '',
-  value: textOf(value.text) ?? '',
-});
-
-/** Returns the identity that a write has up to state version 2. */
-export function textWriteIdentity(write: BytesWrite): WriteIdentity {
-  const operation = operationOf(write);
-  return writeIdentity(operation, hashText(operation.value));
-}
+import { operationOf } from './write-hash.js';
 
 interface InitialEntries {
   readonly keys: string[];
