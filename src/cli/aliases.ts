@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { exitCodes, type ExitCode } from './errors.js';
-import { run } from './run.js';
+import { run } from './program.js';
 import type { Terminal } from './terminal.js';
 
 /** A program that runs a command line of `synod`. The view-service lab names three. */

@@ -1,12 +1,12 @@
 import { Clerk, type ClerkTarget } from '../client/clerk.js';
-import { ClerkError } from '../client/errors.js';
+import { ClerkError, type EndpointFailure } from '../client/errors.js';
 import type { CallLimits } from '../client/retry-loop.js';
-import { receiveLimitBytes } from '../rpc/channel.js';
+import { describeCallError } from '../rpc/describe-error.js';
 import { clientCredentials, type CredentialFlags } from './credentials.js';
-import { CommandFailure, exitCodes, type ExitCode } from './errors.js';
+import { CommandFailure, type FailureDetails, type FailureKind } from './errors.js';
+import { formatDuration } from './format.js';
 import { pinoLogger, type LogLevel } from './logger.js';
-import { printJson, whenAborted, type Terminal } from './terminal.js';
-import { clerkFailure } from './keys/failure.js';
+import type { Terminal } from './terminal.js';
 
 /** Flags of every command that connects to a cluster. */
 export interface ClientFlags extends CredentialFlags {
@@ -19,60 +19,8 @@ export interface ClientFlags extends CredentialFlags {
   readonly logLevel: LogLevel;
 }
 
-export interface GetFlags extends ClientFlags {
-  readonly raw?: boolean;
-}
-
-export interface PutFlags extends ClientFlags {
-  readonly lease?: string;
-}
-
-/** @throws CommandFailure */
-export async function getCommand(key: string, flags: GetFlags, terminal: Terminal): Promise<ExitCode> {
-  const value = await call('get', flags, terminal, (clerk, limits) => clerk.find(key, limits));
-  if (value === undefined) {
-    if (flags.json) printJson(terminal, { found: false });
-    else terminal.note('key not found');
-    return exitCodes.keyMissing;
-  }
-  if (flags.json) printJson(terminal, { found: true, value });
-  else terminal.out(flags.raw ? value : `${value}\n`);
-  return exitCodes.done;
-}
-
-/** @throws CommandFailure */
-export async function writeCommand(
-  command: 'put' | 'append',
-  key: string,
-  value: string,
-  flags: PutFlags,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  const text = await readValue(value, terminal);
-  const { lease: leaseId } = flags;
-  await call(command, flags, terminal, async (clerk, limits) => {
-    if (leaseId === undefined) await clerk[command](key, text, limits);
-    else await clerk.transaction({ then: [{ put: key, value: text, leaseId }] }, limits);
-  });
-  if (flags.json) printJson(terminal, {});
-  return exitCodes.done;
-}
-
-/** @throws CommandFailure */
-export async function putHashCommand(
-  key: string,
-  value: string,
-  flags: ClientFlags,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  const text = await readValue(value, terminal);
-  const previousValue = await call('puthash', flags, terminal, (clerk, limits) =>
-    clerk.putHash(key, text, limits),
-  );
-  if (flags.json) printJson(terminal, { previousValue });
-  else terminal.out(`${previousValue}\n`);
-  return exitCodes.done;
-}
+export const targetOf = ({ endpoints, viewService }: ClientFlags): ClerkTarget =>
+  viewService === undefined ? { endpoints } : { viewService };
 
 const readingCommands: readonly string[] = [
   ...['get', 'list', 'watch', 'export'],
@@ -86,52 +34,93 @@ export async function call<Value>(
   terminal: Terminal,
   send: (clerk: Clerk, limits: CallLimits) => Promise<Value>,
 ): Promise<Value> {
-  const { endpoints, viewService, timeout: timeoutMs, logLevel } = flags;
+  const { timeout: timeoutMs, logLevel } = flags;
   const logger = pinoLogger(logLevel, { command });
-  const target: ClerkTarget = viewService === undefined ? { endpoints } : { viewService };
+  const target = targetOf(flags);
   const options = { ...target, ...(await clientCredentials(flags)) };
   const { sharedClerks } = terminal;
   const clerk = sharedClerks?.get(JSON.stringify(options)) ?? new Clerk(options);
   sharedClerks?.set(JSON.stringify(options), clerk);
   const startedAtMs = performance.now();
-  logger.debug('call-started', 'calling', { ...target, timeoutMs });
+  logger.debug('call-started', 'sending request', { ...target, timeoutMs });
   try {
     return await send(clerk, { timeoutMs, signal: terminal.interrupted });
   } catch (error) {
     if (!(error instanceof ClerkError)) throw error;
     throw clerkFailure(error, { command, writes: !readingCommands.includes(command), target, timeoutMs });
   } finally {
-    logger.debug('call-ended', 'call ended', { milliseconds: Math.round(performance.now() - startedAtMs) });
+    logger.debug('call-ended', 'request finished', {
+      milliseconds: Math.round(performance.now() - startedAtMs),
+    });
     if (sharedClerks === undefined) await clerk.close();
   }
 }
 
-/** Returns the argument, or standard input for `-`. @throws CommandFailure */
-async function readValue(argument: string, terminal: Terminal): Promise<string> {
-  if (argument !== '-') return argument;
-  const interrupted = whenAborted(terminal.interrupted).then(() => {
-    throw new CommandFailure({
-      kind: 'interrupted',
-      message: 'interrupted; nothing was written',
-      outcome: 'not-executed',
-    });
-  });
-  const bytes = await Promise.race([readInput(terminal), interrupted]);
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    throw invalidInput('the value on standard input is not valid UTF-8');
+export interface FailedCall {
+  readonly command: string;
+  readonly writes: boolean;
+  readonly target: ClerkTarget;
+  readonly timeoutMs: number;
+}
+
+const kindOf: Record<ClerkError['kind'], FailureKind> = {
+  invalid: 'invalid',
+  refused: 'refused',
+  'timed-out': 'timed-out',
+  aborted: 'interrupted',
+  'session-ended': 'session-ended',
+};
+
+export function clerkFailure(error: ClerkError, call: FailedCall): CommandFailure {
+  const kind = kindOf[error.kind];
+  const endpoints = kind === 'timed-out' ? endpointFailures(error, call) : [];
+  const message = `${causeText(error, call, endpoints)}${outcomeText(error, call)}`;
+  const details: FailureDetails = {
+    kind,
+    message,
+    ...(call.writes ? { outcome: error.outcome } : {}),
+    ...(error.reason === undefined ? {} : { reason: error.reason }),
+    ...(endpoints.length === 0 ? {} : { endpoints }),
+  };
+  return new CommandFailure(details);
+}
+
+/** The last error of each endpoint. An endpoint without a recorded error has not answered. */
+function endpointFailures({ failures }: ClerkError, { target }: FailedCall): EndpointFailure[] {
+  const problems = new Map(failures.map(({ endpoint, problem }) => [endpoint, describeCallError(problem)]));
+  return (target.endpoints ?? [...problems.keys()]).map((endpoint) => ({
+    endpoint,
+    problem: problems.get(endpoint) ?? describeCallError('DEADLINE_EXCEEDED'),
+  }));
+}
+
+/** Lists the failures on one line. Includes the view service, which may be the only address that the user knows. */
+function failuresText(failures: readonly EndpointFailure[], { target: { viewService } }: FailedCall): string {
+  const texts = failures.map(({ endpoint, problem }) =>
+    endpoint === viewService ? `view service ${endpoint}: ${problem}` : `${endpoint}: ${problem}`,
+  );
+  const isNamed = viewService === undefined || failures.some(({ endpoint }) => endpoint === viewService);
+  return (isNamed ? texts : [`view service ${viewService}: ok`, ...texts]).join('; ');
+}
+
+function causeText(error: ClerkError, call: FailedCall, endpoints: readonly EndpointFailure[]): string {
+  switch (error.kind) {
+    case 'invalid':
+    case 'refused':
+      return error.message;
+    case 'aborted':
+      return 'interrupted';
+    case 'session-ended':
+      return `${call.command} lost its session`;
+    case 'timed-out':
+      return `${call.command} timed out after ${formatDuration(call.timeoutMs)} (${failuresText(endpoints, call)})`;
   }
 }
 
-/** Reads up to the size of a gRPC message. The store checks the limit of a value, and reports it. */
-async function readInput(terminal: Terminal): Promise<Uint8Array> {
-  try {
-    return await terminal.readInput(receiveLimitBytes);
-  } catch (error) {
-    throw error instanceof RangeError ? invalidInput(error.message) : error;
+function outcomeText(error: ClerkError, call: FailedCall): string {
+  if (!call.writes || error.kind === 'invalid') return '';
+  if (error.outcome === 'unknown') {
+    return '; outcome unknown: the write may still be applied, so read the key before retrying';
   }
+  return error.kind === 'refused' ? '' : '; nothing was written';
 }
-
-const invalidInput = (message: string): CommandFailure =>
-  new CommandFailure({ kind: 'invalid', message, outcome: 'not-executed' });

@@ -3,7 +3,7 @@ import { parseAddress } from '../rpc/address.js';
 import { bearerToken } from '../rpc/bearer-token.js';
 import { clientFiles, type ClientCredentials, type ClientTls } from '../rpc/client-channel.js';
 import { errorMessage } from '../runtime/errors.js';
-import { CommandFailure } from './errors.js';
+import { wrongUsage } from './errors.js';
 import { describeSystemError } from './format.js';
 
 /** A token on the command line would be visible to other users of the machine. */
@@ -32,7 +32,7 @@ export async function clientCredentials(
 /** Reads the files once, because calls would report a wrong one only after their timeout. */
 async function tlsFiles({ ca, cert, key }: CredentialFlags): Promise<ClientTls | undefined> {
   if (ca === undefined && cert === undefined && key === undefined) return undefined;
-  if (ca === undefined) throw wrongUsage('--cert and --key need --ca, the authority of the replicas');
+  if (ca === undefined) throw wrongUsage('--cert and --key require --ca, the CA certificate of the replicas');
   const tls = { ca, ...(cert !== undefined && { cert }), ...(key !== undefined && { key }) };
   try {
     await clientFiles(tls).refresh();
@@ -63,5 +63,3 @@ function readToken(file: string): string {
     throw wrongUsage(`--token-file ${file}: ${describeSystemError(error)}`);
   }
 }
-
-const wrongUsage = (message: string): CommandFailure => new CommandFailure({ kind: 'usage', message });

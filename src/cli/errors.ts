@@ -76,6 +76,14 @@ export class CommandFailure extends Error {
   }
 }
 
+export const wrongUsage = (message: string): CommandFailure => new CommandFailure({ kind: 'usage', message });
+
+export const storageFailure = (message: string): CommandFailure =>
+  new CommandFailure({ kind: 'storage-failed', message });
+
+export const directoryRefused = (message: string): CommandFailure =>
+  new CommandFailure({ kind: 'directory-refused', message });
+
 export function toCommandFailure(error: unknown): CommandFailure {
   if (error instanceof CommandFailure) return error;
   if (error instanceof CommanderError) {

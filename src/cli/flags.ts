@@ -10,9 +10,14 @@ import { logLevels, type LogLevel } from './logger.js';
 export const votingEngines = ['paxos', 'omnipaxos'] as const satisfies readonly EngineName[];
 export const anyEngines = [...votingEngines, 'primary-backup'] as const satisfies readonly AnyEngineName[];
 
+/** The choice of `sim --engine` that runs each engine in turn. */
+export const allEngines = 'all';
+export const highestSeed = 2 ** 32 - 1;
+
 /** Defaults of `dev`, and of the clients that connect to it. */
 export const defaultPort = 7101;
 export const defaultReplicaCount = 3;
+export const defaultDirectory = 'data';
 /** `dev` runs all replicas on one machine. */
 const replicaCountLimit = 15;
 
@@ -50,15 +55,16 @@ export function parseEndpoints(text: string): string[] {
   return endpoints;
 }
 
-/** @throws RangeError */
-export function parseWholeNumber(text: string, lowest: number, highest: number): number {
-  const value = /^\d{1,15}$/.test(text) ? Number(text) : NaN;
-  if (value >= lowest && value <= highest) return value;
-  throw new RangeError(`Expected a whole number from ${lowest} to ${highest}`);
-}
+/** Returns a parser of the integers in a range, which throws RangeError. */
+export const integer =
+  (lowest: number, highest = Number.MAX_SAFE_INTEGER) =>
+  (text: string): number => {
+    const value = /^\d{1,15}$/.test(text) ? Number(text) : NaN;
+    if (value >= lowest && value <= highest) return value;
+    throw new RangeError(`Expected a whole number from ${lowest} to ${highest}`);
+  };
 
-/** @throws RangeError */
-export const parseId = (text: string): number => parseWholeNumber(text, 1, Number.MAX_SAFE_INTEGER);
+export const parseId = integer(1);
 
 /** Parses `1=HOST:PORT,2=…`. @throws RangeError */
 export function parsePeers(text: string): MemberOption[] {
@@ -72,7 +78,7 @@ export function parsePeers(text: string): MemberOption[] {
 }
 
 /** @throws RangeError */
-export function parseFile(text: string): string {
+function parseFile(text: string): string {
   if (text !== '') return text;
   throw new RangeError('Expected the path of a file');
 }
@@ -83,75 +89,59 @@ export function parseDirectory(text: string): string {
   throw new RangeError('Expected the path of a directory');
 }
 
-const endpointsOption = () => {
-  const addresses = loopbackAddresses(defaultPort, defaultReplicaCount);
-  return new Option('--endpoints <addresses>', 'comma-separated addresses of the replicas')
-    .env('SYNOD_ENDPOINTS')
-    .default(addresses, addresses.join(','))
-    .argParser(withUsageError(parseEndpoints));
-};
+/** A flag with a value. An error of `parse` is a usage error. */
+export const valueOption = (flags: string, description: string, parse: (text: string) => unknown): Option =>
+  new Option(flags, description).argParser(withUsageError(parse));
 
-const viewServiceOption = () =>
-  new Option(
-    '--view-service <address>',
-    'address of the view service, which names the primary; replaces --endpoints',
-  )
-    .conflicts('endpoints')
-    .argParser(withUsageError(parseEndpoint));
+export const fileOption = (flag: string, description: string): Option =>
+  valueOption(`${flag} <file>`, description, parseFile);
 
-const timeoutOption = (timeoutMs: number) =>
-  new Option('--timeout <duration>', 'timeout of each request: 500ms, 5s, 1m')
-    .default(timeoutMs, formatDuration(timeoutMs))
-    .argParser(withUsageError(parseDuration));
+export const durationOption = (flag: string, description: string, defaultMs: number): Option =>
+  valueOption(`${flag} <duration>`, description, parseDuration).default(defaultMs, formatDuration(defaultMs));
 
-const tokenFileOption = () =>
-  new Option(
-    '--token-file <file>',
-    'file with the token of the user, if the replicas control access',
-  ).argParser(withUsageError(parseFile));
+export const dataDirOption = (description: string): Option =>
+  valueOption('--data-dir <directory>', description, parseDirectory);
 
-/** @param environment default of the flag */
-const tlsFileOption = (flag: string, description: string, environment: string) =>
-  new Option(`${flag} <file>`, description).env(environment).argParser(withUsageError(parseFile));
+export const forceOption = (): Option => new Option('--force', 'overwrite an existing file');
 
-const tlsOptions = (): Option[] => [
-  tlsFileOption('--ca', 'use TLS; PEM file of the authority of the replicas', 'SYNOD_CA'),
-  tlsFileOption('--cert', 'certificate that proves the name of this client', 'SYNOD_CERT'),
-  tlsFileOption('--key', 'private key of --cert', 'SYNOD_KEY'),
-];
+export const jsonOption = (): Option => new Option('--json', 'print results and errors as JSON');
 
-export const jsonOption = () => new Option('--json', 'print one JSON object, for errors too');
-
-export const logLevelOption = (level: LogLevel) =>
-  new Option('--log-level <level>', 'lowest level to log; logs are JSON lines on standard error')
+export const logLevelOption = (level: LogLevel): Option =>
+  new Option('--log-level <level>', 'minimum level of the log on standard error')
     .env('SYNOD_LOG_LEVEL')
     .default(level)
     .choices(logLevels);
 
+const defaultEndpoints = loopbackAddresses(defaultPort, defaultReplicaCount);
+
 /** Options of every command that connects to a running cluster. */
 export const connectionOptions = (timeoutMs: number): Option[] => [
-  endpointsOption(),
-  viewServiceOption(),
-  ...tlsOptions(),
-  tokenFileOption(),
-  timeoutOption(timeoutMs),
+  valueOption('--endpoints <addresses>', 'comma-separated client addresses of the replicas', parseEndpoints)
+    .env('SYNOD_ENDPOINTS')
+    .default(defaultEndpoints, defaultEndpoints.join(',')),
+  valueOption(
+    '--view-service <address>',
+    'primary-backup: view service to ask for the primary, instead of --endpoints',
+    parseEndpoint,
+  ).conflicts('endpoints'),
+  fileOption('--ca', 'use TLS, and verify the replicas with this CA certificate').env('SYNOD_CA'),
+  fileOption('--cert', 'TLS client certificate').env('SYNOD_CERT'),
+  fileOption('--key', 'private key for --cert').env('SYNOD_KEY'),
+  fileOption('--token-file', "file that contains the user's access token"),
+  durationOption('--timeout', 'timeout for each request, such as 500ms, 5s or 1m', timeoutMs),
   jsonOption(),
 ];
 
 export const clientOptions = (): Option[] => [...connectionOptions(5000), logLevelOption('warn')];
 
 /** Undefined if absent: an existing data directory knows its engine. */
-export const engineOption = () =>
-  new Option('--engine <engine>', 'replication engine; an existing data directory keeps its own')
+export const engineOption = (): Option =>
+  new Option('--engine <engine>', 'replication engine; an existing data directory keeps its engine')
     .default(undefined, defaultEngine)
     .choices(anyEngines);
 
-export const replicasOption = (description: string) =>
-  new Option('--replicas <count>', description).argParser(
-    withUsageError((text) => parseWholeNumber(text, 1, replicaCountLimit)),
-  );
+export const replicasOption = (description: string): Option =>
+  valueOption('--replicas <count>', description, integer(1, replicaCountLimit));
 
-export const portOption = (description: string) =>
-  new Option('--port <port>', description)
-    .default(defaultPort)
-    .argParser(withUsageError((text) => parseWholeNumber(text, 1, 65_535)));
+export const portOption = (description: string): Option =>
+  valueOption('--port <port>', description, integer(1, 65_535)).default(defaultPort);

@@ -66,3 +66,14 @@ export function describeSystemError(error: unknown): string {
   const known = 'errno' in error && typeof error.errno === 'number' && getSystemErrorMap().get(error.errno);
   return known ? known[1] : error.message;
 }
+
+/** Formats a count with its noun: `1 replica`, `3 replicas`. */
+export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
+/** Like `formatDuration`, with hours: 2.3h, 1m55s. */
+export function formatLongDuration(durationMs: number): string {
+  if (durationMs >= 3_600_000) return `${(durationMs / 3_600_000).toFixed(1)}h`;
+  if (durationMs < 60_000) return formatDuration(durationMs);
+  const seconds = Math.round(durationMs / 1000);
+  return `${Math.floor(seconds / 60)}m${String(seconds % 60).padStart(2, '0')}s`;
+}

@@ -29,3 +29,6 @@ export function wrap(text: string, width = lineWidth, indent = ''): string[] {
 
 export const clip = (text: string, width: number): string =>
   text.length <= width ? text : `${text.slice(0, Math.max(0, width - 1))}…`;
+
+/** Ends each line with a newline, and joins them. */
+export const joinLines = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join('');

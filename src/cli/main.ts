@@ -1,5 +1,5 @@
 #!/usr/bin/env node
 import { runProcess } from './process.js';
-import { run } from './run.js';
+import { run } from './program.js';
 
 await runProcess(run);

@@ -1,6 +1,70 @@
-import { CommanderError, type Command } from 'commander';
+import { Command, CommanderError, type Argument, type Option } from 'commander';
+import { version } from '../server/defaults.js';
 import { exitCodes, toCommandFailure, type CommandFailure, type ExitCode } from './errors.js';
 import { printJson, type Terminal } from './terminal.js';
+
+/**
+ * Runs a command, given its arguments, its flags, the terminal and the parsed `Command`, in this order. It has the type of a method so
+ * that each action can declare the types that its definition produces.
+ */
+type Action = { run(...parameters: unknown[]): ExitCode | Promise<ExitCode> }['run'];
+
+/** The syntax and the help of a command. */
+export interface CommandDefinition {
+  readonly name: string;
+  readonly description: string;
+  readonly arguments?: readonly Argument[];
+  readonly options: readonly Option[];
+  /** Help text between the options and the example. */
+  readonly notes?: string;
+  readonly example: string;
+  /** Imports the action on demand, so that a client command does not load the code of servers and simulations. */
+  readonly load: () => Promise<Action>;
+}
+
+export interface CommandGroup {
+  readonly name: string;
+  readonly description: string;
+  readonly commands: readonly CommandDefinition[];
+}
+
+export type Definition = CommandDefinition | CommandGroup;
+export type SetExitCode = (exitCode: ExitCode) => void;
+
+/** Builds a command line parser. It throws its errors, which `runProgram` prints. */
+export function newProgram(
+  definitions: readonly Definition[],
+  terminal: Terminal,
+  setExitCode: SetExitCode,
+): Command {
+  const program = new Command('synod')
+    .description('an etcd-compatible replicated key/value store: servers, client and test tools')
+    .version(version)
+    .exitOverride()
+    .configureOutput({
+      writeOut: (text) => terminal.out(text),
+      writeErr: (text) => terminal.note(text.trimEnd()),
+      outputError: () => undefined,
+    });
+  const add = (parent: Command, definition: Definition): void => {
+    const command = parent.command(definition.name).description(definition.description);
+    if ('commands' in definition) {
+      for (const child of definition.commands) add(command, child);
+      return;
+    }
+    const { options, notes, example, load } = definition;
+    for (const argument of definition.arguments ?? []) command.addArgument(argument);
+    for (const option of options) command.addOption(option);
+    if (notes !== undefined) command.addHelpText('after', notes);
+    command.addHelpText('after', `\nExample:\n  $ ${example}\n`).action(async (...parsed: unknown[]) => {
+      const action = await load();
+      // Commander passes the arguments, the flags and the command.
+      setExitCode(await action(...parsed.slice(0, -1), terminal, command));
+    });
+  };
+  for (const definition of definitions) add(program, definition);
+  return program;
+}
 
 /**
  * Runs a command line with a parser. Never rejects: an error is printed as one line on standard error, or with `--json` as one

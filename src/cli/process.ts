@@ -1,10 +1,9 @@
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { printable } from '../runtime/printable.js';
 import { toCommandFailure, type ExitCode } from './errors.js';
-import { hasJsonFlag, report } from './parser.js';
-import type { ParentProcess, Terminal } from './terminal.js';
-import { ProgressLine } from './progress-line.js';
 import { wrap } from './layout.js';
+import { hasJsonFlag, report } from './parser.js';
+import { ProgressLine, type ParentProcess, type Terminal } from './terminal.js';
 
 /** The terminal of the current process. */
 function processTerminal(): Terminal {
@@ -53,7 +52,7 @@ async function readInput(limitBytes: number): Promise<Uint8Array> {
   const input: AsyncIterable<Buffer> = process.stdin;
   for await (const chunk of input) {
     bytes += chunk.length;
-    if (bytes > limitBytes) throw new RangeError(`standard input has more than ${limitBytes} bytes`);
+    if (bytes > limitBytes) throw new RangeError(`standard input exceeds ${limitBytes} bytes`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);

@@ -1,4 +1,7 @@
 import type { Clerk } from '../client/clerk.js';
+import { printable } from '../runtime/printable.js';
+import { exitCodes, type ExitCode } from './errors.js';
+import { clip, lineWidth } from './layout.js';
 
 /** Input, output and signals of a command. Tests replace it to run commands in their own process. */
 export interface Terminal {
@@ -40,10 +43,79 @@ export interface ParentProcess {
 export const printJson = (terminal: Terminal, value: unknown): void =>
   terminal.out(`${JSON.stringify(value)}\n`);
 
+/** Prints the result of a command that succeeded: `value` with `--json`, otherwise `text`. */
+export function printResult(
+  terminal: Terminal,
+  { json }: { readonly json?: boolean },
+  value: object,
+  text = '',
+): ExitCode {
+  if (json) printJson(terminal, value);
+  else if (text !== '') terminal.out(text);
+  return exitCodes.done;
+}
+
 /** Resolves when `signal` aborts. */
 export function whenAborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true });
   });
+}
+
+const clearLine = '\r\u001b[2K';
+
+/** A line that is replaced in place. It never reaches the last column: a wrapped line would scroll with each update. */
+export class ProgressLine {
+  #isShown = false;
+
+  constructor(
+    private readonly stream: {
+      readonly isTTY: boolean;
+      readonly columns: number;
+      write(text: string): unknown;
+    },
+  ) {}
+
+  /** An empty text removes the line. */
+  show(text: string): void {
+    const { stream } = this;
+    if (!stream.isTTY || (text === '' && !this.#isShown)) return;
+    this.#isShown = text !== '';
+    stream.write(clearLine + clip(printable(text), (stream.columns || lineWidth) - 1));
+  }
+}
+
+const interactiveIntervalMs = 500;
+
+/** The progress of a long command: updated in place on a terminal, otherwise printed as lines. Silent with `--json`. */
+export class Progress {
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly terminal: Terminal,
+    private readonly isJson: boolean,
+  ) {}
+
+  /** Shows the text periodically, until `show` or `end` is called. */
+  repeat(text: () => string, lineIntervalMs: number): void {
+    const intervalMs = this.terminal.isInteractive ? interactiveIntervalMs : lineIntervalMs;
+    this.#timer = setInterval(() => this.#print(text()), intervalMs);
+  }
+
+  show(text: string): void {
+    clearInterval(this.#timer);
+    this.#print(text);
+  }
+
+  end(): void {
+    clearInterval(this.#timer);
+    if (this.terminal.isInteractive) this.#print('');
+  }
+
+  #print(text: string): void {
+    if (this.isJson) return;
+    if (this.terminal.isInteractive) this.terminal.progress(text);
+    else this.terminal.note(text);
+  }
 }

@@ -73,8 +73,7 @@ export function expiriesOf({
   const endOf = ({ validTo }: X509Certificate) => Date.parse(validTo);
   return {
     own: certificate && endOf(certificate),
-    authority:
-      pem.ca === undefined ? undefined : Math.max(...parseCertificates(pem.ca, 'the authority').map(endOf)),
+    authority: pem.ca === undefined ? undefined : Math.max(...parseCertificates(pem.ca, 'the CA').map(endOf)),
   };
 }
 
@@ -94,10 +93,10 @@ function parseCertificates(pem: string, path: string): [X509Certificate, ...X509
     const [first, ...others] = blocks.map((block) => new X509Certificate(block));
     if (first !== undefined) return [first, ...others];
   } catch (error) {
-    throw new CredentialsError(`${path}: a certificate is damaged: ${errorMessage(error)}`, error);
+    throw new CredentialsError(`${path}: a certificate is malformed: ${errorMessage(error)}`, error);
   }
   throw new CredentialsError(
-    `${path}: has no certificate; expected PEM, which starts with -----BEGIN CERTIFICATE-----`,
+    `${path}: contains no certificate; expected PEM, which starts with -----BEGIN CERTIFICATE-----`,
   );
 }
 
@@ -112,7 +111,7 @@ function checkValidity(certificates: readonly X509Certificate[], path: string, n
 /** Why a certificate is not valid now; undefined if it is. */
 export function validityProblem({ validFrom, validTo }: X509Certificate, now: Date): string | undefined {
   if (now > new Date(validTo)) return `expired on ${validTo}`;
-  if (now < new Date(validFrom)) return `not valid before ${validFrom}; is the clock of this machine right?`;
+  if (now < new Date(validFrom)) return `not valid before ${validFrom}; check the system clock`;
   return undefined;
 }
 
@@ -126,8 +125,8 @@ function checkKey(
   try {
     isOfCertificate = certificate.checkPrivateKey(createPrivateKey(key));
   } catch (error) {
-    throw new CredentialsError(`${paths.key}: has no usable private key: ${errorMessage(error)}`, error);
+    throw new CredentialsError(`${paths.key}: contains no usable private key: ${errorMessage(error)}`, error);
   }
   if (!isOfCertificate)
-    throw new CredentialsError(`${paths.key}: is not the key of the certificate in ${paths.cert}`);
+    throw new CredentialsError(`${paths.key}: does not match the certificate in ${paths.cert}`);
 }

@@ -64,7 +64,7 @@ export async function createTlsListener(
     if (changed === credentials) return;
     credentials = changed;
     server.setSecureContext(contextOptions(changed));
-    logger.info('certificates-renewed', 'new connections use the changed certificates', {
+    logger.info('certificates-renewed', 'certificates reloaded; new connections will use them', {
       expires: changed.certificate?.validTo,
     });
   });
@@ -89,7 +89,7 @@ function expiryWarnings(clock: Clock, logger: Logger): (credentials: Credentials
     if (certificate === undefined || clock.now() < nextAtMs) return;
     if (Date.parse(certificate.validTo) - Date.now() > expiryNoticeMs) return;
     nextAtMs = clock.now() + dayMs;
-    logger.warn('certificate-expires', 'clients will refuse the certificate after its end; renew it', {
+    logger.warn('certificate-expires', 'certificate expires soon; clients will reject it', {
       subject: certificate.subject,
       expires: certificate.validTo,
     });
@@ -133,7 +133,7 @@ function explain(error: Error): readonly [FailureKind, string] | undefined {
     case 'ERR_TLS_HANDSHAKE_TIMEOUT':
       return ['timeout', `no handshake within ${handshakeTimeoutMs} ms`];
     case 'ERR_SSL_TLSV1_ALERT_UNKNOWN_CA':
-      return ['certificate', 'the client does not trust the issuer of the certificate of this replica'];
+      return ['certificate', "the client does not trust the issuer of this replica's certificate"];
     default:
       return ['protocol', 'reason' in error ? String(error.reason) : errorMessage(error)];
   }

@@ -70,10 +70,10 @@ function issuerProblem(certificate: X509Certificate, code: string, now: Date): s
   const invalid = validityProblem(certificate, now);
   if (invalid !== undefined) return invalid;
   if (untrustedIssuer.has(code))
-    return `was issued by ${shortened(oneLine(certificate.issuer))}, which is not trusted here`;
-  if (code === 'CERT_HAS_EXPIRED') return `was issued by an authority that has expired`;
-  if (code === 'INVALID_PURPOSE') return 'is not for this end of a connection';
-  return `is refused: ${code}`;
+    return `was issued by ${shortened(oneLine(certificate.issuer))}, which is not a trusted CA`;
+  if (code === 'CERT_HAS_EXPIRED') return `was issued by a CA that has expired`;
+  if (code === 'INVALID_PURPOSE') return 'has the wrong extended key usage for this side of the connection';
+  return `was rejected: ${code}`;
 }
 
 function nameProblem(certificate: X509Certificate, expected: Expectation): string | undefined {
@@ -84,9 +84,9 @@ function nameProblem(certificate: X509Certificate, expected: Expectation): strin
     case 'host':
       return checkServerIdentity(expected.host, certificate.toLegacyObject()) === undefined
         ? undefined
-        : `is not for ${expected.host}; its names: ${names()}`;
+        : `is not valid for ${expected.host}; its names: ${names()}`;
     case 'peer':
       if (expected.role !== undefined && peerRoleOf(certificate) === expected.role) return undefined;
-      return `is not for a replica of this cluster; its names: ${names()}; expected: URI:${expected.role ?? 'none'}`;
+      return `is not a peer certificate of this cluster; its names: ${names()}; expected: URI:${expected.role ?? 'none'}`;
   }
 }

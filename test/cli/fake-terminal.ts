@@ -1,5 +1,5 @@
 import { exitCodes, type ExitCode } from '../../src/cli/errors.js';
-import { run } from '../../src/cli/run.js';
+import { run } from '../../src/cli/program.js';
 import type { Terminal } from '../../src/cli/terminal.js';
 
 /** Records all output. */

@@ -33,7 +33,14 @@ describe('Lazy loading of commands', () => {
     expect(serverFiles(files)).to.deep.equal([]);
   });
 
-  for (const command of ['keys/commands', 'status/command']) {
+  for (const command of [
+    'keys/commands',
+    'keys/lease',
+    'keys/lock',
+    'member/commands',
+    'shell/command',
+    'status/command',
+  ]) {
     it(`runs a client command without code of servers and simulations: ${command}`, () => {
       const files = staticImportsOf(`cli/${command}.js`);
       expect(files).to.include('rpc/channel.js');

@@ -21,9 +21,9 @@ describe('The words of a line in the shell', () => {
 
   it('need the end of a quote', () => {
     for (const [line, message] of [
-      [`put a 'b`, "the line has no closing '"],
-      [`put "a\\"`, 'the line has no closing "'],
-      ['put a\\', 'nothing follows the \\ at the end of the line'],
+      [`put a 'b`, "missing closing '"],
+      [`put "a\\"`, 'missing closing "'],
+      ['put a\\', 'trailing \\ at the end of the line'],
     ] as const)
       expect(() => splitWords(line), line).to.throw(message);
   });
@@ -61,10 +61,10 @@ describe('The shell', () => {
     expect([exit, stdout]).to.deep.equal([1, 'hello, world\ngreeting\n']);
     expect(stderr.replaceAll(/(?<=line 8: ).*/g, '…').split('\n')).to.deep.equal([
       'line 4: key not found',
-      "line 5: synod: the line has no closing '",
+      "line 5: synod: missing closing '",
       "line 6: synod: unknown command 'viewd'",
       'line 8: …',
-      'line 9: synod: standard input has the commands of the shell',
+      'line 9: synod: standard input is in use by the shell',
       '',
     ]);
     expect((await runCommand(commandLine, { input: 'put a b\n' })).exit).to.equal(0);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { wrap } from '../../src/cli/layout.js';
-import { logText } from '../../src/cli/log-text.js';
-import { ProgressLine } from '../../src/cli/progress-line.js';
+import { logText } from '../../src/cli/logger.js';
+import { ProgressLine } from '../../src/cli/terminal.js';
 
 describe('output on a terminal', () => {
   it('keeps progress within one line, and clears only a line that is shown', () => {

@@ -122,7 +122,7 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   [
     'replicas that need ports above 65535',
     ['dev', '--port', '65534'],
-    /ports up to 65636, because their ports for peers are 100 higher; the highest port is 65535/,
+    /ports up to 65636, because their peer ports are 100 higher; the highest port is 65535/,
   ],
   [
     'a data directory with --in-memory for serve',
@@ -176,9 +176,9 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   [
     'a restore that needs ports above 65535',
     [...restore, '--replicas', '3', '--port', '65534'],
-    /ports up to 65636, because their ports for peers are 100 higher; the highest port is 65535/,
+    /ports up to 65636, because their peer ports are 100 higher; the highest port is 65535/,
   ],
-  ['a client certificate without an authority', ['get', 'key', '--cert', 'c', '--key', 'k'], /need --ca/],
+  ['a client certificate without an authority', ['get', 'key', '--cert', 'c', '--key', 'k'], /require --ca/],
   ['a client certificate without a key', ['get', 'key', '--ca', 'a', '--cert', 'c'], /needs its key/],
   ['a certificate without a key', [...serveOne, '--tls-cert', 'c'], /needs --tls-cert and --tls-key/],
   [
@@ -226,7 +226,7 @@ describe('A usage error', () => {
         ...flags,
       ]);
       expect([exitCode, stdout]).to.deep.equal([64, '']);
-      const line = /^synod: (\S+) cannot be used with the engine primary-backup: (.*)\n$/.exec(stderr);
+      const line = /^synod: (\S+) cannot be used with the primary-backup engine: (.*)\n$/.exec(stderr);
       expect(line?.[1], stderr).to.equal(flags[0]);
       expect(line?.[2]).to.match(pattern);
     });
@@ -237,7 +237,7 @@ describe('A usage error', () => {
       for (const engine of ['paxos', 'omnipaxos']) {
         const { exitCode, stderr } = await runCommandLine([...serve, '1=a:1', '--engine', engine, ...flags]);
         expect(exitCode).to.equal(64);
-        const line = /^synod: (\S+) cannot be used with the engine (\S+): (.*)\n$/.exec(stderr);
+        const line = /^synod: (\S+) cannot be used with the (\S+) engine: (.*)\n$/.exec(stderr);
         expect(line?.slice(1, 3), stderr).to.deep.equal([flags[0], engine]);
         expect(line?.[3]).to.match(pattern);
       }
@@ -282,8 +282,14 @@ describe('Help and version', () => {
     for (const command of ['serve', 'dev']) {
       const { stdout } = await runCommandLine([command, '--help']);
       expect(stdout).to.match(/\nGuarantees:\n.*acknowledged after a majority/);
-      expect(stdout).to.match(/\n {2}With --engine primary-backup .*in memory/);
+      expect(stdout).to.match(/\n {2}With --engine primary-backup, .*in memory/);
     }
+  });
+
+  it('list the flags of primary-backup under their own heading', async () => {
+    const { stdout } = await runCommandLine(['serve', '--help']);
+    const group = /\nOptions for --engine primary-backup:\n(.*?)\n\n/s.exec(stdout)?.[1] ?? '';
+    expect(group.match(/(?<=^ {2})--\S+/gm)).to.deep.equal(primaryBackupOnly.map(([[flag]]) => flag));
   });
 
   it('include only valid examples', async () => {

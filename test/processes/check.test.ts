@@ -114,7 +114,7 @@ describe('synod check', () => {
     const { exit, stdout, stderr } = await check.exited;
     expect(exit).to.equal(0);
     expect(stderr).to.equal(
-      'reading all keys once more\n' + `checking ${/^requests +(\d+)/m.exec(stdout)![1]} requests\n`,
+      'reading all keys a final time\n' + `checking ${/^requests +(\d+)/m.exec(stdout)![1]} requests\n`,
     );
     expect(stdout).to.match(/^linearizable: /);
   });

@@ -39,7 +39,7 @@ describe('synod dev with a damaged data directory', () => {
     await until('replica 2 has exited', hangLimitMs, () => !isRunning(pid) || undefined);
     await truncateSegment(join(data, 'replica-2'));
     cluster.dev.kill('SIGCONT');
-    await cluster.dev.printed('stderr', /^replica 2 .* killed by SIGKILL; .* restart in 500ms$/m);
+    await cluster.dev.printed('stderr', /^replica 2 .* killed by SIGKILL; .* restarting in 500ms$/m);
     const permanent =
       /^replica 2 \(pid \d+\) exited with code 74: [^\n]+; 2 of 3 replicas running; not restarted, because it would fail again$/m;
     await cluster.dev.printed('stderr', permanent);

@@ -67,7 +67,7 @@ describe('synod dev with a data directory', () => {
     process.kill(victim.pid, 'SIGKILL');
     await put(addresses, 'key', 'while it was away');
     const line = new RegExp(
-      `^replica 2 \\(pid ${victim.pid}\\) killed by SIGKILL; 2 of 3 replicas running; restart in 500ms$`,
+      `^replica 2 \\(pid ${victim.pid}\\) killed by SIGKILL; 2 of 3 replicas running; restarting in 500ms$`,
       'm',
     );
     await dev.printed('stderr', line);

@@ -43,7 +43,9 @@ for (const engine of ['paxos', 'omnipaxos']) {
 
     it('removes two founders that have never started, in one step', async () => {
       cluster = await MemberCluster.start(engine, { founders: 7, absent: 2 });
-      expect(await cluster.changes('remove', '6', '7')).to.match(/6 is out.* 7 is out.* 5 voters: /);
+      expect(await cluster.changes('remove', '6', '7')).to.match(
+        /6 has been removed.* 7 has been removed.* 5 voters: /,
+      );
       await cluster.checkWrites();
     });
 
@@ -69,7 +71,7 @@ for (const engine of ['paxos', 'omnipaxos']) {
       await cluster.kill(3);
       await cluster.join(4, cluster.addressOf(1));
       const { stdout } = await cluster.member('policy', '--replace-after', '3s');
-      expect(stdout).to.equal('a learner replaces a voter that is silent for 3s\n');
+      expect(stdout).to.equal('a learner replaces a voter that is unreachable for 3s\n');
       await until('replica 4 has taken the place', hangLimitMs, async () => {
         const { ids, settled } = await cluster.list();
         return (settled && ids.join() === '1,2,4') || undefined;

@@ -24,7 +24,7 @@ for (const engine of ['paxos', 'omnipaxos']) {
       const command = new RunningCommand([
         ...['member', 'replace', String(old), '--endpoints', cluster.addressOf(asked), ...hangLimitFlags],
       ]);
-      await command.printed('stdout', / decide from slot \d+ on/);
+      await command.printed('stdout', / will vote starting at slot \d+/);
       command.kill('SIGKILL');
       await cluster.kill(asked);
 

@@ -21,7 +21,7 @@ for (const engine of enginesFor('members-salvage')) {
         return members.filter(({ inContact }) => inContact).length === 1 || undefined;
       });
       const refused = await cluster.member('remove', '1', '--timeout', '3s');
-      expect(refused.stderr).to.match(/1 of 3 voters are in contact, .*`synod member salvage --help`\n$/);
+      expect(refused.stderr).to.match(/1 of 3 voters are reachable, .*`synod member salvage --help`\n$/);
 
       const file = `${cluster.dataOf(3)}.synod`;
       const salvage = () => runCommandLine(['member', 'salvage', file, '--data-dir', cluster.dataOf(3)]);
@@ -30,7 +30,7 @@ for (const engine of enginesFor('members-salvage')) {
       const { exitCode, stdout, stderr } = await salvage();
       expect(exitCode, stderr).to.equal(0);
       expect(stdout).to.match(
-        /^WRITES THAT WERE ACKNOWLEDGED MAY BE MISSING\.\n +voters: +1 of 3 here; missing: replicas 1 and 2\n/,
+        /^ACKNOWLEDGED WRITES MAY BE MISSING\.\n +voters: +1 of 3 present; missing: replicas 1 and 2\n/,
       );
 
       for (const id of [1, 2, 3]) {

@@ -29,7 +29,7 @@ for (const engine of enginesFor('members')) {
       await cluster.refuses(/replica 3 is silent, .*; replace replica 3 instead\n$/, 'add', '4');
       const replaced = await cluster.member('replace', '3');
       expect(replaced.stdout).to.match(
-        /replica 3 is out: .* data directory are needed no more\. 3 voters: 1 failure is survived\n$/,
+        /replica 3 has been removed: .* data directory are no longer needed\. 3 voters: tolerates 1 failure\n$/,
       );
       const late = await cluster.startFounder(3).exited;
       expect(late.exit).to.equal(removedCode);

@@ -51,7 +51,7 @@ describe('synod dev --engine primary-backup', () => {
         expect((await settledView(viewService, 3)).view.primary).to.equal(view.backup);
         expect(dev.stderr).to.match(
           new RegExp(
-            `^replica \\d \\(pid ${pid}\\) killed by SIGKILL; 2 of 3 replicas running; restart in \\d\\S+ with empty state$`,
+            `^replica \\d \\(pid ${pid}\\) killed by SIGKILL; 2 of 3 replicas running; restarting in \\d\\S+ with empty state$`,
             'm',
           ),
         );
@@ -164,7 +164,7 @@ describe('synod dev --engine primary-backup', () => {
     process.kill(replicas[0]!.pid, 'SIGKILL');
     await dev.printed(
       'stderr',
-      /^replica 1 .*; 0 of 1 replicas running, all data is lost: stop with Ctrl-C and start a new cluster; restart in 500ms with empty state$/m,
+      /^replica 1 .*; 0 of 1 replicas running, all data is lost: stop with Ctrl-C and start a new cluster; restarting in 500ms with empty state$/m,
     );
     // An exit counts only if it comes soon after the start, so a slow machine needs more than five.
     await until('dev gives up', 2 * hangLimitMs, () => {

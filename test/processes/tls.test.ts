@@ -59,14 +59,16 @@ describe('synod dev --tls', () => {
     const untrusted = await timingOut(3, () => runClient([...get, ...flags]));
     expect(untrusted.exitCode).to.equal(2);
     expect(untrusted.stderr).to.match(
-      /"CN=client" was issued by "CN=Synod CA \w{8}", which is not trusted here/,
+      /"CN=client" was issued by "CN=Synod CA \w{8}", which is not a trusted CA/,
     );
     const atPeers = await runCommand(
       ['status', ...hangLimitFlags, '--endpoints', peerAddressOf(addresses[0]!)],
       { environment },
     );
     expect(atPeers.exit).to.equal(2);
-    expect(atPeers.stderr).to.contain('"CN=peer" is not for 127.0.0.1; its names: URI:synod://synod/peer');
+    expect(atPeers.stderr).to.contain(
+      '"CN=peer" is not valid for 127.0.0.1; its names: URI:synod://synod/peer',
+    );
   });
 });
 

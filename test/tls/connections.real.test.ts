@@ -127,7 +127,7 @@ describe('connections with TLS', () => {
     it('with a certificate of another CA', async () => {
       const paths = { ...foreign.issue('mallory', forClient), ca: authority.ca };
       const problem = await loggedAndReceived(call(forClients, paths));
-      expect(problem).to.contain('"CN=mallory" was issued by "CN=Foreign CA", which is not trusted here');
+      expect(problem).to.contain('"CN=mallory" was issued by "CN=Foreign CA", which is not a trusted CA');
     });
 
     it('with an expired certificate', async () => {
@@ -138,13 +138,15 @@ describe('connections with TLS', () => {
 
     it('with the certificate of a server', async () => {
       const problem = await loggedAndReceived(call(forClients, authority.issue('stolen', forLoopback)));
-      expect(problem).to.contain('"CN=stolen" is not for this end of a connection');
+      expect(problem).to.contain(
+        '"CN=stolen" has the wrong extended key usage for this side of the connection',
+      );
     });
 
     it('with a client certificate at the address for replicas', async () => {
       const problem = await loggedAndReceived(callRegardless(forPeers, authority.issue('alice', forClient)));
       expect(problem).to.match(
-        /"CN=alice" is not for a replica of this cluster; its names: none; expected: URI:synod:\/\/synod\/peer$/,
+        /"CN=alice" is not a peer certificate of this cluster; its names: none; expected: URI:synod:\/\/synod\/peer$/,
       );
     });
 
@@ -165,13 +167,15 @@ describe('connections with TLS', () => {
     it('of another CA', async () => {
       const problem = await problemOf(call(forAnybody, { ca: foreign.ca }));
       expect(problem).to.equal(
-        'TLS: the certificate of "CN=server" was issued by "CN=Test CA", which is not trusted here',
+        'TLS: the certificate of "CN=server" was issued by "CN=Test CA", which is not a trusted CA',
       );
     });
 
     it('with other names than the one that was dialled', async () => {
       const problem = await problemOf(call(forPeers, authority.issue('alice', forClient)));
-      expect(problem).to.contain('"CN=replica" is not for 127.0.0.1; its names: URI:synod://synod/peer');
+      expect(problem).to.contain(
+        '"CN=replica" is not valid for 127.0.0.1; its names: URI:synod://synod/peer',
+      );
     });
 
     it('that is no replica, if a replica was dialled', async () => {
@@ -181,7 +185,7 @@ describe('connections with TLS', () => {
       const problem = await problemOf(
         callOn(openChannel(forClients, [], { files, expects: 'peer', onRefused })),
       );
-      expect(problem).to.contain('"CN=server" is not for a replica of this cluster');
+      expect(problem).to.contain('"CN=server" is not a peer certificate of this cluster');
       expect(problem).to.equal(`TLS: ${refusals[0]}`);
     });
   });

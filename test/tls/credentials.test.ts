@@ -35,15 +35,17 @@ describe('certificate files', () => {
 
     const { cert, key } = good.identity;
     expect(await problemOf({ identity: { cert, key: other.identity.key } })).to.equal(
-      'other.key: is not the key of the certificate in good.crt',
+      'other.key: does not match the certificate in good.crt',
     );
     expect(await problemOf(late)).to.match(/^late\.crt: expired on .* GMT$/);
     expect(await problemOf(early)).to.match(/^early\.crt: not valid before .*clock/);
     expect(await problemOf({ identity: { cert: key, key } })).to.match(
-      /^good\.key: has no certificate; expected PEM/,
+      /^good\.key: contains no certificate; expected PEM/,
     );
-    expect(await problemOf({ identity: { cert, key: text } })).to.match(/^text: has no usable private key/);
-    expect(await problemOf({ ca: damaged })).to.match(/^damaged: a certificate is damaged/);
+    expect(await problemOf({ identity: { cert, key: text } })).to.match(
+      /^text: contains no usable private key/,
+    );
+    expect(await problemOf({ ca: damaged })).to.match(/^damaged: a certificate is malformed/);
     expect(await problemOf({ ca: join(authority.directory, 'missing') })).to.match(
       /^missing: cannot be read: ENOENT/,
     );

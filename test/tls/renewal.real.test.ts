@@ -30,9 +30,7 @@ describe('changed certificate files', () => {
     await copyFile(next.cert, identity.cert);
     expect(await serialNumber()).to.equal(first);
     expect(await serialNumber()).to.equal(first);
-    expect(problems).to.deep.equal([
-      `${identity.key}: is not the key of the certificate in ${identity.cert}`,
-    ]);
+    expect(problems).to.deep.equal([`${identity.key}: does not match the certificate in ${identity.cert}`]);
 
     await copyFile(next.key, identity.key);
     expect(await serialNumber()).not.to.equal(first);

@@ -1,6 +1,13 @@
-import { exitCodes, type ExitCode } from '../errors.js';
-import { printJson, type Terminal } from '../terminal.js';
-import { issueCertificates } from './authority.js';
+import {
+  AuthorityError,
+  issueCertificates,
+  type CertificateFile,
+  type IssueOptions,
+} from '../../tls/authority.js';
+import { directoryRefused, storageFailure, type ExitCode } from '../errors.js';
+import { describeSystemError } from '../format.js';
+import { alignColumns, joinLines } from '../layout.js';
+import { printResult, type Terminal } from '../terminal.js';
 
 export interface CertsFlags {
   /** The flag `--for`. */
@@ -16,16 +23,20 @@ export async function certsCommand(
   flags: CertsFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const { for: names, hosts, days, json } = flags;
-  const issued = await issueCertificates(directory, { names, days, ...(hosts && { hosts }) });
-  if (json) {
-    printJson(terminal, { certificates: issued });
-    return exitCodes.done;
-  }
-  const width = Math.max(...issued.map(({ certificate }) => certificate.length));
-  for (const { certificate, names: subjects, expires } of issued) {
-    const subject = subjects.length === 0 ? '' : `  for ${subjects.join(', ')}`;
-    terminal.out(`${certificate.padEnd(width)}  until ${expires.toISOString().slice(0, 10)}${subject}\n`);
-  }
-  return exitCodes.done;
+  const { for: names, hosts, days } = flags;
+  const certificates = await issueInto(directory, { names, days, ...(hosts && { hosts }) });
+  const rows = certificates.map(({ certificate, names: subjects, expires }) => [
+    certificate,
+    `expires ${expires.toISOString().slice(0, 10)}`,
+    subjects.length === 0 ? '' : `for ${subjects.join(', ')}`,
+  ]);
+  return printResult(terminal, flags, { certificates }, joinLines(alignColumns(rows)));
 }
+
+/** @throws CommandFailure */
+export const issueInto = (directory: string, options: IssueOptions): Promise<readonly CertificateFile[]> =>
+  issueCertificates(directory, options).catch((error: unknown) => {
+    if (error instanceof AuthorityError) throw directoryRefused(error.message);
+    if (!(error instanceof Error && 'errno' in error)) throw error;
+    throw storageFailure(`${directory}: ${describeSystemError(error)}`);
+  });

@@ -1,6 +1,7 @@
-import { Option } from 'commander';
+import { Argument } from 'commander';
 import { isIP } from 'node:net';
-import { jsonOption, parseWholeNumber, withUsageError } from '../flags.js';
+import { integer, jsonOption, valueOption } from '../flags.js';
+import type { CommandDefinition } from '../parser.js';
 
 const defaultNames = ['peer', 'server', 'client'];
 const defaultDays = 365;
@@ -11,7 +12,7 @@ function parseNames(text: string): string[] {
   // Names are parts of file names.
   const invalid = names.find((name) => !/^[A-Za-z0-9][\w.@-]{0,63}$/.test(name));
   if (invalid === undefined) return [...new Set(names)];
-  throw new RangeError(`"${invalid}" is no name: expected 1 to 64 letters, digits and . _ - @`);
+  throw new RangeError(`"${invalid}" is not a valid name: expected 1 to 64 letters, digits and . _ - @`);
 }
 
 /** @throws RangeError */
@@ -21,22 +22,36 @@ function parseHosts(text: string): string[] {
     (host) => isIP(host) === 0 && !/^(\*\.)?[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(host),
   );
   if (invalid === undefined) return hosts;
-  throw new RangeError(`"${invalid}" is no host name or IP address; write them without ports`);
+  throw new RangeError(`"${invalid}" is not a host name or IP address; omit any port`);
 }
 
-export const certsOptions = (): Option[] => [
-  new Option(
-    '--for <names>',
-    'certificates to issue or renew: peer, server, names of clients; ca renews that of the authority',
-  )
-    .default(defaultNames, defaultNames.join(','))
-    .argParser(withUsageError(parseNames)),
-  new Option(
-    '--hosts <names>',
-    'host names and addresses that clients use for the replicas; loopback, or those of the renewed certificate, if absent',
-  ).argParser(withUsageError(parseHosts)),
-  new Option('--days <count>', 'days until the certificates expire')
-    .default(defaultDays)
-    .argParser(withUsageError((text) => parseWholeNumber(text, 1, 3650))),
-  jsonOption(),
-];
+export const certsDefinition = (): CommandDefinition => ({
+  name: 'certs',
+  description: "issue or renew a cluster's TLS certificates with a private CA",
+  arguments: [new Argument('<directory>')],
+  options: [
+    valueOption(
+      '--for <names>',
+      'certificates to issue or renew: peer, server, client names, or ca for the CA certificate',
+      parseNames,
+    ).default(defaultNames, defaultNames.join(',')),
+    valueOption(
+      '--hosts <names>',
+      'host names and IP addresses that clients connect to; defaults to those of the existing certificate, or loopback',
+      parseHosts,
+    ),
+    valueOption('--days <count>', 'days until the certificates expire', integer(1, 3650)).default(
+      defaultDays,
+    ),
+    jsonOption(),
+  ],
+  notes: `
+Files:
+  ca.crt      CA certificate that replicas and clients trust; do not copy ca.key to other machines
+  peer.crt    certificate for connections between replicas, shared by all of them
+  server.crt  certificate that replicas present to clients
+  NAME.crt    client certificate for the user NAME
+  Each has a private key with mode 0600. Replicas load renewed files within seconds, without a restart.`,
+  example: 'synod certs tls --hosts db1.example.com,db2.example.com,db3.example.com',
+  load: async () => (await import('./command.js')).certsCommand,
+});

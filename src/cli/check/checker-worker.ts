@@ -1,11 +1,5 @@
 import { parentPort } from 'node:worker_threads';
-import type { History } from '../../check/history/history.js';
-import { checkHistory } from './verdict.js';
-
-export interface CheckRequest {
-  readonly history: History;
-  readonly limitMs: number;
-}
+import { checkHistory, type CheckRequest } from './verdict.js';
 
 /** The search is limited by time only. */
 const stepLimit = Infinity;

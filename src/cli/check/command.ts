@@ -1,20 +1,21 @@
-import type { LoadRun } from '../../check/load/load-run.js';
-import type { StoreLoadResult } from '../../check/versioned/load.js';
-import type { Clerk } from '../../client/clerk.js';
+import type { CallStats } from '../../check/load/call-stats.js';
+import { LoadRun } from '../../check/load/load-run.js';
+import { StoreLoad, type StoreLoadResult } from '../../check/versioned/load.js';
+import { Clerk, type ClerkTarget } from '../../client/clerk.js';
 import { ClerkError } from '../../client/errors.js';
+import { realClock } from '../../nodejs/clock.js';
+import type { ClientCredentials } from '../../rpc/client-channel.js';
+import type { Logger } from '../../runtime/logger.js';
+import { seededRandom } from '../../runtime/random.js';
+import { clerkFailure } from '../client.js';
 import { clientCredentials } from '../credentials.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { formatDuration } from '../format.js';
-import { clerkFailure } from '../keys/failure.js';
 import { pinoLogger } from '../logger.js';
-import { printJson, type Terminal } from '../terminal.js';
-import { checkInThread } from './checker-thread.js';
-import { writeCheckFiles } from './files.js';
-import { openLoadClients, type LoadClients } from './load-clients.js';
+import { printJson, Progress, type Terminal } from '../terminal.js';
 import { createCheckPlan, type CheckFlags, type CheckPlan } from './plan.js';
-import { showCheckProgress, type CheckProgress } from './progress.js';
-import { createCheckReport, formatCheckReport } from './report.js';
-import type { CheckVerdict } from './verdict.js';
+import { createCheckReport, formatCheckReport, writeCheckFiles } from './report.js';
+import { checkInThread, type CheckVerdict } from './verdict.js';
 
 const exitCodeOf: Record<CheckVerdict['kind'], ExitCode> = {
   linearizable: exitCodes.done,
@@ -36,12 +37,12 @@ export async function checkCommand(flags: CheckFlags, terminal: Terminal): Promi
     terminal.interrupted,
   );
   const { run } = check;
-  const progress = showCheckProgress(run.stats, plan.durationMs, flags.json ?? false, terminal);
+  const progress = new Progress(terminal, flags.json ?? false);
   try {
     const transactions = await sendRequests(check, plan, progress, terminal).finally(() => check.close());
     const { history } = run;
     const interrupted = terminal.interrupted.aborted;
-    progress.showPhase(`checking ${history.length} requests`);
+    progress.show(`checking ${history.length} requests`);
     // The first Ctrl-C has ended the requests; the second one terminates the process.
     const verdict = await checkInThread(history, interrupted ? undefined : terminal.interrupted);
     const files = await writeCheckFiles(plan, history, verdict);
@@ -60,11 +61,11 @@ export async function checkCommand(flags: CheckFlags, terminal: Terminal): Promi
 async function sendRequests(
   { run, transactions, clerks: [first] }: LoadClients,
   plan: CheckPlan,
-  progress: CheckProgress,
+  progress: Progress,
   { interrupted }: Terminal,
 ): Promise<StoreLoadResult | undefined> {
   await probe(first, plan, interrupted);
-  progress.start();
+  progress.repeat(progressLines(run.stats, plan.durationMs), progressIntervalMs);
   const ended = new AbortController();
   const [result] = await Promise.all([
     transactions.run(ended.signal),
@@ -74,7 +75,7 @@ async function sendRequests(
   const early = interrupted.aborted
     ? 'interrupted, checking the responses so far (Ctrl-C again exits): '
     : '';
-  progress.showPhase(`${early}reading all keys once more`);
+  progress.show(`${early}reading all keys a final time`);
   await run.readAll();
   return result;
 }
@@ -104,3 +105,74 @@ function noResponseFailure({ stats }: LoadRun, plan: CheckPlan, interrupted: Abo
 }
 
 const noVerdict = (message: string): CommandFailure => new CommandFailure({ kind: 'no-verdict', message });
+
+const progressIntervalMs = 5000;
+
+/**
+ * Returns a source of progress lines: `12s of 30s: 5812 responses (484/s), 3 unknown, longest pause 312ms`. They omit counts of 0, to
+ * fit 80 columns.
+ */
+function progressLines(stats: CallStats, durationMs: number): () => string {
+  let [lastMs, lastAnswered] = [0, 0];
+  return () => {
+    const { durationMs: nowMs, answered, unknown, notExecuted, longestPauseMs } = stats;
+    const perSecond = Math.round(((answered - lastAnswered) * 1000) / (nowMs - lastMs));
+    [lastMs, lastAnswered] = [nowMs, answered];
+    return (
+      `${Math.floor(nowMs / 1000)}s of ${formatDuration(durationMs)}: ${answered} responses (${perSecond}/s), ` +
+      (unknown === 0 ? '' : `${unknown} unknown, `) +
+      (notExecuted === 0 ? '' : `${notExecuted} not executed, `) +
+      `longest pause ${formatDuration(longestPauseMs)}`
+    );
+  };
+}
+
+/** Each also watches all keys of the transactions. */
+const transactionClients = 3;
+/** For each other request. */
+const transactionShare = 0.1;
+
+/** The load of a check on a running cluster, and the clients that send it. */
+export interface LoadClients {
+  readonly run: LoadRun;
+  /** Runs beside the rest of the load. */
+  readonly transactions: StoreLoad;
+  readonly clerks: readonly [Clerk, ...Clerk[]];
+  close(): Promise<void>;
+}
+
+/** Creates the clients. They connect with their first request. */
+export function openLoadClients(
+  plan: CheckPlan,
+  credentials: ClientCredentials,
+  logger: Logger,
+  interrupted: AbortSignal,
+): LoadClients {
+  const open = (index: number) => new Clerk({ ...rotateEndpoints(plan.target, index), ...credentials });
+  const clerks: [Clerk, ...Clerk[]] = [open(0)];
+  for (let index = 1; index < plan.clientCount; index += 1) clerks.push(open(index));
+  const seeds = seededRandom(plan.seed | 0);
+  const newRandom = () => seededRandom(seeds.below(2 ** 32) | 0);
+  const { keyPrefix, ratePerSecond, timeoutMs } = plan;
+  return {
+    run: new LoadRun({ ...plan, clerks, newRandom, clock: realClock, logger, interrupted }),
+    transactions: new StoreLoad({
+      clerks: clerks.slice(0, transactionClients),
+      keyPrefix: `${keyPrefix}transactions/`,
+      ratePerSecond: ratePerSecond * transactionShare,
+      ...{ timeoutMs, newRandom, clock: realClock },
+    }),
+    clerks,
+    close: async () => {
+      await Promise.all(clerks.map((clerk) => clerk.close()));
+    },
+  };
+}
+
+/** Starts each client at another endpoint, so that every replica gets requests. */
+function rotateEndpoints(target: ClerkTarget, index: number): ClerkTarget {
+  if (target.endpoints === undefined) return target;
+  const { endpoints } = target;
+  const first = index % endpoints.length;
+  return { endpoints: [...endpoints.slice(first), ...endpoints.slice(0, first)] };
+}

@@ -3,9 +3,9 @@ import { access, constants, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { keyCountLimit } from '../../check/load/workload.js';
 import type { ClerkTarget } from '../../client/clerk.js';
-import { CommandFailure } from '../errors.js';
+import { targetOf, type ClientFlags } from '../client.js';
+import { CommandFailure, wrongUsage } from '../errors.js';
 import { describeSystemError, formatDuration } from '../format.js';
-import type { ClientFlags } from '../client.js';
 
 export interface CheckFlags extends ClientFlags {
   readonly clients: number;
@@ -44,14 +44,14 @@ const fewestKeys = 64;
 
 /** @throws CommandFailure if the flags conflict, or a file cannot be written */
 export async function createCheckPlan(flags: CheckFlags): Promise<CheckPlan> {
-  const { endpoints, viewService, duration: durationMs, rate: ratePerSecond } = flags;
+  const { duration: durationMs, rate: ratePerSecond } = flags;
   const callCount = (durationMs / 1000) * ratePerSecond;
   if (callCount > callLimit) throw tooManyCalls(durationMs, ratePerSecond);
   const runId = randomBytes(4).toString('hex');
   await requireWritable('--picture', flags.picture);
   await requireWritable('--history', flags.history);
   return {
-    target: viewService === undefined ? { endpoints } : { viewService },
+    target: targetOf(flags),
     clientCount: flags.clients,
     durationMs,
     ratePerSecond,
@@ -73,13 +73,11 @@ function tooManyCalls(durationMs: number, ratePerSecond: number): CommandFailure
   const longest = Math.floor(callLimit / ratePerSecond);
   const fastest = Math.floor((callLimit * 1000) / durationMs);
   const lower = fastest >= 1 ? ` or --rate ${fastest}` : '';
-  return new CommandFailure({
-    kind: 'usage',
-    message:
-      `--duration ${formatDuration(durationMs)} at --rate ${ratePerSecond} are ` +
+  return wrongUsage(
+    `--duration ${formatDuration(durationMs)} at --rate ${ratePerSecond} would send ` +
       `${Math.ceil((durationMs / 1000) * ratePerSecond)} requests; the limit is ${callLimit}: ` +
       `use --duration ${longest}s${lower}, or run several checks`,
-  });
+  );
 }
 
 /** Checks an output file before a long run. @throws CommandFailure if it cannot be written */
@@ -99,7 +97,4 @@ const isDirectory = async (path: string): Promise<boolean> =>
   (await stat(path).catch(() => undefined))?.isDirectory() ?? false;
 
 const wrongFile = (flag: string, file: string, why: string): CommandFailure =>
-  new CommandFailure({
-    kind: 'usage',
-    message: `${flag} ${file} cannot be written (${why}); choose a file in a writable directory`,
-  });
+  wrongUsage(`${flag} ${file} cannot be written (${why}); choose a file in a writable directory`);

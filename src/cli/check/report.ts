@@ -1,11 +1,12 @@
+import { writeFile } from 'node:fs/promises';
 import type { History } from '../../check/history/history.js';
+import { serializeHistory } from '../../check/history/json-lines.js';
 import type { CallStats, Latencies } from '../../check/load/call-stats.js';
 import type { StoreLoadResult } from '../../check/versioned/load.js';
-import { formatDuration } from '../format.js';
-import { checkTimeLimitMs } from './checker-thread.js';
-import type { CheckFiles } from './files.js';
+import { describeSystemError, formatDuration } from '../format.js';
+import { joinLines } from '../layout.js';
 import type { CheckPlan } from './plan.js';
-import type { CheckVerdict } from './verdict.js';
+import { checkTimeLimitMs, type CheckVerdict } from './verdict.js';
 
 /** The output of `synod check --json`. */
 export interface CheckReport {
@@ -120,8 +121,10 @@ const countWrittenKeys = (history: History): number =>
 
 /** Formats the report as text, with the verdict first. */
 export function formatCheckReport(report: CheckReport): string {
-  const lines = [verdictText(report), ...figures(report).map(([name, text]) => `${name.padEnd(14)}${text}`)];
-  return lines.map((line) => `${line}\n`).join('');
+  return joinLines([
+    verdictText(report),
+    ...figures(report).map(([name, text]) => `${name.padEnd(14)}${text}`),
+  ]);
 }
 
 function verdictText(report: CheckReport): string {
@@ -175,7 +178,7 @@ function figures(report: CheckReport): Figure[] {
       `${get + put + append + putHash}: ${get} get, ${put} put, ${append} append, ${putHash} puthash`,
     ],
     ...optional('transactions', report.transactions && transactionsText(report.transactions)),
-    ['answered', String(report.answered)],
+    ['responses', String(report.answered)],
     ['unknown', String(report.unknown)],
     ['not executed', String(report.notExecuted)],
     ['latency', `p50 ${latencyMs.p50}ms, p99 ${latencyMs.p99}ms, max ${latencyMs.max}ms`],
@@ -188,4 +191,39 @@ function figures(report: CheckReport): Figure[] {
     ...optional('history', report.history),
     ...report.notWritten.map((problem) => ['not written', problem] as const),
   ];
+}
+
+export interface CheckFiles {
+  /** Null unless written. */
+  readonly pictureFile: string | null;
+  readonly historyFile: string | null;
+  /** For each file that could not be written, its name and the error. */
+  readonly writeErrors: readonly string[];
+}
+
+/**
+ * Writes the picture of a violation, and the history if it was requested or is not linearizable. Never rejects, because the
+ * verdict is valid without files.
+ */
+export async function writeCheckFiles(
+  plan: CheckPlan,
+  history: History,
+  verdict: CheckVerdict,
+): Promise<CheckFiles> {
+  const writeErrors: string[] = [];
+  const write = async (file: string, text: () => string): Promise<string | null> => {
+    try {
+      await writeFile(file, text());
+      return file;
+    } catch (error) {
+      writeErrors.push(`${file}: ${describeSystemError(error)}`);
+      return null;
+    }
+  };
+  const writesHistory = plan.alwaysWritesHistory || verdict.kind !== 'linearizable';
+  return {
+    pictureFile: verdict.kind === 'violated' ? await write(plan.pictureFile, () => verdict.picture) : null,
+    historyFile: writesHistory ? await write(plan.historyFile, () => serializeHistory(history)) : null,
+    writeErrors,
+  };
 }

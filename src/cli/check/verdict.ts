@@ -1,9 +1,11 @@
+import { Worker } from 'node:worker_threads';
 import type { History } from '../../check/history/history.js';
 import type { CheckLimits, ExhaustedLimit } from '../../check/linearizable/budget.js';
 import { checkLinearizable } from '../../check/linearizable/linearizable.js';
 import { explainViolation } from '../../check/report/explanation.js';
 import { renderPicture } from '../../check/report/picture.js';
 import { violationDocument } from '../../diagram/document.js';
+import { isSystemError } from '../format.js';
 
 /** The result of a check, in a form that can be sent between threads. */
 export type CheckVerdict =
@@ -49,5 +51,55 @@ export function checkHistory(history: History, limits: CheckLimits): CheckVerdic
       const { exhausted, key, progress } = verdict;
       return { kind: 'unknown', limit: exhausted, key, keysJudged: progress.keysChecked, steps };
     }
+  }
+}
+
+export interface CheckRequest {
+  readonly history: History;
+  readonly limitMs: number;
+}
+
+export const checkTimeLimitMs = 120_000;
+/** Limit of the thread. The checker has its own, lower memory limit. */
+const heapLimitMiB = 4096;
+
+const noVerdict = (limit: 'memory' | 'interrupted'): CheckVerdict => ({
+  kind: 'unknown',
+  limit,
+  key: undefined,
+  keysJudged: 0,
+  steps: 0,
+});
+
+/**
+ * Checks a history in a worker thread, so that the main thread handles Ctrl-C meanwhile.
+ * @param interrupted ends the check without a verdict
+ * @throws Error if the checker fails
+ */
+export async function checkInThread(
+  history: History,
+  interrupted: AbortSignal | undefined,
+): Promise<CheckVerdict> {
+  const worker = new Worker(new URL('./checker-worker.js', import.meta.url), {
+    resourceLimits: { maxOldGenerationSizeMb: heapLimitMiB },
+  });
+  const request: CheckRequest = { history, limitMs: checkTimeLimitMs };
+  try {
+    return await new Promise<CheckVerdict>((resolve, reject) => {
+      const interrupt = () => resolve(noVerdict('interrupted'));
+      if (interrupted?.aborted) interrupt();
+      interrupted?.addEventListener('abort', interrupt, { once: true });
+      worker.once('message', (verdict: CheckVerdict) => resolve(verdict));
+      worker.once('error', (error) => {
+        if (isSystemError(error, 'ERR_WORKER_OUT_OF_MEMORY')) resolve(noVerdict('memory'));
+        else reject(error);
+      });
+      worker.once('exit', (code) =>
+        reject(new Error(`the checker exited with code ${code} before reaching a verdict`)),
+      );
+      worker.postMessage(request);
+    });
+  } finally {
+    await worker.terminate();
   }
 }

@@ -1,21 +1,21 @@
+import type { Command } from 'commander';
 import { randomBytes } from 'node:crypto';
 import type { AnyEngineName, EngineName } from '../../replica/engine.js';
+import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { peerPortOffset } from '../../server/addresses.js';
 import { defaultEngine } from '../../server/defaults.js';
-import { checkEngineFlags, type GivenFlags } from '../engine-flags.js';
-import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { checkEngineFlags, givenFlags } from '../engine-flags.js';
+import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { loopbackAddresses } from '../flags.js';
 import type { LogLevel } from '../logger.js';
+import { policyCommand } from '../member/commands.js';
 import { readyLine, replicaLine, viewServiceLine } from '../serve/startup-lines.js';
 import { whenAborted, type Terminal } from '../terminal.js';
 import { DevCluster } from './cluster.js';
-import { certificateDirectory, openDevDirectory, type DevDirectory } from './directory.js';
-import { replicaLogLevel } from './log-level.js';
+import { certificateDirectory, existingSpares, openDevDirectory, type DevDirectory } from './directory.js';
 import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
 import { serveDevPage } from './page/serve.js';
-import { primaryBackupPlan, votingPlan, type DevPlan } from './plan.js';
-import { enableReplacement, existingSpares } from './spares.js';
-import { issueDevCertificates, type DevTls } from './tls.js';
+import { issueDevCertificates, primaryBackupPlan, votingPlan, type DevPlan, type DevTls } from './plan.js';
 
 export interface DevFlags {
   readonly replicas: number;
@@ -35,11 +35,13 @@ export interface DevFlags {
 
 /**
  * Runs a local cluster until Ctrl-C, or until all replicas have exited permanently.
- * @param given the explicit flags, which must apply to the engine
  * @throws CommandFailure
  */
-export async function devCommand(parsed: DevFlags, given: GivenFlags, terminal: Terminal): Promise<ExitCode> {
-  const flags = { ...parsed, logLevel: replicaLogLevel(parsed.logLevel, given, terminal) };
+export async function devCommand(parsed: DevFlags, terminal: Terminal, command: Command): Promise<ExitCode> {
+  const given = givenFlags(command);
+  // On a terminal, replicas log only problems by default: `dev` reports their starts and exits itself.
+  const isQuiet = terminal.isInteractive && parsed.logLevel === 'info' && !given.has('logLevel');
+  const flags: DevFlags = isQuiet ? { ...parsed, logLevel: 'warn' } : parsed;
   const { engine } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
   const addresses = replicaAddresses(flags);
@@ -55,10 +57,7 @@ async function runVotingCluster(
 ): Promise<ExitCode> {
   const { rebuild, replicas } = flags;
   if (rebuild !== undefined && rebuild > replicas) {
-    throw new CommandFailure({
-      kind: 'usage',
-      message: `there is no replica ${rebuild} to rebuild; the replicas are 1 to ${replicas}`,
-    });
+    throw wrongUsage(`there is no replica ${rebuild} to rebuild; the replicas are 1 to ${replicas}`);
   }
   const dataDirectory = flags.inMemory ? undefined : flags.dataDir;
   const data =
@@ -118,12 +117,10 @@ async function runCluster(plan: DevPlan, terminal: Terminal): Promise<ExitCode> 
 export function replicaAddresses({ port, replicas }: Pick<DevFlags, 'port' | 'replicas'>): string[] {
   const lastPort = port + replicas - 1 + peerPortOffset;
   if (lastPort <= 65_535) return loopbackAddresses(port, replicas);
-  throw new CommandFailure({
-    kind: 'usage',
-    message:
-      `${replicas} replicas from port ${port} need ports up to ${lastPort}, because their ports for peers are ` +
+  throw wrongUsage(
+    `${replicas} replicas from port ${port} need ports up to ${lastPort}, because their peer ports are ` +
       `${peerPortOffset} higher; the highest port is 65535`,
-  });
+  );
 }
 
 /** Prints the startup lines, then waits. @throws CommandFailure when all replicas have exited permanently */
@@ -160,4 +157,19 @@ async function startAndWait(
   }
   await allStopped;
   throw new CommandFailure({ kind: 'internal', message: 'all replicas have exited' });
+}
+
+/** Longer than a restart, and than the faults of the page's scripted minute. */
+const replaceAfterMs = 15_000;
+
+/** Lets spares replace lost voters. @throws CommandFailure */
+export async function enableReplacement(
+  endpoints: readonly string[],
+  credentials: ClientCredentials,
+  terminal: Terminal,
+): Promise<void> {
+  await policyCommand(
+    { ...credentials.tls, endpoints, timeout: 10_000, logLevel: 'silent', replaceAfter: replaceAfterMs },
+    { ...terminal, out: (text) => terminal.note(text.trimEnd()) },
+  );
 }

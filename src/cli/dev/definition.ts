@@ -1,45 +1,53 @@
 import { Option } from 'commander';
 import {
+  dataDirOption,
+  defaultDirectory,
   defaultReplicaCount,
   engineOption,
+  integer,
   logLevelOption,
-  parseDirectory,
   parseId,
-  parseWholeNumber,
   portOption,
   replicasOption,
-  withUsageError,
+  valueOption,
 } from '../flags.js';
+import type { CommandDefinition } from '../parser.js';
+import { guarantees } from '../serve/definition.js';
 import {
   deadPingsOption,
   electionTimeoutOption,
   inMemoryOption,
   pingIntervalOption,
+  primaryBackupGroup,
 } from '../serve/flags.js';
 
-export const defaultDirectory = 'data';
-
-export const devOptions = (): Option[] => [
-  replicasOption('number of replicas').default(defaultReplicaCount),
-  new Option('--spares <count>', 'further replicas, which do not vote until they replace a lost one')
-    .default(0)
-    .argParser(withUsageError((text) => parseWholeNumber(text, 0, 15))),
-  engineOption(),
-  electionTimeoutOption(),
-  pingIntervalOption(),
-  deadPingsOption(),
-  portOption('port of the first replica; the others use the following ports'),
-  new Option('--data-dir <directory>', 'directory for the data of all replicas')
-    .default(defaultDirectory)
-    .conflicts('inMemory')
-    .argParser(withUsageError(parseDirectory)),
-  inMemoryOption(),
-  new Option('--tls', 'encrypt and authenticate all connections, with certificates in the data directory'),
-  new Option(
-    '--rebuild <id>',
-    'start this replica although its data directory is quarantined: keep its votes, fetch its state from peers',
-  )
-    .conflicts('inMemory')
-    .argParser(withUsageError(parseId)),
-  logLevelOption('info'),
-];
+export const devDefinition = (): CommandDefinition => ({
+  name: 'dev',
+  description: 'run a local cluster, one process per replica',
+  options: [
+    replicasOption('number of replicas').default(defaultReplicaCount),
+    valueOption(
+      '--spares <count>',
+      'additional replicas that do not vote until they replace a lost voter',
+      integer(0, 15),
+    ).default(0),
+    engineOption(),
+    electionTimeoutOption(),
+    portOption('client port of the first replica; the others use consecutive ports'),
+    dataDirOption('directory for the data of all replicas').default(defaultDirectory).conflicts('inMemory'),
+    inMemoryOption(),
+    new Option('--tls', 'encrypt and authenticate all connections, with certificates in the data directory'),
+    valueOption(
+      '--rebuild <id>',
+      'start this replica with a quarantined data directory: keep its votes and fetch the state from peers',
+      parseId,
+    ).conflicts('inMemory'),
+    logLevelOption('info'),
+    ...primaryBackupGroup(pingIntervalOption(), deadPingsOption()),
+  ],
+  notes: guarantees(
+    'Replicas that exit are restarted. With --in-memory they are not, and Ctrl-C discards all data.',
+  ),
+  example: 'synod dev --replicas 5 --port 7201 --data-dir data-of-five',
+  load: async () => (await import('./command.js')).devCommand,
+});

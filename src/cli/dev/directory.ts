@@ -1,14 +1,14 @@
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { openDirectory, UnusableDirectory } from '../../nodejs/directory.js';
 import { DirectoryInUse, lockDirectory, type DirectoryLock } from '../../nodejs/directory-lock.js';
+import { openDirectory, UnusableDirectory } from '../../nodejs/directory.js';
 import { fileMode } from '../../nodejs/disk.js';
 import type { EngineName } from '../../replica/engine.js';
 import { defaultEngine } from '../../server/defaults.js';
-import { CommandFailure } from '../errors.js';
+import { CommandFailure, directoryRefused, storageFailure } from '../errors.js';
 import { votingEngines } from '../flags.js';
-import { describeSystemError, isSystemError } from '../format.js';
+import { counted, describeSystemError, isSystemError } from '../format.js';
 
 const configFile = 'dev.json';
 const temporaryConfigFile = `${configFile}.new`;
@@ -50,10 +50,7 @@ export async function writeClusterConfig(directory: string, config: DevClusterCo
     await disk.rename(temporaryConfigFile, configFile);
     await disk.syncDirectory();
   } catch (error) {
-    throw new CommandFailure({
-      kind: 'storage-failed',
-      message: `${join(directory, configFile)} cannot be written: ${describeSystemError(error)}`,
-    });
+    throw storageFailure(`${join(directory, configFile)} cannot be written: ${describeSystemError(error)}`);
   }
 }
 
@@ -95,7 +92,7 @@ async function createAndLock(directory: string): Promise<DirectoryLock> {
     return await lockDirectory(directory);
   } catch (error) {
     throw error instanceof DirectoryInUse || error instanceof UnusableDirectory
-      ? refused(error.message)
+      ? directoryRefused(error.message)
       : error;
   }
 }
@@ -119,7 +116,7 @@ export async function listDirectory(directory: string): Promise<string[]> {
     return (await readdir(directory)).sort();
   } catch (error) {
     if (isSystemError(error, 'ENOENT')) return [];
-    throw refused(`${directory} cannot be read: ${describeSystemError(error)}`);
+    throw directoryRefused(`${directory} cannot be read: ${describeSystemError(error)}`);
   }
 }
 
@@ -131,7 +128,7 @@ function matchingConfig(
 ): DevClusterConfig {
   const [foundText, requestedText] = [describeConfig(found), describeConfig({ ...requested, engine })];
   if (foundText === requestedText) return found;
-  throw refused(
+  throw directoryRefused(
     `${directory} belongs to a cluster with ${foundText}; the flags describe ${requestedText}. Run the existing cluster ` +
       `(synod dev --data-dir ${directory} --replicas ${found.replicas} --port ${found.port}), ` +
       'or choose another directory with --data-dir',
@@ -140,7 +137,7 @@ function matchingConfig(
 
 const describeConfig = ({ engine, replicas, port }: Omit<DevClusterConfig, 'clusterId'>): string => {
   const ports = replicas === 1 ? `port ${port}` : `ports ${port} to ${port + replicas - 1}`;
-  return `${replicas} ${replicas === 1 ? 'replica' : 'replicas'} on ${ports} with the engine ${engine}`;
+  return `${counted(replicas, 'replica')} on ${ports} with the ${engine} engine`;
 };
 
 async function readConfig(directory: string): Promise<DevClusterConfig> {
@@ -149,18 +146,31 @@ async function readConfig(directory: string): Promise<DevClusterConfig> {
     const { formatVersion: _, ...config } = configSchema.parse(JSON.parse(await readFile(path, 'utf8')));
     return config;
   } catch {
-    throw refused(
+    throw directoryRefused(
       `${path} is not in the format of this version of synod dev (format ${formatVersion}); use the version that wrote ` +
         'it, or choose another directory with --data-dir',
     );
   }
 }
 
+/** Abbreviates the listing of a directory for a message. */
+export const firstNames = (names: readonly string[]): string =>
+  `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', …' : ''}`;
+
 const foreignDirectory = (directory: string, names: readonly string[]): CommandFailure =>
-  refused(
+  directoryRefused(
     `${directory} is not a data directory of synod dev: it has no ${configFile}, but contains ` +
-      `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', …' : ''}; choose an empty or new directory with --data-dir`,
+      `${firstNames(names)}; choose an empty or new directory with --data-dir`,
   );
 
-const refused = (message: string): CommandFailure =>
-  new CommandFailure({ kind: 'directory-refused', message });
+/** The cluster chooses the ids of spares, so their directories are numbered from 1. */
+export const spareDirectory = (directory: string, index: number): string =>
+  join(directory, `spare-${index + 1}`);
+
+/** The indexes of the spares that earlier runs have left. They always start, because they may be voters by now. */
+export async function existingSpares(directory: string | undefined): Promise<number[]> {
+  const names = directory === undefined ? [] : await listDirectory(directory);
+  return names
+    .flatMap((name) => /^spare-([1-9]\d?)$/.exec(name)?.[1] ?? [])
+    .map((number) => Number(number) - 1);
+}

@@ -1,5 +1,5 @@
 import { majorityOf } from '../../server/members.js';
-import { formatDuration } from '../format.js';
+import { counted, formatDuration } from '../format.js';
 import { earlyExitLimit, earlyExitMs, type NextAction, type ProcessExit } from './supervisor.js';
 
 export interface ClusterSummary {
@@ -45,12 +45,12 @@ function remainingText({ replicas, runningCount, majority }: ClusterSummary): st
 function actionText(action: NextAction, { runningCount, majority }: ClusterSummary): string {
   switch (action.kind) {
     case 'restart':
-      return `restart in ${formatDuration(action.delayMs)}${majority === undefined ? ' with empty state' : ''}`;
+      return `restarting in ${formatDuration(action.delayMs)}${majority === undefined ? ' with empty state' : ''}`;
     case 'wait':
-      return 'stays down until it is started on the page';
+      return 'stays down until you start it from the page';
     case 'state-lost':
       return (
-        'not restarted, because its votes were in memory: without them it must not return under the same id' +
+        'not restarted, because its votes were in memory: without them it must not rejoin with the same id' +
         (runningCount < (majority ?? 1) ? '; stop with Ctrl-C and start a new cluster' : '')
       );
     case 'permanent-failure':
@@ -67,11 +67,10 @@ function actionText(action: NextAction, { runningCount, majority }: ClusterSumma
 export function faultToleranceText(replicaCount: number): string {
   const majority = majorityOf(replicaCount);
   const failures = replicaCount - majority;
-  const replicas = (count: number) => (count === 1 ? '1 replica' : `${count} replicas`);
-  const tolerance = failures === 0 ? 'no failure' : failures === 1 ? '1 failure' : `${failures} failures`;
+  const tolerance = failures === 0 ? 'no failure' : counted(failures, 'failure');
   // An even size adds a replica without adding tolerance.
-  const hint = replicaCount % 2 === 0 ? `, the same as ${replicas(replicaCount - 1)}` : '';
-  return `${replicas(replicaCount)}: tolerates ${tolerance} (majority ${majority})${hint}`;
+  const hint = replicaCount % 2 === 0 ? `, the same as ${counted(replicaCount - 1, 'replica')}` : '';
+  return `${counted(replicaCount, 'replica')}: tolerates ${tolerance} (majority ${majority})${hint}`;
 }
 
 /**

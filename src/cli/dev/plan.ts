@@ -1,16 +1,21 @@
+import { join } from 'node:path';
 import type { EngineName } from '../../replica/engine.js';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { peerAddressOf } from '../../server/addresses.js';
 import { majorityOf } from '../../server/members.js';
-import { CommandFailure } from '../errors.js';
-import { defaultPort, defaultReplicaCount, loopbackAddresses, viewServiceAddress } from '../flags.js';
-import type { LogLevel } from '../logger.js';
+import type { ServerTls } from '../../server/tls.js';
 import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
-import { replicaDirectory } from './directory.js';
-import { defaultDirectory } from './definition.js';
+import { wrongUsage } from '../errors.js';
+import {
+  defaultDirectory,
+  defaultPort,
+  defaultReplicaCount,
+  loopbackAddresses,
+  viewServiceAddress,
+} from '../flags.js';
+import type { LogLevel } from '../logger.js';
+import { replicaDirectory, spareDirectory } from './directory.js';
 import { faultToleranceText, nextSteps } from './messages.js';
-import { spareDirectory } from './spares.js';
-import type { DevTls } from './tls.js';
 
 /** Processes and messages of a cluster that `dev` runs. */
 export interface DevPlan {
@@ -99,7 +104,7 @@ function failureToTry({ addresses: { length }, spares = [], dataDirectory }: Vot
     return 'then kill a replica with kill -9 PID, and read the key again';
   const deletion =
     dataDirectory === undefined ? '' : `delete ${replicaDirectory(dataDirectory, length)} and `;
-  return `then ${deletion}kill replica ${length}: a spare takes its place`;
+  return `then ${deletion}kill replica ${length}: a spare replaces it`;
 }
 
 /**
@@ -164,11 +169,9 @@ export function primaryBackupPlan({
   tls,
 }: PrimaryBackupPlanOptions): DevPlan {
   if (port === 1) {
-    throw new CommandFailure({
-      kind: 'usage',
-      message:
-        'there is no port for the view service, which uses the port below the first replica; use --port 2 or higher',
-    });
+    throw wrongUsage(
+      'there is no port for the view service, which uses the port below the first replica; use --port 2 or higher',
+    );
   }
   const viewService = viewServiceAddress(port);
   const common = ['--ping-interval', `${pingInterval}ms`, '--log-level', logLevel];
@@ -224,3 +227,46 @@ function isViewReady(running: readonly EndpointStatus[], replicaCount: number): 
 }
 
 const viewNumberOf = ({ view }: ReachableStatus): number => view?.viewNumber ?? 0;
+
+/** A local cluster with TLS. */
+export interface DevTls {
+  /** Flags of `viewd`. */
+  readonly viewServiceFlags: readonly string[];
+  /** Flags of `serve`. */
+  readonly serveFlags: readonly string[];
+  readonly page: ServerTls;
+  /** Those of a client. */
+  readonly credentials: ClientCredentials;
+  /** The shell command that makes them the defaults of client commands. */
+  readonly clientSetup: string;
+}
+
+/** Issues new certificates for loopback, so that they never expire while a cluster is in use. @throws CommandFailure */
+export async function issueDevCertificates(directory: string): Promise<DevTls> {
+  // Imported on demand, because few clusters need it.
+  const { issueInto } = await import('../certs/command.js');
+  await issueInto(directory, { names: ['peer', 'server', 'client'], days: 365 });
+  const file = (name: string) => join(directory, name);
+  const ca = file('ca.crt');
+  const tls = { ca, cert: file('client.crt'), key: file('client.key') };
+  const forClients = ['--tls-cert', file('server.crt'), '--tls-key', file('server.key'), '--tls-ca', ca];
+  const forPeers = [
+    '--peer-tls-cert',
+    file('peer.crt'),
+    '--peer-tls-key',
+    file('peer.key'),
+    '--peer-tls-ca',
+    ca,
+  ];
+  return {
+    viewServiceFlags: forClients,
+    serveFlags: [...forClients, ...forPeers],
+    page: { cert: file('server.crt'), key: file('server.key'), ca },
+    credentials: { tls },
+    clientSetup: `export SYNOD_CA=${quoted(tls.ca)} SYNOD_CERT=${quoted(tls.cert)} SYNOD_KEY=${quoted(tls.key)}`,
+  };
+}
+
+/** For a shell. */
+const quoted = (path: string): string =>
+  /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;

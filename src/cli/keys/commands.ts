@@ -4,9 +4,85 @@ import type { Change, Entry, Keys, Step, Transaction } from '../../client/store.
 import { receiveLimitBytes } from '../../rpc/channel.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { printable } from '../../runtime/printable.js';
-import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { call, type ClientFlags } from '../client.js';
-import { printJson, type Terminal } from '../terminal.js';
+import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { printJson, printResult, whenAborted, type Terminal } from '../terminal.js';
+
+export interface GetFlags extends ClientFlags {
+  readonly raw?: boolean;
+}
+
+export interface PutFlags extends ClientFlags {
+  readonly lease?: string;
+}
+
+/** @throws CommandFailure */
+export async function getCommand(key: string, flags: GetFlags, terminal: Terminal): Promise<ExitCode> {
+  const value = await call('get', flags, terminal, (clerk, limits) => clerk.find(key, limits));
+  if (value === undefined) {
+    if (flags.json) printJson(terminal, { found: false });
+    else terminal.note('key not found');
+    return exitCodes.keyMissing;
+  }
+  return printResult(terminal, flags, { found: true, value }, flags.raw ? value : `${value}\n`);
+}
+
+/** Returns the action of `put` or `append`, which throws CommandFailure. */
+export const writeCommand =
+  (command: 'put' | 'append') =>
+  async (key: string, value: string, flags: PutFlags, terminal: Terminal): Promise<ExitCode> => {
+    const text = await readValue(value, terminal);
+    const { lease: leaseId } = flags;
+    await call(command, flags, terminal, async (clerk, limits) => {
+      if (leaseId === undefined) await clerk[command](key, text, limits);
+      else await clerk.transaction({ then: [{ put: key, value: text, leaseId }] }, limits);
+    });
+    return printResult(terminal, flags, {});
+  };
+
+/** @throws CommandFailure */
+export async function putHashCommand(
+  key: string,
+  value: string,
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const text = await readValue(value, terminal);
+  const previousValue = await call('puthash', flags, terminal, (clerk, limits) =>
+    clerk.putHash(key, text, limits),
+  );
+  return printResult(terminal, flags, { previousValue }, `${previousValue}\n`);
+}
+
+/** Returns the argument, or standard input for `-`. @throws CommandFailure */
+async function readValue(argument: string, terminal: Terminal): Promise<string> {
+  if (argument !== '-') return argument;
+  const interrupted = whenAborted(terminal.interrupted).then(() => {
+    throw new CommandFailure({
+      kind: 'interrupted',
+      message: 'interrupted; nothing was written',
+      outcome: 'not-executed',
+    });
+  });
+  const bytes = await Promise.race([readInput(terminal), interrupted]);
+  try {
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    throw invalidInput('the value on standard input is not valid UTF-8');
+  }
+}
+
+/** Reads up to the size of a gRPC message. The store checks the limit of a value, and reports it. */
+async function readInput(terminal: Terminal): Promise<Uint8Array> {
+  try {
+    return await terminal.readInput(receiveLimitBytes);
+  } catch (error) {
+    throw error instanceof RangeError ? invalidInput(error.message) : error;
+  }
+}
+
+const invalidInput = (message: string): CommandFailure =>
+  new CommandFailure({ kind: 'invalid', message, outcome: 'not-executed' });
 
 export interface KeysFlags extends ClientFlags {
   readonly prefix?: boolean;
@@ -38,9 +114,7 @@ export async function deleteCommand(key: string, flags: KeysFlags, terminal: Ter
   const deleted = await call('del', flags, terminal, (clerk, limits) =>
     clerk.delete(keysOf(key, flags), limits),
   );
-  if (flags.json) printJson(terminal, { deleted });
-  else terminal.out(`${deleted}\n`);
-  return exitCodes.done;
+  return printResult(terminal, flags, { deleted }, `${deleted}\n`);
 }
 
 /** @throws CommandFailure */
@@ -106,15 +180,12 @@ const TransactionInput = z.strictObject({
   else: z.array(StepInput).default([]),
 });
 
-const invalidInput = (message: string): CommandFailure =>
-  new CommandFailure({ kind: 'invalid', message, outcome: 'not-executed' });
-
 function parseJson<Value>(schema: z.ZodType<Value>, text: string, what: string): Value {
   try {
     return schema.parse(JSON.parse(text));
   } catch (error) {
     const problem = error instanceof z.ZodError ? z.prettifyError(error) : errorMessage(error);
-    throw invalidInput(`${what} cannot be used: ${problem.replaceAll(/\s*\n\s*/g, ' ')}`);
+    throw invalidInput(`${what} is invalid: ${problem.replaceAll(/\s*\n\s*/g, ' ')}`);
   }
 }
 
@@ -198,7 +269,5 @@ export async function importCommand(path: string, flags: ClientFlags, terminal: 
     await flush();
     return count;
   });
-  if (flags.json) printJson(terminal, { imported });
-  else terminal.out(`${imported}\n`);
-  return exitCodes.done;
+  return printResult(terminal, flags, { imported }, `${imported}\n`);
 }

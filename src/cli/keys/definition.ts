@@ -1,48 +1,201 @@
-import { Option } from 'commander';
-import { clientOptions, parseWholeNumber, withUsageError } from '../flags.js';
+import { Argument, Option } from 'commander';
+import { clientOptions, integer, valueOption, withUsageError } from '../flags.js';
+import type { CommandDefinition, CommandGroup } from '../parser.js';
 
-const prefixOption = (effect: string) => new Option('--prefix', effect);
+const commands = () => import('./commands.js');
+const leases = () => import('./lease.js');
 
-export const deleteOptions = (): Option[] => [
-  ...clientOptions(),
-  prefixOption('delete all keys that begin with the argument'),
-];
-
-export const listOptions = (): Option[] => [
-  ...clientOptions(),
-  new Option('--values', 'print the values too, after a tab'),
-];
-
-export const watchOptions = (): Option[] => [
-  ...clientOptions(),
-  prefixOption('watch all keys that begin with the argument'),
-  new Option('--from-revision <revision>', 'begin with earlier changes').argParser(
-    withUsageError((text) => parseWholeNumber(text, 1, Number.MAX_SAFE_INTEGER)),
-  ),
-];
-
-/** The largest of etcd. */
+/** The largest that etcd accepts. */
 const ttlLimitSeconds = 9_000_000_000;
 
-export const parseTtl = withUsageError((text) => parseWholeNumber(text, 1, ttlLimitSeconds));
-
-/** Parses the hexadecimal id of a lease, as `etcdctl` prints it, to a decimal one. */
-export const parseLease = withUsageError((text) => {
+/** Parses the hexadecimal id of a lease, as `etcdctl` prints it, to a decimal one. @throws RangeError */
+function parseLease(text: string): string {
   if (/^[\da-f]{1,16}$/i.test(text)) return String(BigInt.asIntN(64, BigInt(`0x${text}`)));
-  throw new RangeError('Expected the id of a lease, up to 16 hexadecimal digits');
+  throw new RangeError('Expected a lease id of up to 16 hexadecimal digits');
+}
+
+const key = new Argument('<key>');
+const value = new Argument('<value>', 'the value, or - to read it from standard input');
+const prefix = new Argument('[prefix]', 'key prefix').default('', 'all keys');
+const leaseId = new Argument('<id>').argParser(withUsageError(parseLease));
+
+export const keyDefinitions = (): CommandDefinition[] => [
+  {
+    name: 'put',
+    description: 'set the value of a key',
+    arguments: [key, value],
+    options: [
+      ...clientOptions(),
+      valueOption('--lease <id>', 'delete the key when this lease expires or is revoked', parseLease),
+    ],
+    example: 'synod put greeting hello',
+    load: async () => (await commands()).writeCommand('put'),
+  },
+  {
+    name: 'append',
+    description: 'append to the value of a key',
+    arguments: [key, value],
+    options: clientOptions(),
+    example: "synod append greeting ', world'",
+    load: async () => (await commands()).writeCommand('append'),
+  },
+  {
+    name: 'puthash',
+    description:
+      'set a key to the 32-bit FNV-1a hash of its previous and new values; print the previous value',
+    arguments: [key, value],
+    options: clientOptions(),
+    example: 'synod puthash chain link',
+    load: async () => (await commands()).putHashCommand,
+  },
+  {
+    name: 'get',
+    description: 'print the value of a key',
+    arguments: [key],
+    options: [...clientOptions(), new Option('--raw', 'omit the newline after the value')],
+    example: 'synod get greeting',
+    load: async () => (await commands()).getCommand,
+  },
+];
+
+export const rangeDefinitions = (): CommandDefinition[] => [
+  {
+    name: 'del',
+    description: 'delete a key; print the number of deleted keys',
+    arguments: [key],
+    options: [...clientOptions(), new Option('--prefix', 'delete all keys with this prefix')],
+    example: 'synod del session/ --prefix',
+    load: async () => (await commands()).deleteCommand,
+  },
+  {
+    name: 'list',
+    description: 'list the keys with a prefix',
+    arguments: [prefix],
+    options: [...clientOptions(), new Option('--values', 'also print the values, separated by a tab')],
+    example: 'synod list user/ --values',
+    load: async () => (await commands()).listCommand,
+  },
+  {
+    name: 'watch',
+    description: 'print changes to a key until interrupted',
+    arguments: [key],
+    options: [
+      ...clientOptions(),
+      new Option('--prefix', 'watch all keys with this prefix'),
+      valueOption('--from-revision <revision>', 'revision to start watching from', integer(1)),
+    ],
+    example: 'synod watch config/ --prefix',
+    load: async () => (await commands()).watchCommand,
+  },
+  {
+    name: 'txn',
+    description: 'run a transaction from a JSON file; print its results',
+    arguments: [new Argument('<file>', 'the file, or - for standard input')],
+    options: clientOptions(),
+    notes: `
+Input:
+  {"if": [{"key": "a", "exists": false}], "then": [{"put": "a", "value": "1"}], "else": [{"get": "a"}]}`,
+    example: 'synod txn transaction.json',
+    load: async () => (await commands()).transactionCommand,
+  },
+  {
+    name: 'export',
+    description: 'print the keys with a prefix and their values, one JSON object per line',
+    arguments: [prefix],
+    options: clientOptions(),
+    example: 'synod export user/',
+    load: async () => (await commands()).exportCommand,
+  },
+  {
+    name: 'import',
+    description: 'load a file written by export; print the number of entries',
+    arguments: [new Argument('<file>')],
+    options: clientOptions(),
+    example: 'synod import entries.jsonl',
+    load: async () => (await commands()).importCommand,
+  },
+];
+
+export function lockDefinitions(): CommandDefinition[] {
+  const [name, program] = [new Argument('<name>'), new Argument('<program...>')];
+  const options = [
+    ...clientOptions(),
+    valueOption(
+      '--ttl <seconds>',
+      'seconds until the lock is released if this process dies',
+      integer(1, 86_400),
+    ).default(10),
+  ];
+  const notes = `
+The command forwards SIGTERM and SIGINT to the program, and exits with the program's exit code. The program's environment
+contains SYNOD_FENCE, a fencing token that increases with each holder. If the lock is lost, the program receives SIGTERM
+and the command exits with code 2.`;
+  return [
+    {
+      name: 'lock',
+      description: 'acquire a lock and run a program while holding it',
+      arguments: [name, program],
+      options,
+      notes,
+      example: 'synod lock backup -- make backup',
+      load: async () => (await import('./lock.js')).lockCommand,
+    },
+    {
+      name: 'elect',
+      description: 'campaign in an election with a value, and run a program as the leader',
+      arguments: [name, new Argument('<value>'), program],
+      options,
+      notes,
+      example: 'synod elect scheduler host-7 -- ./scheduler',
+      load: async () => (await import('./lock.js')).electCommand,
+    },
+  ];
+}
+
+export const leaseDefinition = (): CommandGroup => ({
+  name: 'lease',
+  description: 'manage leases, which delete their keys when they expire',
+  commands: [
+    {
+      name: 'grant',
+      description: 'create a lease; print its id',
+      arguments: [
+        new Argument('<seconds>', 'time to live').argParser(withUsageError(integer(1, ttlLimitSeconds))),
+      ],
+      options: clientOptions(),
+      example: 'synod lease grant 60',
+      load: async () => (await leases()).grantCommand,
+    },
+    {
+      name: 'keep-alive',
+      description: 'renew a lease until interrupted',
+      arguments: [leaseId],
+      options: [...clientOptions(), new Option('--once', 'renew the lease once and exit')],
+      example: 'synod lease keep-alive 694d81417acd4754',
+      load: async () => (await leases()).keepAliveCommand,
+    },
+    {
+      name: 'revoke',
+      description: 'revoke a lease and delete its keys',
+      arguments: [leaseId],
+      options: clientOptions(),
+      example: 'synod lease revoke 694d81417acd4754',
+      load: async () => (await leases()).revokeCommand,
+    },
+    {
+      name: 'show',
+      description: 'print the remaining time to live and the keys of a lease',
+      arguments: [leaseId],
+      options: clientOptions(),
+      example: 'synod lease show 694d81417acd4754',
+      load: async () => (await leases()).showCommand,
+    },
+    {
+      name: 'list',
+      description: 'list the ids of all leases',
+      options: clientOptions(),
+      example: 'synod lease list',
+      load: async () => (await leases()).listLeasesCommand,
+    },
+  ],
 });
-
-export const leaseOption = (): Option =>
-  new Option('--lease <id>', 'delete the key when this lease ends').argParser(parseLease);
-
-export const keepAliveOptions = (): Option[] => [
-  ...clientOptions(),
-  new Option('--once', 'renew the lease once, and exit'),
-];
-
-export const lockOptions = (): Option[] => [
-  ...clientOptions(),
-  new Option('--ttl <seconds>', 'time after which others go on if this machine stops')
-    .default(10)
-    .argParser(withUsageError((text) => parseWholeNumber(text, 1, 86_400))),
-];

@@ -1,9 +1,10 @@
 import { renewedMs } from '../../client/lease.js';
 import { realClock } from '../../nodejs/clock.js';
 import { printable } from '../../runtime/printable.js';
-import { exitCodes, type ExitCode } from '../errors.js';
 import { call, type ClientFlags } from '../client.js';
-import { printJson, type Terminal } from '../terminal.js';
+import type { ExitCode } from '../errors.js';
+import { joinLines } from '../layout.js';
+import { printResult, type Terminal } from '../terminal.js';
 
 export interface KeepAliveFlags extends ClientFlags {
   readonly once?: boolean;
@@ -21,9 +22,7 @@ export async function grantCommand(
   const id = hexadecimal(
     await call('lease grant', flags, terminal, ({ leases }, limits) => leases.grant(ttlSeconds, limits)),
   );
-  if (flags.json) printJson(terminal, { id });
-  else terminal.out(`${id}\n`);
-  return exitCodes.done;
+  return printResult(terminal, flags, { id }, `${id}\n`);
 }
 
 /** Renews a lease until it is interrupted. @throws CommandFailure */
@@ -46,27 +45,21 @@ export async function keepAliveCommand(
       if (flags.once || !signal.aborted) throw error;
     }
   });
-  if (flags.json) printJson(terminal, {});
-  return exitCodes.done;
+  return printResult(terminal, flags, {});
 }
 
 /** @throws CommandFailure */
 export async function revokeCommand(id: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   await call('lease revoke', flags, terminal, ({ leases }, limits) => leases.revoke(id, limits));
-  if (flags.json) printJson(terminal, {});
-  return exitCodes.done;
+  return printResult(terminal, flags, {});
 }
 
 /** @throws CommandFailure */
 export async function showCommand(id: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   const status = await call('lease show', flags, terminal, ({ leases }, limits) => leases.find(id, limits));
   const { ttlSeconds, remainingSeconds, keys } = status;
-  if (flags.json) printJson(terminal, { id: hexadecimal(id), ttlSeconds, remainingSeconds, keys });
-  else {
-    terminal.out(`${remainingSeconds} of ${ttlSeconds} seconds left\n`);
-    for (const key of keys) terminal.out(`${printable(key)}\n`);
-  }
-  return exitCodes.done;
+  const text = joinLines([`${remainingSeconds} of ${ttlSeconds} seconds left`, ...keys.map(printable)]);
+  return printResult(terminal, flags, { id: hexadecimal(id), ttlSeconds, remainingSeconds, keys }, text);
 }
 
 /** @throws CommandFailure */
@@ -75,7 +68,5 @@ export async function listLeasesCommand(flags: ClientFlags, terminal: Terminal):
     leases.list(undefined, limits),
   );
   const shown = ids.map(hexadecimal);
-  if (flags.json) printJson(terminal, { leases: shown });
-  else for (const id of shown) terminal.out(`${id}\n`);
-  return exitCodes.done;
+  return printResult(terminal, flags, { leases: shown }, joinLines(shown));
 }

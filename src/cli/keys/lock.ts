@@ -3,8 +3,8 @@ import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import type { Lock } from '../../client/lock.js';
 import { errorMessage } from '../../runtime/errors.js';
-import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { call, type ClientFlags } from '../client.js';
+import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import type { Terminal } from '../terminal.js';
 
 export interface LockFlags extends ClientFlags {
@@ -32,14 +32,21 @@ async function runWith(lock: Lock, [program = '', ...commandLine]: readonly stri
       );
     });
   } catch (error) {
-    throw new CommandFailure({ kind: 'usage', message: `cannot run ${program}: ${errorMessage(error)}` });
+    throw wrongUsage(`cannot run ${program}: ${errorMessage(error)}`);
   } finally {
     process.off('SIGTERM', pass).off('SIGINT', pass);
   }
 }
 
-/** Waits for a lock, and runs a program with it. Returns the exit code of the program. @throws CommandFailure */
 export const lockCommand = (
+  name: string,
+  commandLine: readonly string[],
+  flags: LockFlags,
+  terminal: Terminal,
+): Promise<ExitCode> => electCommand(name, '', commandLine, flags, terminal);
+
+/** Waits for a lock, and runs a program with it. Returns the exit code of the program. @throws CommandFailure */
+export const electCommand = (
   name: string,
   value: string,
   commandLine: readonly string[],

@@ -3,13 +3,14 @@ import { parseAddress } from '../../rpc/address.js';
 import { CallError, type CallReason } from '../../rpc/call-error.js';
 import { unaryCall } from '../../rpc/channel.js';
 import { openClientChannel } from '../../rpc/client-channel.js';
+import { describeCallError } from '../../rpc/describe-error.js';
+import { majorityOf } from '../../status/quorum.js';
+import type { ClientFlags } from '../client.js';
 import { clientCredentials } from '../credentials.js';
 import { CommandFailure } from '../errors.js';
-import { describeCallError } from '../../rpc/describe-error.js';
-import type { ClientFlags } from '../client.js';
 import { fetchAll, noReplicaReachable } from '../status/command.js';
 import type { Terminal } from '../terminal.js';
-import { majorityOf, membersIn, type MembersReport } from './members.js';
+import { membersIn, votersInContact, type MembersReport } from './members.js';
 
 /** Asks all endpoints for the members. @throws CommandFailure if none answers, or if the view service names the servers */
 export async function fetchMembers(flags: ClientFlags, terminal: Terminal): Promise<MembersReport> {
@@ -26,7 +27,7 @@ const namedByViewService = (): CommandFailure =>
   new CommandFailure({
     kind: 'refused',
     message:
-      'with the engine primary-backup, the view service takes servers in and out by itself: start a server with --view-service',
+      'with the primary-backup engine, the view service manages the members automatically; start a server with --view-service',
   });
 
 /** Errors after which another replica, or the same one later, may accept the change. */
@@ -65,14 +66,14 @@ export const refusedByCluster = ({ message, reason }: CallError): CommandFailure
   new CommandFailure({ kind: 'refused', message: describeCallError(message), reason });
 
 export function noMajority(report: MembersReport): CommandFailure {
-  const inContact = report.members.filter((member) => member.part === 'voter' && member.inContact).length;
+  const inContact = votersInContact(report);
   const { length } = report.ids;
   return new CommandFailure({
     kind: 'timed-out',
     message:
-      inContact >= majorityOf(report)
-        ? 'no replica could change the members in time; try again'
-        : `${inContact} of ${length} voters are in contact, and a change needs ${majorityOf(report)}. If the others are lost for good, ` +
-          'see `synod member salvage --help`',
+      inContact >= majorityOf(length)
+        ? 'the membership change timed out; try again'
+        : `${inContact} of ${length} voters are reachable, and a change requires ${majorityOf(length)}. If the others are ` +
+          'permanently lost, see `synod member salvage --help`',
   });
 }

@@ -4,11 +4,16 @@ import {
 } from '../../../gen/synod/members/v1/members.js';
 import { realClock } from '../../nodejs/clock.js';
 import { CallError } from '../../rpc/call-error.js';
+import type { ClientFlags } from '../client.js';
 import { CommandFailure } from '../errors.js';
 import type { Terminal } from '../terminal.js';
-import type { ChangeFlags } from './definition.js';
-import type { MembersReport } from './members.js';
 import { callAnyReplica, fetchMembers, noMajority, refusedByCluster } from './calls.js';
+import type { MembersReport } from './members.js';
+
+export interface ChangeFlags extends ClientFlags {
+  /** Whether to wait for a learner that has not caught up yet. */
+  readonly wait: boolean;
+}
 
 /** What the voters are to be after a change. */
 export interface Goal {

@@ -1,25 +1,40 @@
-import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { MembersServiceService as definition } from '../../../gen/synod/members/v1/members.js';
+import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
-import { printJson, type Terminal } from '../terminal.js';
-import { changeMembers, type ChangeStep, type Goal } from './change.js';
-import { fetchMembers } from './calls.js';
-import type { ChangeFlags, ReplaceFlags } from './definition.js';
-import { membersText } from './list.js';
-import { namesOf, toleranceText, type MemberReport, type MembersReport } from './members.js';
+import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { printJson, printResult, type Terminal } from '../terminal.js';
+import { callAnyReplica, fetchMembers, noMajority, refusedByCluster } from './calls.js';
+import { changeMembers, type ChangeStep, type Goal, type ChangeFlags } from './change.js';
+import {
+  membersText,
+  namesOf,
+  policyText,
+  toleranceText,
+  type MemberReport,
+  type MembersReport,
+} from './members.js';
+
+export interface ReplaceFlags extends ChangeFlags {
+  /** The learner that takes the place. */
+  readonly with?: number;
+}
+
+export interface PolicyFlags extends ClientFlags {
+  /** Milliseconds; 0 for never. */
+  readonly replaceAfter?: number;
+}
 
 /** @throws CommandFailure */
 export async function listCommand(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   const members = await fetchMembers(flags, terminal);
-  if (flags.json) printJson(terminal, members);
-  else terminal.out(membersText(members));
-  return exitCodes.done;
+  return printResult(terminal, flags, members, membersText(members));
 }
 
 /** Makes a learner a voter. @throws CommandFailure */
 export async function addCommand(id: number, flags: ChangeFlags, terminal: Terminal): Promise<ExitCode> {
   const members = await fetchMembers(flags, terminal);
   const member = memberOf(members, id);
-  if (member === undefined) throw refused(`replica ${id} was removed, and ids are never used again`);
+  if (member === undefined) throw refused(`replica ${id} was removed, and ids are never reused`);
   return await follow({ add: [id], remove: [] }, members, flags, terminal);
 }
 
@@ -39,7 +54,7 @@ export async function replaceCommand(id: number, flags: ReplaceFlags, terminal: 
   const members = await fetchMembers(flags, terminal);
   const member = memberOf(members, id);
   if (member?.part === 'learner')
-    throw refused(`replica ${id} is a learner, which has no place to take; remove it instead`);
+    throw refused(`replica ${id} is a learner, and only voters can be replaced; remove it instead`);
   // The change is under way, or has ended, if the replica is no voter any more.
   const isVoter = member?.part === 'voter';
   const successor = flags.with ?? (isVoter ? onlyLearner(members).id : undefined);
@@ -65,10 +80,10 @@ function onlyLearner({ members }: MembersReport): MemberReport {
   const [first, second] = candidates;
   if (first === undefined)
     throw refused(
-      'there is no learner to take the place; start one with `synod serve --join`, see `synod member list`',
+      'there is no learner to promote; start one with `synod serve --join` (see `synod member list`)',
     );
   if (second !== undefined)
-    throw refused(`${namesOf(candidates.map(({ id }) => id))} could take the place; choose one with --with`);
+    throw refused(`${namesOf(candidates.map(({ id }) => id))} are learners; choose one with --with`);
   return first;
 }
 
@@ -97,8 +112,8 @@ async function follow(
     if (!terminal.interrupted.aborted) throw error;
     terminal.note(
       printed === 'agreed'
-        ? 'the change goes on; the same command shows how far it is'
-        : 'the members have not changed; the same command tries again',
+        ? 'the change is still in progress; run the same command to follow it'
+        : 'the members have not changed; run the same command to retry',
     );
     return exitCodes.done;
   }
@@ -122,16 +137,28 @@ function stepText({ add, remove }: Goal, { kind, members }: ChangeStep): string 
   switch (kind) {
     case 'catching-up':
       return add.length === 0
-        ? 'waits until the voters have caught up'
-        : `waits until ${namesOf(add)} has caught up`;
+        ? 'waiting for the voters to catch up'
+        : `waiting for ${namesOf(add)} to catch up`;
     case 'agreed':
-      return `${namesOf(members.ids)} decide from slot ${members.firstSlot} on; the former voters are needed until they have handed over`;
+      return `${namesOf(members.ids)} will vote starting at slot ${members.firstSlot}; the previous voters are needed until the handover completes`;
     case 'settled': {
-      const added = add.map((id) => `replica ${id} is a voter. `);
+      const added = add.map((id) => `replica ${id} is now a voter. `);
       const removed = remove.map(
-        (id) => `replica ${id} is out: its machine and its data directory are needed no more. `,
+        (id) => `replica ${id} has been removed: its machine and data directory are no longer needed. `,
       );
       return [...added, ...removed, toleranceText(members)].join('');
     }
   }
+}
+
+/** Prints when the cluster replaces a voter by itself, after changing it if asked to. @throws CommandFailure */
+export async function policyCommand(flags: PolicyFlags, terminal: Terminal): Promise<ExitCode> {
+  const members = await fetchMembers(flags, terminal);
+  const replaceAfterMs = flags.replaceAfter ?? members.replaceAfterMs;
+  if (flags.replaceAfter !== undefined) {
+    const answer = await callAnyReplica(definition.setPolicy, { replaceAfterMs }, flags, terminal);
+    if (answer === undefined) throw noMajority(members);
+    if (answer instanceof CallError) throw refusedByCluster(answer);
+  }
+  return printResult(terminal, flags, { replaceAfterMs }, `${policyText(replaceAfterMs)}\n`);
 }

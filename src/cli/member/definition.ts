@@ -1,69 +1,120 @@
-import { Option } from 'commander';
+import { Argument, Option } from 'commander';
 import {
   clientOptions,
+  forceOption,
+  integer,
   jsonOption,
   parseDirectory,
   parseId,
-  parseWholeNumber,
+  valueOption,
   withUsageError,
 } from '../flags.js';
 import { parseDuration } from '../format.js';
-import type { ClientFlags } from '../client.js';
+import type { CommandDefinition, CommandGroup } from '../parser.js';
 
-export interface ChangeFlags extends ClientFlags {
-  /** Whether to wait for a learner that has not caught up yet. */
-  readonly wait: boolean;
-}
+const commands = () => import('./commands.js');
 
-export interface ReplaceFlags extends ChangeFlags {
-  /** The learner that takes the place. */
-  readonly with?: number;
-}
+const id = new Argument('<id>').argParser(withUsageError(parseId));
 
-export const parseMember = withUsageError(parseId);
-
-export const changeOptions = (): Option[] => [
+const changeOptions = (): Option[] => [
   ...clientOptions(),
-  new Option('--no-wait', 'refuse a learner that has not caught up, instead of waiting for it'),
+  new Option('--no-wait', 'fail if the learner has not caught up, instead of waiting'),
 ];
 
-export const replaceOptions = (): Option[] => [
-  ...changeOptions(),
-  new Option('--with <id>', 'the learner that takes the place; needed if there are several').argParser(
-    parseMember,
-  ),
+const changeNotes = `
+Once accepted, a change completes even if this command is interrupted. Run the same command again to follow its progress.`;
+
+const changeDefinitions = (): CommandDefinition[] => [
+  {
+    name: 'add',
+    description: 'promote a learner to a voter once it has caught up; `synod serve --join` starts a learner',
+    arguments: [id],
+    options: changeOptions(),
+    notes: changeNotes,
+    example: 'synod member add 4',
+    load: async () => (await commands()).addCommand,
+  },
+  {
+    name: 'replace',
+    description: 'replace a running or lost voter with a learner',
+    arguments: [id],
+    options: [
+      ...changeOptions(),
+      valueOption('--with <id>', 'learner to promote; required if there are several', parseId),
+    ],
+    notes: changeNotes,
+    example: 'synod member replace 3 --with 4',
+    load: async () => (await commands()).replaceCommand,
+  },
+  {
+    name: 'remove',
+    description: 'remove voters or learners from the cluster in one step',
+    arguments: [new Argument('<id...>').argParser(repeated(parseId))],
+    options: changeOptions(),
+    notes: changeNotes,
+    example: 'synod member remove 4',
+    load: async () => (await commands()).removeCommand,
+  },
 ];
 
-export interface PolicyFlags extends ClientFlags {
-  /** Milliseconds; 0 for never. */
-  readonly replaceAfter?: number;
+/** Returns a parser that collects the values of a repeated flag or argument. */
+function repeated<Value>(
+  parse: (text: string) => Value,
+): (text: string, before: Value[] | undefined) => Value[] {
+  return (text, before = []) => [...before, withUsageError(parse)(text)];
 }
 
-export const policyOptions = (): Option[] => [
-  ...clientOptions(),
-  new Option(
-    '--replace-after <duration>',
-    'silence after which a learner replaces a voter: 2s or more, or off',
-  ).argParser(withUsageError((text) => (text === 'off' ? 0 : Math.round(parseDuration(text))))),
-];
-
-export interface SalvageFlags {
-  readonly dataDir: readonly string[];
-  readonly acceptLoss: number;
-  readonly force?: boolean;
-  readonly json?: boolean;
-}
-
-export const salvageOptions = (): Option[] => [
-  new Option('--data-dir <directory>', 'data directory of a stopped replica; repeat it for all that are left')
-    .makeOptionMandatory()
-    .argParser((text, before: string[] | undefined) => [
-      ...(before ?? []),
-      withUsageError(parseDirectory)(text),
-    ]),
-  new Option('--accept-loss <slots>', 'save although so many slots are known to be lost')
-    .default(0)
-    .argParser(withUsageError((text) => parseWholeNumber(text, 0, Number.MAX_SAFE_INTEGER))),
-  new Option('--force', 'overwrite an existing file'),
-  jsonOption(),
-];
+export const memberDefinition = (): CommandGroup => ({
+  name: 'member',
+  description: 'list, add, replace or remove the replicas of a running cluster',
+  commands: [
+    {
+      name: 'list',
+      description: 'list the members, with advice on replacing a lost one',
+      options: clientOptions(),
+      example: 'synod member list',
+      load: async () => (await commands()).listCommand,
+    },
+    ...changeDefinitions(),
+    {
+      name: 'policy',
+      description: 'show or set when a learner automatically replaces a lost voter',
+      options: [
+        ...clientOptions(),
+        valueOption(
+          '--replace-after <duration>',
+          'replace a voter that is unreachable for this long: at least 2s, or off',
+          (text) => (text === 'off' ? 0 : Math.round(parseDuration(text))),
+        ),
+      ],
+      example: 'synod member policy --replace-after 10m',
+      load: async () => (await commands()).policyCommand,
+    },
+    {
+      name: 'salvage',
+      description: 'recover the remaining data after a majority of the data directories is permanently lost',
+      arguments: [new Argument('<file>')],
+      options: [
+        new Option(
+          '--data-dir <directory>',
+          'data directory of a stopped replica; repeat for each remaining one',
+        )
+          .makeOptionMandatory()
+          .argParser(repeated(parseDirectory)),
+        valueOption(
+          '--accept-loss <slots>',
+          'proceed even if up to this many slots are known to be lost',
+          integer(0),
+        ).default(0),
+        forceOption(),
+        jsonOption(),
+      ],
+      notes: `
+Steps:
+  Stop the remaining replicas and copy their data directories to one machine. This command does not modify them.
+  It reports what is missing and writes a snapshot, from which \`synod snapshot restore\` creates a new cluster.`,
+      example: 'synod member salvage salvaged.synod --data-dir data-1 --data-dir data-2',
+      load: async () => (await import('./salvage.js')).salvageCommand,
+    },
+  ],
+});

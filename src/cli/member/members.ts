@@ -1,5 +1,8 @@
+import { printable } from '../../runtime/printable.js';
+import { majorityOf } from '../../status/quorum.js';
 import type { EndpointStatus, PeerReport, ReachableStatus, VotersReport } from '../../status/report.js';
-import { formatDuration } from '../format.js';
+import { counted, formatDuration } from '../format.js';
+import { alignColumns, joinLines } from '../layout.js';
 
 export interface MemberReport {
   readonly id: number;
@@ -64,29 +67,70 @@ function memberOf(
 export const hasCaughtUp = ({ inContact, behindSlots }: MemberReport): boolean =>
   inContact && (behindSlots ?? Infinity) <= caughtUpSlots;
 
-export const majorityOf = ({ ids }: VotersReport): number => Math.floor(ids.length / 2) + 1;
-
 /** `replica 3`, or `replicas 1, 2 and 3`. */
 export function namesOf(ids: readonly number[]): string {
   const last = ids.at(-1);
   return ids.length < 2 ? `replica ${last}` : `replicas ${ids.slice(0, -1).join(', ')} and ${last}`;
 }
 
-/** `3 voters: 1 failure is survived`. */
+export const votersInContact = ({ members }: MembersReport): number =>
+  members.filter(({ part, inContact }) => part === 'voter' && inContact).length;
+
+/** `3 voters: tolerates 1 failure`. */
 export function toleranceText(report: MembersReport): string {
-  const { ids, members } = report;
-  const majority = majorityOf(report);
-  const count = ids.length;
-  const inContact = members.filter(({ part, inContact }) => part === 'voter' && inContact).length;
-  const voters = count === 1 ? '1 voter' : `${count} voters`;
-  if (inContact < majority) return `${voters}: only ${inContact} in contact, and ${majority} are needed`;
+  const count = report.ids.length;
+  const majority = majorityOf(count);
+  const inContact = votersInContact(report);
+  const voters = counted(count, 'voter');
+  if (inContact < majority) return `${voters}: only ${inContact} reachable, ${majority} required`;
   const spare = inContact - majority;
-  if (spare === 0) return `${voters}: no ${inContact < count ? 'further ' : ''}failure is survived`;
-  const survived = spare === 1 ? '1 failure is survived' : `${spare} failures are survived`;
-  return `${voters}: ${survived}${count % 2 === 0 ? `, as with ${count - 1}` : ''}`;
+  if (spare === 0) return `${voters}: tolerates no ${inContact < count ? 'further ' : ''}failure`;
+  return `${voters}: tolerates ${counted(spare, 'failure')}${count % 2 === 0 ? `, the same as ${count - 1}` : ''}`;
 }
 
 export const policyText = (replaceAfterMs: number): string =>
   replaceAfterMs === 0
     ? 'voters are replaced only by `synod member replace`'
-    : `a learner replaces a voter that is silent for ${formatDuration(replaceAfterMs)}`;
+    : `a learner replaces a voter that is unreachable for ${formatDuration(replaceAfterMs)}`;
+
+/** Formats the members as a table, and what an operator can do about them. */
+export function membersText(report: MembersReport): string {
+  const rows = [
+    ['ID', 'PART', 'ADDRESS', 'STATE', 'BEHIND'],
+    ...report.members.map((member) => [
+      String(member.id),
+      member.part,
+      member.address ?? member.peerAddress,
+      stateOf(member),
+      member.behindSlots === null ? '-' : String(member.behindSlots),
+    ]),
+  ].map((row) => row.map(printable));
+  const policy = report.replaceAfterMs === 0 ? [] : [policyText(report.replaceAfterMs)];
+  const summary = `epoch ${report.epoch}; ${toleranceText(report)}`;
+  return joinLines([...alignColumns(rows), summary, ...policy, ...adviceFor(report)]);
+}
+
+function stateOf(member: MemberReport): string {
+  if (member.lastHeardMsAgo === null) return 'never contacted';
+  if (!member.inContact) return `unreachable for ${formatDuration(member.lastHeardMsAgo)}`;
+  if (member.part !== 'learner') return 'serving';
+  return hasCaughtUp(member) ? 'caught up' : 'catching up';
+}
+
+function adviceFor({ members, settled, ids, firstSlot }: MembersReport): string[] {
+  if (!settled)
+    return [
+      `the voters are changing to ${namesOf(ids)}, starting at slot ${firstSlot}; the previous voters are still needed`,
+    ];
+  const silent = members.find(({ part, inContact }) => part === 'voter' && !inContact);
+  if (silent === undefined) return [];
+  const learner = members.find((member) => member.part === 'learner' && hasCaughtUp(member));
+  const alive = members.find(({ part, inContact }) => part === 'voter' && inContact);
+  if (learner !== undefined)
+    return [`replica ${learner.id} can replace replica ${silent.id}: synod member replace ${silent.id}`];
+  return [
+    `if replica ${silent.id} is permanently lost, start a new replica with an empty directory and replace it:`,
+    `  synod serve --join ${alive?.peerAddress ?? 'ADDRESS'} --listen HOST:PORT --data-dir DIRECTORY`,
+    `  synod member replace ${silent.id}`,
+  ];
+}

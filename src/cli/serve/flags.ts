@@ -7,20 +7,21 @@ import {
   defaultTraceRatio,
 } from '../../server/defaults.js';
 import {
+  dataDirOption,
   defaultPort,
+  durationOption,
   engineOption,
+  fileOption,
+  integer,
   logLevelOption,
-  parseDirectory,
   parseEndpoint,
   parseEndpoints,
-  parseFile,
   parseId,
   parsePeers,
-  parseWholeNumber,
+  valueOption,
   viewServiceAddress,
-  withUsageError,
 } from '../flags.js';
-import { formatDuration, formatSize, parseDuration, parseSize } from '../format.js';
+import { formatSize, parseSize } from '../format.js';
 
 /** Read paths: ask a majority for the read index, or append the read to the log. */
 const readPaths = ['barrier', 'log'] as const;
@@ -37,44 +38,41 @@ function parseClusterId(text: string): string {
   throw new RangeError('Expected 1 to 64 letters, digits, dots, dashes or underscores');
 }
 
-export const electionTimeoutOption = () =>
-  new Option(
-    '--election-timeout <duration>',
-    'omnipaxos: time without heartbeats from the leader before an election',
-  )
-    .default(defaultElectionTimeoutMs, formatDuration(defaultElectionTimeoutMs))
-    .argParser(withUsageError(parseDuration));
+export const electionTimeoutOption = (): Option =>
+  durationOption(
+    '--election-timeout',
+    'omnipaxos: time without a heartbeat from the leader before an election starts',
+    defaultElectionTimeoutMs,
+  );
 
-export const pingIntervalOption = () =>
-  new Option('--ping-interval <duration>', 'primary-backup: interval between pings to the view service')
-    .default(defaultPingIntervalMs, formatDuration(defaultPingIntervalMs))
-    .argParser(withUsageError(parseDuration));
+export const pingIntervalOption = (): Option =>
+  durationOption('--ping-interval', 'interval between pings to the view service', defaultPingIntervalMs);
 
-export const deadPingsOption = () =>
-  new Option('--dead-pings <count>', 'primary-backup: missed pings after which a server is declared dead')
-    .default(defaultDeadPings)
-    .argParser(withUsageError((text) => parseWholeNumber(text, 1, deadPingsLimit)));
+export const deadPingsOption = (): Option =>
+  valueOption(
+    '--dead-pings <count>',
+    'missed pings after which the view service declares a server dead',
+    integer(1, deadPingsLimit),
+  ).default(defaultDeadPings);
 
-export const inMemoryOption = () =>
-  new Option('--in-memory', 'store nothing on disk; a replica can then never restart under its id');
+export const inMemoryOption = (): Option =>
+  new Option('--in-memory', 'store nothing on disk; a replica can then never restart with the same id');
 
-const pemOption = (flag: string, description: string) =>
-  new Option(`${flag} <file>`, description).argParser(withUsageError(parseFile));
+/** Lists options under a heading of their own in the help. */
+const group = (heading: string, options: Option[]): Option[] =>
+  options.map((option) => option.helpGroup(heading));
+
+export const primaryBackupGroup = (...options: Option[]): Option[] =>
+  group('Options for --engine primary-backup:', options);
 
 const serverTlsOptions = (): Option[] => [
-  pemOption('--tls-cert', 'certificate that proves the host names of this server to clients, in PEM'),
-  pemOption('--tls-key', 'private key of --tls-cert'),
-  pemOption('--tls-ca', 'clients must present a certificate of this authority'),
+  fileOption('--tls-cert', 'TLS certificate for client connections, in PEM format'),
+  fileOption('--tls-key', 'private key for --tls-cert'),
+  fileOption('--tls-ca', 'require client certificates signed by this CA'),
 ];
 
-const insecureOption = () =>
-  new Option('--insecure', 'listen without TLS at addresses that other machines can reach');
-
-const configOption = () =>
-  new Option(
-    '--config <file>',
-    'YAML file with values for the other flags; the command line takes precedence',
-  ).argParser(withUsageError(parseFile));
+const insecureOption = (): Option =>
+  new Option('--insecure', 'allow listening without TLS on addresses that other machines can reach');
 
 function parseUrl(text: string): string {
   if (isHttpUrl(text)) return text;
@@ -86,106 +84,108 @@ function parseRatio(text: string): number {
   throw new RangeError('Expected a number from 0 to 1, for example 0.01');
 }
 
-const traceOptions = (): Option[] => [
-  new Option('--trace-endpoint <url>', 'send traces to this receiver of OTLP over HTTP; none if absent')
-    .env('SYNOD_TRACE_ENDPOINT')
-    .argParser(withUsageError(parseUrl)),
-  new Option('--trace-ratio <ratio>', 'share of the calls without a traceparent that are traced')
-    .env('SYNOD_TRACE_RATIO')
-    .default(defaultTraceRatio)
-    .argParser(withUsageError(parseRatio)),
-];
-
-/** How a replica finds its cluster. */
+/** How a replica finds its cluster, and how others find it. */
 const clusterOptions = (): Option[] => [
-  new Option('--id <id>', 'id of this replica; optional with primary-backup').argParser(
-    withUsageError(parseId),
-  ),
-  new Option(
+  valueOption('--id <id>', 'id of this replica; optional with primary-backup', parseId),
+  valueOption(
     '--peers <list>',
-    'addresses for peers of all replicas, including this one: 1=HOST:PORT,2=HOST:PORT,…; not with primary-backup',
-  ).argParser(withUsageError(parsePeers)),
-  new Option(
+    'peer addresses of all replicas, including this one: 1=HOST:PORT,2=HOST:PORT,…',
+    parsePeers,
+  ),
+  valueOption(
     '--join <addresses>',
-    'join a running cluster, in place of --id and --peers: comma-separated addresses of some members',
-  )
-    .conflicts(['id', 'peers', 'clusterId', 'engine'])
-    .argParser(withUsageError(parseEndpoints)),
+    'join a running cluster through these comma-separated member addresses, instead of --id and --peers',
+    parseEndpoints,
+  ).conflicts(['id', 'peers', 'clusterId', 'engine']),
+  valueOption(
+    '--peer-listen <address>',
+    "address to listen on for peers; defaults to this replica's address in --peers, or with --join to the --listen port plus 100",
+    parseListen,
+  ),
+  valueOption(
+    '--listen <address>',
+    "address to listen on for clients; defaults to this replica's port in --peers minus 100",
+    parseListen,
+  ),
+  valueOption(
+    '--advertise <address>',
+    'address to advertise to clients; defaults to --listen',
+    parseEndpoint,
+  ),
+  valueOption(
+    '--cluster-id <id>',
+    'cluster id, the same on all replicas; by default derived from the engine and the peers',
+    parseClusterId,
+  ),
 ];
 
 export const serveOptions = (): Option[] => [
-  configOption(),
+  fileOption('--config', 'YAML file with values for the other flags; the command line takes precedence'),
   ...clusterOptions(),
-  new Option('--view-service <address>', 'primary-backup: address of the view service')
-    .default(viewServiceAddress(defaultPort))
-    .argParser(withUsageError(parseEndpoint)),
-  new Option('--address <address>', 'primary-backup: address advertised to clients, and name of the server')
-    .default(`127.0.0.1:${defaultPort}`)
-    .argParser(withUsageError(parseEndpoint)),
-  new Option(
-    '--peer-listen <address>',
-    'listen address for peers, if it differs from the own address in --peers; with --join 100 ports above --listen if absent',
-  ).argParser(withUsageError(parseListen)),
-  new Option(
-    '--listen <address>',
-    'listen address for clients; 100 ports below the own address in --peers if absent',
-  ).argParser(withUsageError(parseListen)),
-  new Option(
-    '--advertise <address>',
-    'address at which clients reach this replica; --listen if absent',
-  ).argParser(withUsageError(parseEndpoint)),
-  new Option(
-    '--cluster-id <id>',
-    'id of the cluster, the same on all replicas; derived from engine and peers if absent',
-  ).argParser(withUsageError(parseClusterId)),
   engineOption(),
   electionTimeoutOption(),
-  pingIntervalOption(),
-  new Option('--data-dir <directory>', 'data directory of the replica; data-ID if absent')
-    .default(undefined, 'data-ID')
-    .conflicts('inMemory')
-    .argParser(withUsageError(parseDirectory)),
+  dataDirOption('data directory of the replica').default(undefined, 'data-ID').conflicts('inMemory'),
   inMemoryOption(),
   new Option(
     '--rebuild',
-    'start although the data directory is quarantined: keep its votes, fetch its state from peers',
+    'start with a quarantined data directory: keep its votes and fetch the state from peers',
   ).conflicts('inMemory'),
   new Option(
     '--hold-state-version',
-    'keep the cluster at its current state version, so that the previous release can still run it',
+    'keep the cluster at its current state version, so that it can be downgraded to the previous release',
   ),
-  new Option(
+  valueOption(
     '--log-limit-slots <count>',
-    'log slots retained for a disconnected replica, which needs a snapshot beyond this limit',
-  )
-    .default(defaultLogLimitSlots)
-    .argParser(withUsageError((text) => parseWholeNumber(text, 1, 1_000_000_000))),
-  new Option('--log-limit-bytes <size>', 'the same limit in bytes: 1048576, 16MiB')
-    .default(defaultLogLimitBytes, formatSize(defaultLogLimitBytes))
-    .argParser(withUsageError(parseSize)),
+    'maximum log slots to retain for a disconnected replica; beyond this it needs a snapshot',
+    integer(1, 1_000_000_000),
+  ).default(defaultLogLimitSlots),
+  valueOption(
+    '--log-limit-bytes <size>',
+    'maximum log size to retain for a disconnected replica, such as 1048576 or 16MiB',
+    parseSize,
+  ).default(defaultLogLimitBytes, formatSize(defaultLogLimitBytes)),
   new Option(
     '--reads <path>',
-    'path of linearizable reads: ask a majority for the read index, or append the read to the log',
+    'how to serve linearizable reads: ask a majority for the read index, or append the read to the log',
   )
     .default('barrier')
     .choices(readPaths),
-  ...serverTlsOptions(),
-  pemOption('--peer-tls-cert', 'certificate that proves to the other replicas that this is one of them'),
-  pemOption('--peer-tls-key', 'private key of --peer-tls-cert'),
-  pemOption('--peer-tls-ca', 'authority of the certificates of the other replicas'),
-  insecureOption(),
-  new Option(
-    '--access <file>',
-    'users and what they may do; every client may do everything if absent',
-  ).argParser(withUsageError(parseFile)),
-  ...traceOptions(),
+  valueOption('--trace-endpoint <url>', 'export traces to this OTLP/HTTP endpoint', parseUrl).env(
+    'SYNOD_TRACE_ENDPOINT',
+  ),
+  valueOption(
+    '--trace-ratio <ratio>',
+    'fraction of requests without a traceparent header to trace',
+    parseRatio,
+  )
+    .env('SYNOD_TRACE_RATIO')
+    .default(defaultTraceRatio),
   logLevelOption('info'),
+  ...group('Security options:', [
+    ...serverTlsOptions(),
+    fileOption('--peer-tls-cert', 'TLS certificate for peer connections'),
+    fileOption('--peer-tls-key', 'private key for --peer-tls-cert'),
+    fileOption('--peer-tls-ca', 'CA certificate for verifying peers'),
+    insecureOption(),
+    fileOption('--access', 'file of users and their permissions; without it, every client has full access'),
+  ]),
+  ...primaryBackupGroup(
+    valueOption('--view-service <address>', 'address of the view service', parseEndpoint).default(
+      viewServiceAddress(defaultPort),
+    ),
+    valueOption(
+      '--address <address>',
+      'address to advertise to clients, which also identifies this server to the view service',
+      parseEndpoint,
+    ).default(`127.0.0.1:${defaultPort}`),
+    pingIntervalOption(),
+  ),
 ];
 
 export const viewdOptions = (): Option[] => [
-  new Option('--listen <address>', 'listen address')
-    .default(viewServiceAddress(defaultPort))
-    .argParser(withUsageError(parseListen)),
+  valueOption('--listen <address>', 'address to listen on', parseListen).default(
+    viewServiceAddress(defaultPort),
+  ),
   pingIntervalOption(),
   deadPingsOption(),
   ...serverTlsOptions(),

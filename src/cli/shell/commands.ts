@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
-import { addClientCommands, newProgram } from '../client-program.js';
-import { exitCodes, toCommandFailure, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../client.js';
-import { hasJsonFlag, report, runProgram } from '../parser.js';
+import { exitCodes, toCommandFailure, type ExitCode } from '../errors.js';
+import { hasJsonFlag, newProgram, report, runProgram, type Definition } from '../parser.js';
 import type { Terminal } from '../terminal.js';
 import { splitWords } from './words.js';
 
@@ -15,19 +14,19 @@ export class ShellCommands {
 
   /** @param shell its flags are the defaults of the commands */
   constructor(
+    definitions: readonly Definition[],
     private readonly flags: ClientFlags,
     shell: Command,
     private readonly terminal: Terminal,
   ) {
-    this.program = newProgram(terminal);
-    addClientCommands(this.program, terminal, (exitCode) => (this.#exitCode = exitCode));
+    this.program = newProgram(definitions, terminal, (exitCode) => (this.#exitCode = exitCode));
     for (const command of this.program.commands.flatMap((each) => [each, ...each.commands]))
       for (const name of Object.keys(flags))
         command.setOptionValueWithSource(name, shell.getOptionValue(name), shell.getOptionValueSource(name));
     this.program
       .command('exit')
       .alias('quit')
-      .description('leave the shell')
+      .description('exit the shell')
       .action(() => {
         this.hasExited = true;
       });

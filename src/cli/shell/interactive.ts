@@ -1,16 +1,23 @@
 import type { Command } from 'commander';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { printable } from '../../runtime/printable.js';
+import { call, type ClientFlags } from '../client.js';
 import { exitCodes, type ExitCode } from '../errors.js';
-import type { ClientFlags } from '../client.js';
 import type { Terminal } from '../terminal.js';
-import { ShellCommands } from './commands.js';
-import { completions } from './completion.js';
-import { loadHistory, saveHistory } from './history.js';
+import type { ShellCommands } from './commands.js';
+import { splitWords } from './words.js';
 
 const historySize = 1000;
 
 /** Runs the commands that a user types. Ctrl-C interrupts a command, SIGTERM also ends the shell. */
-export async function interact(flags: ClientFlags, shell: Command, terminal: Terminal): Promise<ExitCode> {
+export async function interact(
+  open: (terminal: Terminal) => ShellCommands,
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
   const { stdin, stderr: output } = process;
   let running = new AbortController();
   let lastText = '\n';
@@ -24,7 +31,7 @@ export async function interact(flags: ClientFlags, shell: Command, terminal: Ter
       return running.signal;
     },
   };
-  const commands = new ShellCommands(flags, shell, commandTerminal);
+  const commands = open(commandTerminal);
   const completer = (line: string, done: (error: null, result: [string[], string]) => void) =>
     void completions(line, commands.program, flags, commandTerminal).then(
       (result) => done(null, result),
@@ -54,7 +61,7 @@ export async function interact(flags: ClientFlags, shell: Command, terminal: Ter
     else lines.pause();
   };
 
-  terminal.note('help lists the commands, Ctrl-D leaves.');
+  terminal.note('Type "help" for a list of commands, or press Ctrl-D to exit.');
   takeKeys(true);
   for await (const line of lines) {
     takeKeys(false);
@@ -66,4 +73,63 @@ export async function interact(flags: ClientFlags, shell: Command, terminal: Ter
   }
   terminal.note('');
   return exitCodes.done;
+}
+
+const historyPath = () => join(homedir(), '.synod_history');
+
+/** The commands of earlier shells, the latest first. */
+export function loadHistory(): string[] {
+  try {
+    return readFileSync(historyPath(), 'utf8').split('\n');
+  } catch {
+    return [];
+  }
+}
+
+/** Values can be secrets, so that only the user may read the file. */
+export function saveHistory(lines: readonly string[]): void {
+  try {
+    writeFileSync(historyPath(), lines.join('\n'), { mode: 0o600 });
+  } catch {
+    // A shell also works without a home directory.
+  }
+}
+
+const keyLimit = 100;
+/** The terminal takes no input meanwhile. */
+const timeoutMs = 500;
+
+/** Returns what the last word of a line can become, and this word: commands, flags, or keys of the store. */
+export async function completions(
+  line: string,
+  program: Command,
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<[string[], string]> {
+  const last = /(?:\\.|[^\s\\])*$/.exec(line)?.[0] ?? '';
+  const words = splitWords(line.slice(0, line.length - last.length));
+  let command = program;
+  for (const word of words) command = command.commands.find((each) => each.name() === word) ?? command;
+  const argument = command.registeredArguments[0]?.name() ?? '';
+  const candidates =
+    command.commands.length > 0
+      ? command.commands.map((each) => each.name())
+      : last.startsWith('-')
+        ? command.options.map(({ long }) => long ?? '')
+        : ['key', 'prefix'].includes(argument) && words.at(-1) === command.name()
+          ? await keysWith(splitWords(last)[0] ?? '', flags, terminal)
+          : [];
+  return [candidates.filter((text) => text.startsWith(last)).map((text) => `${text} `), last];
+}
+
+async function keysWith(prefix: string, flags: ClientFlags, terminal: Terminal): Promise<string[]> {
+  const keys: string[] = [];
+  await call('list', { ...flags, timeout: timeoutMs }, terminal, async (clerk, limits) => {
+    for await (const { key } of clerk.list({ prefix }, { ...limits, keysOnly: true, pageSize: keyLimit })) {
+      // Others could not be typed.
+      if (printable(key) === key) keys.push(key.replaceAll(/[\s'"\\#]/g, '\\$&'));
+      if (keys.length === keyLimit) return;
+    }
+  });
+  return keys;
 }

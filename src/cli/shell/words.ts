@@ -1,4 +1,4 @@
-import { CommandFailure } from '../errors.js';
+import { wrongUsage } from '../errors.js';
 
 /** White space, and the parts of words: in single quotes, in double quotes, behind a backslash, and plain. */
 const parts = /\s+|'([^']*)'|"([^"\\]*(?:\\.[^"\\]*)*)"|\\(.)|([^\s'"\\]+)|./gs;
@@ -14,7 +14,7 @@ export function splitWords(line: string): string[] {
     } else if (word === undefined && part.startsWith('#')) break;
     else {
       const text = single ?? double?.replaceAll(/\\([$`"\\])/g, '$1') ?? escaped ?? plain;
-      if (text === undefined) throw new CommandFailure({ kind: 'usage', message: unfinished(part) });
+      if (text === undefined) throw wrongUsage(unfinished(part));
       word = `${word ?? ''}${text}`;
     }
   }
@@ -23,4 +23,4 @@ export function splitWords(line: string): string[] {
 }
 
 const unfinished = (part: string): string =>
-  part === '\\' ? 'nothing follows the \\ at the end of the line' : `the line has no closing ${part}`;
+  part === '\\' ? 'trailing \\ at the end of the line' : `missing closing ${part}`;

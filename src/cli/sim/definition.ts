@@ -1,12 +1,19 @@
 import { Option } from 'commander';
 import { defaultOperations, defaultReplicas } from '../../sim/defaults.js';
-import { anyEngines, jsonOption, parseFile, parseWholeNumber, withUsageError } from '../flags.js';
+import {
+  allEngines,
+  anyEngines,
+  fileOption,
+  highestSeed,
+  integer,
+  jsonOption,
+  valueOption,
+} from '../flags.js';
+import type { CommandDefinition } from '../parser.js';
+import type { Terminal } from '../terminal.js';
+import type { SimFlags } from './plan.js';
 import { noFaults } from './replay.js';
 
-/** The choice of `--engine` that runs each engine in turn. */
-export const allEngines = 'all';
-
-export const highestSeed = 2 ** 32 - 1;
 const mostSeeds = 10_000_000;
 const fewestReplicas = 3;
 const mostReplicas = 9;
@@ -31,53 +38,59 @@ function parseFaults(text: string): number[] {
   return [...new Set(numbers)].sort((one, other) => one - other);
 }
 
-const whole = (lowest: number, highest: number) =>
-  withUsageError((text) => parseWholeNumber(text, lowest, highest));
-
-/** The flags of `synod sim`. */
-export const simOptions = (): Option[] => [
-  new Option('--engine <engine>', 'replication engine; all runs each in turn')
+const simOptions = (): Option[] => [
+  new Option('--engine <engine>', 'replication engine; all runs each one in turn')
     .default('paxos')
     .choices([...anyEngines, allEngines]),
-  new Option('--seed <seed>', 'simulate one seed; print its fault schedule and result')
-    .conflicts(['seeds', 'from', 'jobs', 'record'])
-    .argParser(whole(0, highestSeed)),
-  new Option('--seeds <count>', 'number of seeds').default(100).argParser(whole(1, mostSeeds)),
-  new Option('--from <seed>', 'first seed').default(1).argParser(whole(0, highestSeed)),
-  new Option(
+  valueOption(
+    '--seed <seed>',
+    'simulate one seed; print its fault schedule and result',
+    integer(0, highestSeed),
+  ).conflicts(['seeds', 'from', 'jobs', 'record']),
+  valueOption('--seeds <count>', 'number of seeds', integer(1, mostSeeds)).default(100),
+  valueOption('--from <seed>', 'first seed', integer(0, highestSeed)).default(1),
+  valueOption(
     '--replicas <count>',
-    'cluster size, an odd number from 3 to 9; every fifth seed has two replicas more',
-  )
-    .default(defaultReplicas)
-    .argParser(withUsageError(parseReplicas)),
-  new Option('--operations <count>', 'client operations per seed')
-    .default(defaultOperations)
-    .argParser(whole(1, mostOperations)),
-  new Option('--steps <count>', 'end each simulation after this many events').argParser(whole(1, mostSteps)),
-  new Option('--faults <numbers>', `with --seed: inject only these faults: 3,7,9, or ${noFaults}`).argParser(
-    withUsageError(parseFaults),
+    'cluster size, an odd number from 3 to 9; every fifth seed adds two replicas',
+    parseReplicas,
+  ).default(defaultReplicas),
+  valueOption('--operations <count>', 'client operations per seed', integer(1, mostOperations)).default(
+    defaultOperations,
   ),
-  new Option('--jobs <count>', 'number of worker processes')
-    .default(undefined, 'one per core')
-    .argParser(whole(1, mostJobs)),
+  valueOption('--steps <count>', 'stop each simulation after this many events', integer(1, mostSteps)),
+  valueOption(
+    '--faults <numbers>',
+    `with --seed: inject only these faults, such as 3,7,9 or ${noFaults}`,
+    parseFaults,
+  ),
+  valueOption('--jobs <count>', 'number of worker processes', integer(1, mostJobs)).default(
+    undefined,
+    'one per core',
+  ),
   new Option('--trace', 'with --seed: print every event').conflicts('json'),
-  new Option('--page <file>', 'with --seed: draw the run in this HTML file, step by step').argParser(
-    withUsageError(parseFile),
+  fileOption('--page', 'with --seed: write a step-by-step diagram of the run to this HTML file'),
+  fileOption('--picture', 'with --seed: HTML file for the diagram of a linearizability violation').default(
+    undefined,
+    'synod-sim-ENGINE-SEED.html',
   ),
-  new Option('--picture <file>', 'with --seed: HTML file for a linearizability violation')
-    .default(undefined, 'synod-sim-ENGINE-SEED.html')
-    .argParser(withUsageError(parseFile)),
-  new Option(
-    '--record <file>',
-    'append results to this file in parts of 1000 seeds; skip parts recorded for this commit',
-  )
-    .conflicts(['steps'])
-    .argParser(withUsageError(parseFile)),
-  new Option('--totals <file>', 'print the totals recorded in this file; simulate nothing')
-    .conflicts([
-      ...['engine', 'seed', 'seeds', 'from', 'replicas', 'operations', 'steps', 'faults'],
-      ...['jobs', 'trace', 'page', 'picture', 'record'],
-    ])
-    .argParser(withUsageError(parseFile)),
+  fileOption(
+    '--record',
+    'append results to this file in parts of 1000 seeds; skip parts already recorded for this commit',
+  ).conflicts('steps'),
+  fileOption('--totals', 'print the totals recorded in this file, without simulating').conflicts([
+    ...['engine', 'seed', 'seeds', 'from', 'replicas', 'operations', 'steps', 'faults'],
+    ...['jobs', 'trace', 'page', 'picture', 'record'],
+  ]),
   jsonOption(),
 ];
+
+export const simDefinition = (): CommandDefinition => ({
+  name: 'sim',
+  description: 'simulate clusters with injected faults, reproducibly from a seed',
+  options: simOptions(),
+  example: 'synod sim --engine omnipaxos --seeds 1000',
+  load: async () => {
+    const { simCommand } = await import('./command.js');
+    return (flags: SimFlags, terminal: Terminal) => simCommand(flags, terminal);
+  },
+});

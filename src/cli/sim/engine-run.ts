@@ -1,9 +1,9 @@
 import type { AnyEngineName } from '../../replica/engine.js';
 import { addSeed, emptyTotals, mergeTotals, type Totals } from '../../sim/totals.js';
-import type { Terminal } from '../terminal.js';
+import { formatLongDuration } from '../format.js';
+import { Progress, type Terminal } from '../terminal.js';
 import { explainFailure, explanationText, failureLine, toSeedFailure, type SeedFailure } from './failure.js';
 import type { SeedsPlan } from './plan.js';
-import { showSeedProgress } from './progress.js';
 import { appendPart, readParts, type Part, type SourceRevision } from './record.js';
 import type { SeedRequest } from './request.js';
 import type { SeedPool } from './worker-pool.js';
@@ -14,6 +14,7 @@ const seedsPerPart = 1000;
 const repeatInterval = 50;
 /** Only the first failures are minimized; later ones often have the same cause. */
 const minimizedFailureLimit = 3;
+const progressIntervalMs = 10_000;
 
 export interface EngineRunOptions {
   readonly engine: AnyEngineName;
@@ -55,24 +56,18 @@ export class EngineRun {
     const ranges = await this.#missingRanges();
     const total = ranges.reduce((sum, { count }) => sum + count, 0);
     const beganAtMs = performance.now();
-    const hide = showSeedProgress(
-      () => ({
-        engine,
-        done: this.#done,
-        total,
-        failed: this.#failed.length,
-        simulatedMs: this.#simulatedMs,
-        elapsedMs: performance.now() - beganAtMs,
-      }),
-      json,
-      terminal,
-    );
+    const progress = new Progress(terminal, json);
+    progress.repeat(() => {
+      const counts = { engine, done: this.#done, total, failed: this.#failed.length };
+      const times = { simulatedMs: this.#simulatedMs, elapsedMs: performance.now() - beganAtMs };
+      return seedProgressLine({ ...counts, ...times }, terminal.isInteractive);
+    }, progressIntervalMs);
     try {
       for (const range of ranges) {
         if (!(await this.#runSeedRange(range))) break;
       }
     } finally {
-      hide();
+      progress.end();
     }
     await this.#minimizeFailures();
     return { totals: this.#totals, failures: this.#failed.map(({ failure }) => failure) };
@@ -166,4 +161,28 @@ export class EngineRun {
       terminal.out(`${failed.failure.replay}\n${explanationText(failed.failure)}`);
     }
   }
+}
+
+const barLength = 10;
+
+export interface SeedProgress {
+  readonly engine: string;
+  readonly done: number;
+  readonly total: number;
+  readonly failed: number;
+  readonly simulatedMs: number;
+  readonly elapsedMs: number;
+}
+
+/** `paxos [#####-----] 412 of 1000 seeds, 0 failed, 5.1/s, 1m55s left`. Without a bar, also the simulated time. */
+export function seedProgressLine(
+  { engine, done, total, failed, simulatedMs, elapsedMs }: SeedProgress,
+  hasBar: boolean,
+): string {
+  const filled = Math.floor((barLength * done) / total);
+  const bar = hasBar ? ` [${'#'.repeat(filled)}${'-'.repeat(barLength - filled)}]` : '';
+  const perSecond = elapsedMs === 0 ? 0 : (done * 1000) / elapsedMs;
+  const left = perSecond === 0 ? '' : `, ${formatLongDuration(((total - done) * 1000) / perSecond)} left`;
+  const unit = hasBar ? '/s' : ` seeds/s, ${formatLongDuration(simulatedMs)} simulated`;
+  return `${engine}${bar} ${done} of ${total} seeds, ${failed} failed, ${perSecond.toFixed(1)}${unit}${left}`;
 }

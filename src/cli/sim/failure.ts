@@ -2,7 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import { describeFault } from '../../sim/faults/fault.js';
 import { drawPlan } from '../../sim/plan.js';
 import { shrink, type Schedule } from '../../sim/shrink.js';
-import { describeSystemError } from '../format.js';
+import { counted, describeSystemError } from '../format.js';
+import { joinLines } from '../layout.js';
 import { replayCommand } from './replay.js';
 import type { SeedReply, SeedRequest, SeedRunner } from './request.js';
 import { processLivesCheck } from './worker-pool.js';
@@ -145,18 +146,17 @@ export function explanationText({ shrunk, explanation, picture, notWritten, stde
   const lines = [
     ...(shrunk === null ? [] : shrunkLines(shrunk)),
     ...(explanation === null ? [] : [explanation]),
-    ...(picture === null ? [] : [`violation drawn in ${picture}`]),
-    ...(notWritten === null ? [] : [`not drawn: ${notWritten}`]),
+    ...(picture === null ? [] : [`diagram of the violation written to ${picture}`]),
+    ...(notWritten === null ? [] : [`diagram not written: ${notWritten}`]),
     ...(stderr === '' ? [] : ['last output of the process:', ...stderr.trimEnd().split('\n')]),
   ];
-  return lines.map((line) => `  ${line}\n`).join('');
+  return joinLines(lines.map((line) => `  ${line}`));
 }
 
 function shrunkLines({ replay, faults, operations, runs, isMinimal }: ShrunkFailure): string[] {
-  const count = faults.length === 1 ? '1 fault' : `${faults.length} faults`;
   const hint = isMinimal ? '' : '; the search was stopped early';
   return [
-    `fails the same check with ${count} and ${operations === 1 ? '1 operation' : `${operations} operations`} (${runs} runs${hint}):`,
+    `fails the same check with ${counted(faults.length, 'fault')} and ${counted(operations, 'operation')} (${runs} runs${hint}):`,
     ...faults.map((fault) => `  ${fault}`),
     replay,
   ];

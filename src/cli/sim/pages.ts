@@ -25,7 +25,7 @@ export function drawRun(outcome: Outcome, command: string): string | undefined {
   return runDocument({
     ...run,
     summary: findingOf(outcome.history, violation).sentence,
-    scenes: [{ title: 'The impossible answer', step, topics: ['clients', 'reads'] }, ...run.scenes],
+    scenes: [{ title: 'The impossible response', step, topics: ['clients', 'reads'] }, ...run.scenes],
   });
 }
 

@@ -3,8 +3,8 @@ import type { AnyEngineName } from '../../replica/engine.js';
 import { drawPlan } from '../../sim/plan.js';
 import { simulatedEngines } from '../../sim/seed-result.js';
 import { requireWritable } from '../check/plan.js';
-import { CommandFailure } from '../errors.js';
-import { allEngines, highestSeed } from './definition.js';
+import { wrongUsage } from '../errors.js';
+import { allEngines, highestSeed } from '../flags.js';
 import type { SeedRequest } from './request.js';
 
 export interface SimFlags {
@@ -57,7 +57,7 @@ export async function simPlan(flags: SimFlags): Promise<SimPlan> {
   if (seed !== undefined) return await seedPlan(flags, seed, size);
   rejectSingleSeedFlags(flags);
   if (from + count - 1 > highestSeed) {
-    throw usage(
+    throw wrongUsage(
       `--from ${from} --seeds ${count} exceeds the highest seed, ${highestSeed}: use --from ${highestSeed - count + 1} or lower`,
     );
   }
@@ -76,14 +76,16 @@ export async function simPlan(flags: SimFlags): Promise<SimPlan> {
 async function seedPlan(flags: SimFlags, seed: number, size: SimulationSize): Promise<SimPlan> {
   const { engine, faults, trace, picture, page } = flags;
   if (engine === allEngines) {
-    throw usage(`--seed simulates a single engine: use --engine ${simulatedEngines.join(', ')}`);
+    throw wrongUsage(`--seed simulates a single engine: use --engine ${simulatedEngines.join(', ')}`);
   }
   await requireWritable('--picture', picture);
   await requireWritable('--page', page);
   const { length } = drawPlan({ engine, seed, ...size }).faults;
   const unknown = faults?.find((number) => number >= length);
   if (unknown !== undefined) {
-    throw usage(`--faults ${unknown}: seed ${seed} has ${length} faults, numbered from 0 to ${length - 1}`);
+    throw wrongUsage(
+      `--faults ${unknown}: seed ${seed} has ${length} faults, numbered from 0 to ${length - 1}`,
+    );
   }
   const request = {
     engine,
@@ -100,7 +102,5 @@ async function seedPlan(flags: SimFlags, seed: number, size: SimulationSize): Pr
 /** @throws CommandFailure if a flag requires `--seed` */
 function rejectSingleSeedFlags(flags: SimFlags): void {
   const flag = (['faults', 'trace', 'page', 'picture'] as const).find((name) => Boolean(flags[name]));
-  if (flag !== undefined) throw usage(`--${flag} requires --seed: add --seed SEED, or omit --${flag}`);
+  if (flag !== undefined) throw wrongUsage(`--${flag} requires --seed: add --seed SEED, or omit --${flag}`);
 }
-
-const usage = (message: string): CommandFailure => new CommandFailure({ kind: 'usage', message });

@@ -2,9 +2,10 @@ import { counterGroups, missedCoverage, missingActivity, requiredCounters } from
 import { defaultOperations, defaultReplicas } from '../../sim/defaults.js';
 import { occurrenceOf, type Totals } from '../../sim/totals.js';
 import { exitCodes, type ExitCode } from '../errors.js';
+import { formatLongDuration } from '../format.js';
+import { joinLines } from '../layout.js';
 import type { SeedFailure } from './failure.js';
 import type { SimulationSize } from './plan.js';
-import { formatLongDuration } from './progress.js';
 
 type Row = readonly [name: string, count: string, share: string];
 
@@ -24,7 +25,7 @@ function totalsTable(sums: Totals): string {
         `  ${name.padEnd(nameWidth)}  ${count.padStart(countWidth)}  in ${share.padStart(shareWidth)} of the seeds`,
     ),
   ]);
-  return [...headLines(sums), ...lines].map((line) => `${line}\n`).join('');
+  return joinLines([...headLines(sums), ...lines]);
 }
 
 function headLines({ engine, seeds, passed, deadEnds, failed, steps, ...rest }: Totals): string[] {
@@ -83,7 +84,7 @@ export function engineReport(
 export function engineText(report: EngineReport): string {
   const { missed } = report;
   const lines = missed.length === 0 ? [] : ['insufficient coverage:', ...missed.map((line) => `  ${line}`)];
-  return totalsTable(report) + lines.map((line) => `${line}\n`).join('');
+  return totalsTable(report) + joinLines(lines);
 }
 
 export function exitCodeOf(reports: readonly EngineReport[]): ExitCode {

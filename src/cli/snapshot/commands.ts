@@ -1,17 +1,29 @@
 import { access } from 'node:fs/promises';
 import type { EngineName } from '../../replica/engine.js';
+import { CallError } from '../../rpc/call-error.js';
+import { describeCallError } from '../../rpc/describe-error.js';
 import { peerAddressOf } from '../../server/addresses.js';
 import { saveDirectory } from '../../server/directory-snapshot.js';
 import type { MemberOption } from '../../server/members.js';
-import { restoreSnapshot, saveSnapshot } from '../../server/snapshot-save-restore.js';
-import { replicaAddresses } from '../dev/command.js';
-import { listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
+import { restoreSnapshot, saveSnapshot, SnapshotError } from '../../server/snapshot-save-restore.js';
+import { NoSpaceError } from '../../storage/disk.js';
+import { StorageFailure } from '../../storage/errors.js';
 import { clientCredentials, type CredentialFlags } from '../credentials.js';
-import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
-import { formatSize } from '../format.js';
+import { replicaAddresses } from '../dev/command.js';
+import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
+import {
+  CommandFailure,
+  directoryRefused,
+  exitCodes,
+  storageFailure,
+  wrongUsage,
+  type ExitCode,
+} from '../errors.js';
+import { describeSystemError, formatDuration, formatSize } from '../format.js';
+import { alignColumns, joinLines } from '../layout.js';
+import { startFailure } from '../serve/failure.js';
 import { fetchViewStatus, viewLine } from '../status/view-client.js';
-import { printJson, whenAborted, type Terminal } from '../terminal.js';
-import { interruptedSave, restoreFailure, saveFailure } from './failure.js';
+import { printResult, whenAborted, type Terminal } from '../terminal.js';
 
 export interface SaveFlags extends CredentialFlags {
   readonly endpoints: readonly string[];
@@ -40,70 +52,60 @@ export async function saveCommand(file: string, flags: SaveFlags, terminal: Term
   await requireNewFile(file, flags);
   return flags.dataDir === undefined
     ? saveFromCluster(file, flags, terminal)
-    : saveFromDirectory(file, { ...flags, dataDir: flags.dataDir }, terminal);
+    : saveFromDirectory(file, flags.dataDir, flags, terminal);
 }
 
 async function saveFromCluster(file: string, flags: SaveFlags, terminal: Terminal): Promise<ExitCode> {
-  const { timeout: timeoutMs } = flags;
+  const { timeout: timeoutMs, viewService } = flags;
   const endpoints = await snapshotEndpoints(flags, terminal);
   const credentials = await clientCredentials({ ...flags, endpoints });
-  const progress = progressOf('saved', flags, terminal);
-  try {
-    const signal = terminal.interrupted;
-    const saved = await saveSnapshot({
-      endpoints,
-      credentials,
-      path: file,
-      timeoutMs,
-      signal,
-      onProgress: progress.show,
-    });
-    progress.end();
-    const { through, keys, bytes, digest, endpoint } = saved;
-    printResult({ file, through, keys, bytes, digest, endpoint }, flags, terminal);
-    return exitCodes.done;
-  } catch (error) {
-    progress.end();
-    const { viewService } = flags;
-    const tried =
-      viewService === undefined
-        ? endpoints
-        : endpoints.map((endpoint) => `${endpoint}, the primary according to view service ${viewService}`);
-    const interrupted = terminal.interrupted.aborted;
-    throw saveFailure(error, { file, endpoints: tried, timeoutMs, interrupted });
-  }
+  const role = viewService === undefined ? '' : `, the primary according to view service ${viewService}`;
+  const { through, keys, bytes, digest, endpoint } = await saveFile(file, flags, terminal, (output) =>
+    saveSnapshot({ endpoints, credentials, timeoutMs, ...output }).catch((error: unknown) => {
+      throw error instanceof CallError
+        ? requestFailure(error, endpoints.join(', ') + role, timeoutMs)
+        : error;
+    }),
+  );
+  return printFields({ file, through, keys, bytes, digest, endpoint }, flags, terminal);
+}
+
+function requestFailure(
+  { code, message, reason }: CallError,
+  tried: string,
+  timeoutMs: number,
+): CommandFailure {
+  if (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED')
+    return new CommandFailure({ kind: 'refused', message: `${message}; nothing was saved`, reason });
+  const last =
+    code === 'DEADLINE_EXCEEDED'
+      ? `no response within ${formatDuration(timeoutMs)}`
+      : describeCallError(message);
+  return new CommandFailure({
+    kind: 'unreachable',
+    message: `no replica sent a snapshot (tried ${tried}; last error: ${last}); nothing was saved`,
+  });
 }
 
 async function saveFromDirectory(
   file: string,
-  flags: SaveFlags & { readonly dataDir: string },
+  dataDir: string,
+  flags: SaveFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const { dataDir, json } = flags;
+  const { json } = flags;
   await requireDirectory(dataDir);
-  const progress = progressOf('saved', flags, terminal);
-  try {
-    const signal = terminal.interrupted;
-    const saved = await saveDirectory(dataDir, {
-      path: file,
-      signal,
-      onProgress: progress.show,
-    });
-    progress.end();
-    const { replica, through, keys, bytes, digest, problems } = saved;
-    const trouble = problems.join('; ');
-    printResult({ file, replica, through, keys, bytes, digest, ...(json && { trouble }) }, flags, terminal);
-    if (json) return exitCodes.done;
-    if (trouble !== '') terminal.note(`warning: the data directory is not sound: ${trouble}`);
-    terminal.note(
-      `${file} has the writes of slots 0 to ${through}. Later ones may have been acknowledged, and be on other replicas: ` +
-        '`synod member salvage` combines all directories that are left',
-    );
-    return exitCodes.done;
-  } catch (error) {
-    progress.end();
-    throw terminal.interrupted.aborted ? interruptedSave() : restoreFailure(error, file);
-  }
+  const saved = await saveFile(file, flags, terminal, (output) => saveDirectory(dataDir, output));
+  const { replica, through, keys, bytes, digest, problems } = saved;
+  const trouble = problems.join('; ');
+  printFields({ file, replica, through, keys, bytes, digest, ...(json && { trouble }) }, flags, terminal);
+  if (json) return exitCodes.done;
+  if (trouble !== '') terminal.note(`warning: the data directory is damaged: ${trouble}`);
+  terminal.note(
+    `${file} contains the writes of slots 0 to ${through}. Other replicas may hold later acknowledged writes: ` +
+      '`synod member salvage` combines all remaining directories',
+  );
+  return exitCodes.done;
 }
 
 /** With primary/backup only the primary is guaranteed to have every acknowledged write. @throws CommandFailure */
@@ -131,32 +133,26 @@ export async function restoreCommand(
 ): Promise<ExitCode> {
   const { dataDir, engine } = flags;
   const target = targetOf(flags);
-  if (!(await exists(file))) throw new CommandFailure({ kind: 'usage', message: `${file}: no such file` });
+  if (!(await exists(file))) throw wrongUsage(`${file}: no such file`);
   const names = await listDirectory(dataDir);
   if (names.length > 0) {
-    throw new CommandFailure({
-      kind: 'directory-refused',
-      message: `${dataDir} is not empty (it contains ${names.slice(0, 3).join(', ')}${names.length > 3 ? ', …' : ''}); choose an empty or new directory`,
-    });
+    throw directoryRefused(
+      `${dataDir} is not empty (it contains ${firstNames(names)}); choose an empty or new directory`,
+    );
   }
-  const progress = progressOf('restored', flags, terminal);
   const interrupted = whenAborted(terminal.interrupted).then(() => {
     const message = `interrupted; ${dataDir} is incomplete; remove it`;
     throw new CommandFailure({ kind: 'interrupted', message });
   });
-  try {
-    const restored = await Promise.race([restoreAll(file, engine, target, progress.show), interrupted]);
-    const { through, keys, digest, clusterId } = restored;
-    if (target.layout !== undefined)
-      await writeClusterConfig(dataDir, { clusterId, engine, ...target.layout });
-    progress.end();
-    printResult({ file, through, keys, digest, clusterId }, flags, terminal);
-    if (!flags.json) terminal.note(target.next(clusterId));
-    return exitCodes.done;
-  } catch (error) {
-    progress.end();
-    throw restoreFailure(error, file);
-  }
+  const { through, keys, digest, clusterId } = await withProgress('restored', flags, terminal, (onProgress) =>
+    Promise.race([restoreAll(file, engine, target, onProgress), interrupted]),
+  ).catch((error: unknown) => {
+    throw fileFailure(error, file);
+  });
+  if (target.layout !== undefined) await writeClusterConfig(dataDir, { clusterId, engine, ...target.layout });
+  printFields({ file, through, keys, digest, clusterId }, flags, terminal);
+  if (!flags.json) terminal.note(target.next(clusterId));
+  return exitCodes.done;
 }
 
 type Restored = Awaited<ReturnType<typeof restoreSnapshot>>;
@@ -204,10 +200,7 @@ function targetOf({ dataDir, id, peers, replicas, port }: RestoreFlags): Target 
     };
   }
   if (id === undefined || peers === undefined) {
-    throw new CommandFailure({
-      kind: 'usage',
-      message: 'specify the replica with --id and --peers, or restore a whole cluster with --replicas',
-    });
+    throw wrongUsage('specify the replica with --id and --peers, or restore a whole cluster with --replicas');
   }
   const list = peers.map((peer) => `${peer.id}=${peer.address}`).join(',');
   return {
@@ -221,47 +214,63 @@ function targetOf({ dataDir, id, peers, replicas, port }: RestoreFlags): Target 
 }
 
 /** Prints fields as JSON, or one per line. */
-function printResult(
+function printFields(
   fields: Readonly<Record<string, string | number>>,
-  { json }: { readonly json?: boolean },
+  flags: Pick<SaveFlags, 'json'>,
   terminal: Terminal,
-): void {
-  if (json) {
-    printJson(terminal, fields);
-    return;
-  }
-  const width = Math.max(...Object.keys(fields).map(({ length }) => length));
-  for (const [name, value] of Object.entries(fields)) {
-    terminal.out(`${name.padEnd(width)}  ${value}\n`);
+): ExitCode {
+  const rows = Object.entries(fields).map(([name, value]) => [name, String(value)]);
+  return printResult(terminal, flags, fields, joinLines(alignColumns(rows)));
+}
+
+type OnProgress = (bytes: number) => void;
+
+/** Shows the number of bytes transferred while `transfer` runs; with --json nothing. */
+async function withProgress<Value>(
+  verb: string,
+  { json }: Pick<SaveFlags, 'json'>,
+  terminal: Terminal,
+  transfer: (onProgress: OnProgress) => Promise<Value>,
+): Promise<Value> {
+  try {
+    return await transfer((bytes) => json ?? terminal.progress(`${verb} ${formatSize(bytes)}`));
+  } finally {
+    if (!json) terminal.progress('');
   }
 }
 
-/** Shows the number of bytes transferred; with --json nothing. */
-export function progressOf(
-  verb: string,
-  { json }: { readonly json?: boolean },
+/** Writes a snapshot file with `save`, and shows the progress. @throws CommandFailure */
+export const saveFile = <Value>(
+  path: string,
+  flags: Pick<SaveFlags, 'json'>,
   terminal: Terminal,
-): { readonly show: (bytes: number) => void; readonly end: () => void } {
-  return {
-    show: (bytes) => json ?? terminal.progress(`${verb} ${formatSize(bytes)}`),
-    end: () => json ?? terminal.progress(''),
-  };
+  save: (output: { path: string; signal: AbortSignal; onProgress: OnProgress }) => Promise<Value>,
+): Promise<Value> =>
+  withProgress('saved', flags, terminal, (onProgress) =>
+    save({ path, signal: terminal.interrupted, onProgress }),
+  ).catch((error: unknown) => {
+    if (!terminal.interrupted.aborted) throw fileFailure(error, path);
+    throw new CommandFailure({ kind: 'interrupted', message: 'interrupted; nothing was saved' });
+  });
+
+function fileFailure(error: unknown, file: string): CommandFailure {
+  if (error instanceof CommandFailure) return error;
+  if (error instanceof SnapshotError || error instanceof NoSpaceError || error instanceof StorageFailure)
+    return storageFailure(error.message);
+  const isSystemFailure = error instanceof Error && 'errno' in error;
+  return isSystemFailure ? storageFailure(`${file}: ${describeSystemError(error)}`) : startFailure(error);
 }
 
 /** @throws CommandFailure */
 export async function requireNewFile(file: string, flags: Pick<SaveFlags, 'force'>): Promise<void> {
   if (!flags.force && (await exists(file))) {
-    throw new CommandFailure({
-      kind: 'usage',
-      message: `${file} already exists; choose another name, or overwrite it with --force`,
-    });
+    throw wrongUsage(`${file} already exists; choose another name, or overwrite it with --force`);
   }
 }
 
 /** @throws CommandFailure */
 export async function requireDirectory(dataDir: string): Promise<void> {
-  if (!(await exists(dataDir)))
-    throw new CommandFailure({ kind: 'usage', message: `${dataDir}: no such directory` });
+  if (!(await exists(dataDir))) throw wrongUsage(`${dataDir}: no such directory`);
 }
 
 async function exists(path: string): Promise<boolean> {

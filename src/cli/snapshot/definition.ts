@@ -1,46 +1,20 @@
-import { Option } from 'commander';
+import { Argument, Option } from 'commander';
 import type { EngineName } from '../../replica/engine.js';
 import { defaultEngine } from '../../server/defaults.js';
 import {
   connectionOptions,
+  dataDirOption,
+  forceOption,
   jsonOption,
-  parseDirectory,
   parseId,
   parsePeers,
   portOption,
   replicasOption,
+  valueOption,
   votingEngines,
   withUsageError,
 } from '../flags.js';
-
-export const saveOptions = (): Option[] => [
-  ...connectionOptions(60_000),
-  new Option('--data-dir <directory>', 'data directory of a stopped replica; replaces --endpoints')
-    .conflicts('viewService')
-    .argParser(withUsageError(parseDirectory)),
-  new Option('--force', 'overwrite an existing file'),
-];
-
-/** Flags that restore a single replica; the others restore a whole cluster for `dev`. */
-const singleReplica = ['id', 'peers'];
-
-export const restoreOptions = (): Option[] => [
-  new Option('--data-dir <directory>', 'directory to create; an existing one must be empty')
-    .makeOptionMandatory()
-    .argParser(withUsageError(parseDirectory)),
-  new Option('--id <id>', 'single replica: its id').argParser(withUsageError(parseId)),
-  new Option(
-    '--peers <list>',
-    'single replica: all replicas of the new cluster, 1=HOST:PORT,2=HOST:PORT,…',
-  ).argParser(withUsageError(parsePeers)),
-  replicasOption('cluster for synod dev: number of replicas').conflicts(singleReplica),
-  portOption('cluster for synod dev: port of the first replica').conflicts(singleReplica),
-  new Option('--engine <engine>', 'replication engine')
-    .default(defaultEngine)
-    .choices(votingEngines)
-    .argParser(withUsageError(parseEngine)),
-  jsonOption(),
-];
+import type { CommandGroup } from '../parser.js';
 
 function parseEngine(text: string): EngineName {
   const engine = votingEngines.find((name) => name === text);
@@ -52,3 +26,50 @@ function parseEngine(text: string): EngineName {
       : choices,
   );
 }
+
+/** Flags that restore a single replica; the others restore a whole cluster for `dev`. */
+const singleReplica = ['id', 'peers'];
+
+export const snapshotDefinition = (): CommandGroup => ({
+  name: 'snapshot',
+  description: 'save or restore a snapshot of the cluster',
+  commands: [
+    {
+      name: 'save',
+      description: 'save a snapshot of a running cluster or a stopped replica to a file',
+      arguments: [new Argument('<file>')],
+      options: [
+        ...connectionOptions(60_000),
+        dataDirOption('read the data directory of a stopped replica, instead of --endpoints').conflicts(
+          'viewService',
+        ),
+        forceOption(),
+      ],
+      example: 'synod snapshot save backup.synod',
+      load: async () => (await import('./commands.js')).saveCommand,
+    },
+    {
+      name: 'restore',
+      description: 'create the data directories of a new cluster from a snapshot',
+      arguments: [new Argument('<file>')],
+      options: [
+        dataDirOption('directory to create; if it exists, it must be empty').makeOptionMandatory(),
+        valueOption('--id <id>', 'single replica: its id', parseId),
+        valueOption(
+          '--peers <list>',
+          'single replica: peer addresses of the new cluster, 1=HOST:PORT,2=HOST:PORT,…',
+          parsePeers,
+        ),
+        replicasOption('cluster for synod dev: number of replicas').conflicts(singleReplica),
+        portOption('cluster for synod dev: client port of the first replica').conflicts(singleReplica),
+        new Option('--engine <engine>', 'replication engine')
+          .default(defaultEngine)
+          .choices(votingEngines)
+          .argParser(withUsageError(parseEngine)),
+        jsonOption(),
+      ],
+      example: 'synod snapshot restore backup.synod --data-dir restored --replicas 3',
+      load: async () => (await import('./commands.js')).restoreCommand,
+    },
+  ],
+});

@@ -47,7 +47,7 @@ describe('synod check', () => {
     expect(stdout).to.match(/^requests +\d+: \d+ get, \d+ put, \d+ append, \d+ puthash$/m);
     expect(stdout).to.match(/^keys +7 under "check-[0-9a-f]{8}\/"$/m);
     expect(stdout).to.match(/^left in store +7 keys under "check-[0-9a-f]{8}\/"$/m);
-    expect(terminal.shown[0]).to.match(/^\ds of 1\.2s: \d+ answered \(\d+\/s\), longest pause \d+ms$/);
+    expect(terminal.shown[0]).to.match(/^\ds of 1\.2s: \d+ responses \(\d+\/s\), longest pause \d+ms$/);
     expect(terminal.shown.at(-1)).to.equal('');
   });
 

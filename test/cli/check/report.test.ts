@@ -2,11 +2,9 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { CallStats } from '../../../src/check/load/call-stats.js';
 import type { StoreLoadResult } from '../../../src/check/versioned/load.js';
-import { checkInThread } from '../../../src/cli/check/checker-thread.js';
-import { writeCheckFiles } from '../../../src/cli/check/files.js';
+import { checkHistory, checkInThread, type CheckVerdict } from '../../../src/cli/check/verdict.js';
+import { createCheckReport, formatCheckReport, writeCheckFiles } from '../../../src/cli/check/report.js';
 import { createCheckPlan, type CheckFlags, type CheckPlan } from '../../../src/cli/check/plan.js';
-import { createCheckReport, formatCheckReport } from '../../../src/cli/check/report.js';
-import { checkHistory, type CheckVerdict } from '../../../src/cli/check/verdict.js';
 import { temporaryDirectory } from '../../processes/temporary-directory.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import { ScriptedClient } from '../../support/history-entries.js';
@@ -109,12 +107,12 @@ describe('The flags of synod check', () => {
     ['no rate', ['--rate', '0'], /'0' is invalid.*1 to 100000/],
     ['no keys', ['--keys', '0'], /'0' is invalid.*1 to 10000/],
     ['a seed past 32 bits', ['--seed', '4294967296'], /'4294967296' is invalid.*0 to 4294967295/],
-    ['a prefix that is too long', ['--prefix', 'x'.repeat(longest + 1)], /has 4083 bytes; the limit is 4082/],
+    ['a prefix that is too long', ['--prefix', 'x'.repeat(longest + 1)], /is 4083 bytes long; the limit is 4082/],
     ['no picture', ['--picture', ''], /'' is invalid.*path of a file/],
     [
       'too many requests',
       ['--duration', '60m', '--rate', '500'],
-      /--duration 60m at --rate 500 are 1800000 requests; the limit is 500000: use --duration 1000s or --rate 138/,
+      /--duration 60m at --rate 500 would send 1800000 requests; the limit is 500000: use --duration 1000s or --rate 138/,
     ],
     [
       'a missing directory',

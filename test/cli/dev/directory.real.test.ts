@@ -75,7 +75,7 @@ describe('The data directory of synod dev', () => {
       expect(await engineOf(engine)).to.equal('omnipaxos');
     }
     const { message } = await refusal({ ...requested, engine: 'paxos' });
-    expect(message).to.match(/with the engine omnipaxos; the flags describe .* with the engine paxos/);
+    expect(message).to.match(/with the omnipaxos engine; the flags describe .* with the paxos engine/);
   });
 
   it('rejects another configuration, and prints both with the command for the existing cluster', async () => {
@@ -84,9 +84,9 @@ describe('The data directory of synod dev', () => {
     expect(fewer.exitCode).to.equal(78);
     expect(fewer.message)
       .to.contain(
-        `${directory} belongs to a cluster with 3 replicas on ports 7101 to 7103 with the engine paxos`,
+        `${directory} belongs to a cluster with 3 replicas on ports 7101 to 7103 with the paxos engine`,
       )
-      .and.to.contain('the flags describe 1 replica on port 7101 with the engine paxos')
+      .and.to.contain('the flags describe 1 replica on port 7101 with the paxos engine')
       .and.to.contain(`synod dev --data-dir ${directory} --replicas 3 --port 7101)`);
     const elsewhere = await refusal({ ...requested, port: 7201 });
     expect(elsewhere.message).to.contain('ports 7201 to 7203');

@@ -27,7 +27,7 @@ describe('replicaExitMessage', () => {
 
   it('reports the loss of the majority', () => {
     expect(message(2, 2)).to.equal(
-      'replica 1 (pid 123) killed by SIGKILL; 2 of 3 replicas running; restart in 500ms',
+      'replica 1 (pid 123) killed by SIGKILL; 2 of 3 replicas running; restarting in 500ms',
     );
     expect(message(1, 2)).to.contain(
       '; 1 of 3 replicas running, fewer than the majority of 2: the cluster is unavailable; ',
@@ -36,7 +36,7 @@ describe('replicaExitMessage', () => {
 
   it('reports the restart with empty state for primary/backup', () => {
     expect(message(1, undefined)).to.equal(
-      'replica 1 (pid 123) killed by SIGKILL; 1 of 3 replicas running; restart in 500ms with empty state',
+      'replica 1 (pid 123) killed by SIGKILL; 1 of 3 replicas running; restarting in 500ms with empty state',
     );
     expect(message(0, undefined)).to.contain(
       '; 0 of 3 replicas running, all data is lost: stop with Ctrl-C and start a new cluster; ',

@@ -62,7 +62,7 @@ describe('The commands of the versioned store', () => {
     expect(got).to.include({ key: 't', value: 'v' });
     const { exitCode, stderr } = await run(['txn', '-'], new FakeTerminal('{"then": [{"put": 1}]}'));
     expect(exitCode).to.equal(3);
-    expect(stderr).to.match(/^synod: the transaction cannot be used: .*then\[0\].*\n$/);
+    expect(stderr).to.match(/^synod: the transaction is invalid: .*then\[0\].*\n$/);
   });
 
   it('export and import entries', async () => {
@@ -74,7 +74,7 @@ describe('The commands of the versioned store', () => {
     await prints(['export', 'x/'], lines.join(''));
     await writeFile(file, '\n{"key": "x"}\n');
     const { exitCode, stderr } = await run(['import', file]);
-    expect([exitCode, stderr.startsWith(`synod: line 2 of ${file} cannot be used`)]).to.deep.equal([3, true]);
+    expect([exitCode, stderr.startsWith(`synod: line 2 of ${file} is invalid`)]).to.deep.equal([3, true]);
     expect((await run(['import', join(directory, 'nothing')])).exitCode).to.equal(3);
   });
 

@@ -241,7 +241,7 @@ describe('synod sim with --seed', () => {
       expect(exitCode).to.equal(4);
       expect(stdout).to.match(/^failed: it is so$/m);
       expect(stdout).to.match(/^ {2}Client 2 called get on key "the-key" and was answered "y"/m);
-      expect(stdout).to.contain(`  violation drawn in ${picture}\n`);
+      expect(stdout).to.contain(`  diagram of the violation written to ${picture}\n`);
       expect(await readFile(picture, 'utf8')).to.contain('the-key');
       expect(harness.requests.at(-1)).to.deep.include({ onlyFaults: [2], operations: 1, isExplained: true });
     } finally {

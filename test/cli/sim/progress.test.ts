@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { formatLongDuration, seedProgressLine } from '../../../src/cli/sim/progress.js';
+import { formatLongDuration } from '../../../src/cli/format.js';
+import { seedProgressLine } from '../../../src/cli/sim/engine-run.js';
 
 const done = {
   engine: 'paxos',

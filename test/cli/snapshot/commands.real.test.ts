@@ -124,7 +124,7 @@ describe('synod snapshot', () => {
         );
         await expectFailure(
           saveFrom(silent.address, '200ms'),
-          failed(2, /tried .*; last error: no answer within 200ms\); nothing was saved$/m),
+          failed(2, /tried .*; last error: no response within 200ms\); nothing was saved$/m),
         );
       } finally {
         await silent.close();
@@ -170,7 +170,7 @@ describe('synod snapshot', () => {
         expect(saved.exitCode, saved.stderr).to.equal(0);
         expect(saved.stdout).to.match(/^replica +1\nthrough +[1-9]\d*\nkeys +1\n/m);
         expect(saved.stderr).to.match(
-          /Later ones may have been acknowledged.*combines all directories that are left\n$/,
+          /Other replicas may hold later acknowledged writes.*combines all remaining directories\n$/,
         );
         const restored = JSON.parse(
           (await restore(file, '--data-dir', inDirectory('restored'), '--replicas', '3', '--json')).stdout,

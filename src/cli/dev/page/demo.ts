@@ -28,8 +28,8 @@ const hitLeader =
     const { id = 1, isLeader = false } = votersOf(stage)[0] ?? {};
     hit(id, stage);
     return isLeader
-      ? `The leader, replica ${id}, is ${verb}. The others elect a new one, and writes go on.`
-      : `Replica ${id} is ${verb}. The others are a majority, so writes go on.`;
+      ? `The leader, replica ${id}, is ${verb}. The others elect a new one, and writes continue.`
+      : `Replica ${id} is ${verb}. The others form a majority, so writes continue.`;
   };
 
 const restore =
@@ -41,7 +41,7 @@ const restore =
 
 const killMajority: Step = (stage) => {
   for (const { id } of votersOf(stage).slice((stage.view().majority ?? 1) - 1)) stage.faults.kill(id);
-  return 'More replicas are killed than may fail. Without a majority nothing is decided, so clients wait.';
+  return 'More replicas are killed than the cluster tolerates. Without a majority nothing is decided, so clients wait.';
 };
 
 const verify: Step = async ({ load, log }) => {
@@ -54,7 +54,7 @@ const verify: Step = async ({ load, log }) => {
 const script: readonly (readonly [second: number, step: Step])[] = [
   [0, restore('Every write is accepted by a majority, decided, and then applied on every replica.')],
   [5, hitLeader('killed', (id, { faults }) => faults.kill(id))],
-  [13, restore('It starts again with its disk, and fetches what it has missed.')],
+  [13, restore('It restarts from its disk and fetches the writes it missed.')],
   [
     21,
     hitLeader('cut off', (id, { faults, view }) =>
@@ -65,11 +65,11 @@ const script: readonly (readonly [second: number, step: Step])[] = [
       ),
     ),
   ],
-  [28, restore('The links are healed. The replica could decide nothing alone, and catches up.')],
+  [28, restore('The links are healed. The replica could not decide anything alone, and is catching up.')],
   [33, hitLeader('paused', (id, { faults }) => faults.pause(id))],
-  [38, restore('It resumes, and follows what the majority has decided meanwhile.')],
+  [38, restore('It resumes and applies what the majority decided in the meantime.')],
   [42, killMajority],
-  [49, restore('They start again. The store serves as soon as a majority runs.')],
+  [49, restore('They restart. The store is available as soon as a majority is running.')],
   [55, verify],
   [60, () => ''],
 ];
@@ -78,10 +78,10 @@ const demoWritesPerSecond = 8;
 
 /** Why the minute cannot run; empty if it can. */
 export function demoObstacle({ isDurable, members }: ClusterView): string {
-  if (!isDurable) return 'The minute needs replicas with disks; these lose their state when killed.';
-  if (members.filter(({ isVoter }) => isVoter).length < 3) return 'The minute needs three voters.';
+  if (!isDurable) return 'The demo requires replicas with disks; these lose their state when killed.';
+  if (members.filter(({ isVoter }) => isVoter).length < 3) return 'The demo requires three voters.';
   const isControlled = members.every(({ process }) => process !== undefined && process !== 'ended');
-  return isControlled ? '' : 'The minute needs all members to be run by synod dev.';
+  return isControlled ? '' : 'The demo requires all members to be managed by synod dev.';
 }
 
 /** One run of the scripted minute. However it ends, it undoes its faults and its load. */
@@ -99,7 +99,7 @@ export class Demo {
     this.#hadLoad = stage.load.writesPerSecond > 0;
     if (!this.#hadLoad) stage.load.setRate(demoWritesPerSecond);
     void this.#play()
-      .catch((error: unknown) => stage.log.add('failure', `The minute was stopped: ${errorMessage(error)}`))
+      .catch((error: unknown) => stage.log.add('failure', `The demo was stopped: ${errorMessage(error)}`))
       .then(() => this.stop());
   }
 

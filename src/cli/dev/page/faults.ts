@@ -62,8 +62,7 @@ export class Faults {
 
   #process(id: number): ControlledProcess {
     const process = this.processes().get(id);
-    if (process === undefined)
-      throw new PageError(409, `This needs replica ${id}, which synod dev does not run.`);
+    if (process === undefined) throw new PageError(409, `Replica ${id} is not managed by synod dev.`);
     return process;
   }
 
@@ -94,13 +93,13 @@ function withCause({ headline, majority, isDurable }: ClusterView, members: read
     return headline;
   const causes =
     down.length > 2
-      ? `${down.length} replicas do not run.`
+      ? `${down.length} replicas are down.`
       : down
           .map(({ id, state }) => `Replica ${id} ${state === 'starting' ? 'is' : 'was'} ${state}.`)
           .join(' ');
   const outlook =
     headline.level === 'bad'
-      ? `The store needs a majority of ${majority}.${isDurable ? ' Nothing acknowledged is lost.' : ''}`
-      : `${down.length === 1 ? 'It' : 'Each'} catches up by itself when it runs again.`;
+      ? `The store needs a majority of ${majority}.${isDurable ? ' No acknowledged write is lost.' : ''}`
+      : `${down.length === 1 ? 'It' : 'Each'} will catch up automatically once it is running again.`;
   return { ...headline, advice: `${causes} ${outlook}`, command: undefined };
 }

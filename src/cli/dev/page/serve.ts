@@ -27,10 +27,10 @@ export async function serveDevPage(cluster: DevCluster, plan: DevPlan, signal: A
   try {
     const tls = plan.pageTls && clientListenerTls(plan.pageTls, silentLogger);
     const address = await server.listen({ ...first, port: first.port + pagePortOffset }, tls);
-    return `watch and break the cluster at ${tls ? 'https' : 'http'}://${formatAddress(address)}/`;
+    return `watch the cluster and inject faults at ${tls ? 'https' : 'http'}://${formatAddress(address)}/`;
   } catch (error) {
     if (!(error instanceof ListenError)) throw error;
-    return `warning: the cluster has no page: ${error.message}; choose other ports with --port`;
+    return `warning: cannot serve the cluster page: ${error.message}; choose other ports with --port`;
   } finally {
     void whenAborted(signal).then(() =>
       Promise.allSettled([server.close(0), site?.then((open) => open.close())]),

@@ -1,4 +1,7 @@
-import type { RequestListener } from 'node:http';
+import { readFile } from 'node:fs/promises';
+import { request as plainRequest, type RequestListener, type IncomingMessage } from 'node:http';
+import { request as tlsRequest } from 'node:https';
+import { json, text } from 'node:stream/consumers';
 import { z } from 'zod';
 import { Clerk } from '../../../client/clerk.js';
 import { realClock } from '../../../nodejs/clock.js';
@@ -8,12 +11,11 @@ import { Feed, statusSource, type Answer } from '../../../page/feed.js';
 import type { ClusterView, DevAction, Frame } from '../../../page/protocol.js';
 import { PageError, pageSite, parseBody } from '../../../page/site.js';
 import { parseAddress } from '../../../rpc/address.js';
-import { openClientChannel } from '../../../rpc/client-channel.js';
+import { openClientChannel, type ClientTls } from '../../../rpc/client-channel.js';
 import type { DevCluster } from '../cluster.js';
 import type { DevPlan } from '../plan.js';
 import { Demo, demoObstacle } from './demo.js';
 import { Faults } from './faults.js';
-import { forward } from './forward.js';
 import { Load } from './load.js';
 
 const devAction = z.discriminatedUnion('kind', [
@@ -29,7 +31,7 @@ const factsOf = ({ members, headline, majority }: ClusterView): Fact[] => [
       `replica ${id}`,
       health !== 'down',
       `Replica ${id} is back.`,
-      `Replica ${id} does not answer.`,
+      `Replica ${id} is not responding.`,
     ),
     isReported: process === 'killed' || process === 'paused',
   })),
@@ -39,8 +41,8 @@ const factsOf = ({ members, headline, majority }: ClusterView): Fact[] => [
         healthFact(
           'store',
           headline.level !== 'bad',
-          'The store serves again.',
-          'The store stopped serving writes.',
+          'The store is available again.',
+          'The store stopped accepting writes.',
         ),
       ]
     : []),
@@ -124,7 +126,7 @@ export class DevSite {
       members.find(({ isLeader }) => isLeader) ??
       members.find(({ health }) => health === 'serving') ??
       members.find(({ health }) => health !== 'down');
-    if (best === undefined) throw new PageError(503, 'No replica answers.');
+    if (best === undefined) throw new PageError(503, 'No replica is responding.');
     return best.address;
   }
 
@@ -164,7 +166,7 @@ export class DevSite {
 
   #requireLinks(): void {
     if (this.plan.viewService !== undefined)
-      throw new PageError(409, 'Links of primary/backup cannot be cut.');
+      throw new PageError(409, 'Links cannot be cut with the primary-backup engine.');
   }
 
   #startDemo(): void {
@@ -179,4 +181,35 @@ export class DevSite {
       stopViewing,
     );
   }
+}
+
+const limitsMs = { read: 2000, write: 10_000 };
+
+/** Passes a call to the page of a replica, and returns its reply. @throws PageError */
+export async function forward(
+  name: 'read' | 'write',
+  body: unknown,
+  address: string,
+  tls: ClientTls | undefined,
+): Promise<unknown> {
+  const [ca, cert, key] = await Promise.all(
+    [tls?.ca, tls?.cert, tls?.key].map(async (path) => path && readFile(path)),
+  );
+  const options = {
+    method: 'POST',
+    headers: { 'synod-page': '1' },
+    signal: AbortSignal.timeout(limitsMs[name]),
+  };
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    const request =
+      tls === undefined
+        ? plainRequest(`http://${address}/page/${name}`, options, resolve)
+        : tlsRequest(`https://${address}/page/${name}`, { ...options, ca, cert, key }, resolve);
+    const doubt = name === 'write' ? ' The write may or may not take effect.' : '';
+    request.on('error', () => reject(new PageError(503, `${address} is not responding.${doubt}`)));
+    request.end(JSON.stringify(body));
+  });
+  if (response.statusCode !== 200)
+    throw new PageError(response.statusCode ?? 502, (await text(response)).trim());
+  return json(response);
 }

@@ -9,16 +9,14 @@ import {
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { alternativeNames, peerRole } from '../../tls/peer-role.js';
-import { CommandFailure } from '../errors.js';
-import { describeSystemError, isSystemError } from '../format.js';
 import {
   issueCertificate,
   type CertificateContent,
   type IssuedCertificate,
   type Issuer,
   type SubjectName,
-} from '../../tls/certificate.js';
+} from './certificate.js';
+import { alternativeNames, peerRole } from './peer-role.js';
 
 const dayMs = 86_400_000;
 /** Machines whose clock is slow accept a new certificate too. */
@@ -27,6 +25,11 @@ const authorityDays = 3650;
 /** Part of the role of replicas. One directory serves one cluster, so its authority distinguishes clusters. */
 const clusterName = 'synod';
 const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
+
+/** The directory contains a file that this authority cannot use or must not replace. */
+export class AuthorityError extends Error {
+  override readonly name = 'AuthorityError';
+}
 
 /** A certificate in the directory. */
 export interface CertificateFile {
@@ -49,32 +52,26 @@ export interface IssueOptions {
 
 /**
  * Issues certificates of the authority in a directory, which is created if it is missing. Existing ones are replaced.
- * @throws CommandFailure
+ * @throws AuthorityError, or an error of the file system
  */
 export async function issueCertificates(
   directory: string,
   { names, hosts, days }: IssueOptions,
 ): Promise<readonly CertificateFile[]> {
-  try {
-    await mkdir(directory, { recursive: true, mode: 0o700 });
-    const { issuer, file } = await openAuthority(directory, names.includes('ca'));
-    const issued = file === undefined ? [] : [file];
-    for (const name of names.filter((name) => name !== 'ca')) {
-      const existing = await readCertificate(directory, name);
-      if (existing !== undefined && !existing.checkIssued(issuer.certificate)) {
-        throw refused(`${pathsOf(directory, name).certificate} is not of the authority in this directory`);
-      }
-      const content = { ...contentOf(name, hosts ?? hostsOf(existing)), ...validity(days, issuer) };
-      issued.push(await writePair(directory, name, issueCertificate(content, issuer)));
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  const { issuer, file } = await openAuthority(directory, names.includes('ca'));
+  const issued = file === undefined ? [] : [file];
+  for (const name of names.filter((name) => name !== 'ca')) {
+    const existing = await readCertificate(directory, name);
+    if (existing !== undefined && !existing.checkIssued(issuer.certificate)) {
+      throw new AuthorityError(
+        `${pathsOf(directory, name).certificate} was not issued by the CA in this directory`,
+      );
     }
-    return issued;
-  } catch (error) {
-    if (!(error instanceof Error && 'errno' in error)) throw error;
-    throw new CommandFailure({
-      kind: 'storage-failed',
-      message: `${directory}: ${describeSystemError(error)}`,
-    });
+    const content = { ...contentOf(name, hosts ?? hostsOf(existing)), ...validity(days, issuer) };
+    issued.push(await writePair(directory, name, issueCertificate(content, issuer)));
   }
+  return issued;
 }
 
 /** Opens or creates the authority. `file` is set if its certificate is new. */
@@ -86,7 +83,9 @@ async function openAuthority(
   const paths = pathsOf(directory, 'ca');
   const keyText = await readIfPresent(paths.key);
   if (keyText === undefined && certificate !== undefined)
-    throw refused(`${paths.key} is missing; issue certificates where the key of the authority is`);
+    throw new AuthorityError(
+      `${paths.key} is missing; issue certificates on the machine that has the CA key`,
+    );
   const key = keyText === undefined ? undefined : createPrivateKey(keyText);
   if (certificate !== undefined && key !== undefined && !renew)
     return { issuer: { certificate, key }, file: undefined };
@@ -163,7 +162,7 @@ async function readCertificate(directory: string, name: string): Promise<X509Cer
   try {
     return new X509Certificate(text);
   } catch {
-    throw refused(`${path} is not a certificate`);
+    throw new AuthorityError(`${path} is not a certificate`);
   }
 }
 
@@ -171,7 +170,7 @@ async function readIfPresent(path: string): Promise<string | undefined> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {
-    if (isSystemError(error, 'ENOENT')) return undefined;
+    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
     throw error;
   }
 }
@@ -196,6 +195,3 @@ async function replaceFile(path: string, content: string, mode: number): Promise
   await writeFile(temporary, content, { mode, flag: 'wx', flush: true });
   await rename(temporary, path);
 }
-
-const refused = (message: string): CommandFailure =>
-  new CommandFailure({ kind: 'directory-refused', message });
