@@ -19,7 +19,7 @@ import { runClient } from '../support/run-client.js';
 import { serve } from '../support/served.js';
 import { timingOut } from '../support/timing-out.js';
 import { runCommandLine } from './fake-terminal.js';
-import { documentedFields, quoted, table } from './interface-page.js';
+import { documentedFields, expectDocumented, quoted, table } from './interface-page.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -74,11 +74,11 @@ describe('The JSON fields in docs/interface.md', () => {
   after(() => cluster.close());
 
   it('match the output of reads and writes', async () => {
-    expect(fieldsOf(await runJson('put', 'key', 'value'))).to.deep.equal(documentedFields('`put`, `append`'));
-    expect(fieldsOf(await runJson('append', 'key', 'x'))).to.deep.equal(documentedFields('`put`, `append`'));
-    expect(fieldsOf(await runJson('puthash', 'hash', 'x'))).to.deep.equal(documentedFields('`puthash`'));
-    expect(fieldsOf(await runJson('get', 'key'))).to.deep.equal(documentedFields('`get`, found'));
-    expect(fieldsOf(await runJson('get', 'nothing'))).to.deep.equal(documentedFields('`get`, missing'));
+    expectDocumented(await runJson('put', 'key', 'value'), '`put`, `append`');
+    expectDocumented(await runJson('append', 'key', 'x'), '`put`, `append`');
+    expectDocumented(await runJson('puthash', 'hash', 'x'), '`puthash`');
+    expectDocumented(await runJson('get', 'key'), '`get`, found');
+    expectDocumented(await runJson('get', 'nothing'), '`get`, missing');
   });
 
   it('match the output of status', async () => {
@@ -86,14 +86,14 @@ describe('The JSON fields in docs/interface.md', () => {
     const endpoints = [...cluster.endpoints, `127.0.0.1:${port}`].join(',');
     const { stdout } = await runClient(['status', '--json', '--endpoints', endpoints]);
     const status = JSON.parse(stdout) as Fields;
-    expect(fieldsOf(status)).to.deep.equal(documentedFields('`status`'));
-    expect(fieldsOf(status['summary'])).to.deep.equal(documentedFields('`summary`'));
+    expectDocumented(status, '`status`');
+    expectDocumented(status['summary'], '`summary`');
     const [reached, unreached] = status['replicas'] as [Fields, Fields];
-    expect(fieldsOf(reached)).to.deep.equal(documentedFields('each of `replicas`, reachable'));
-    expect(fieldsOf(unreached)).to.deep.equal(documentedFields('each of `replicas`, unreachable'));
+    expectDocumented(reached, 'each of `replicas`, reachable');
+    expectDocumented(unreached, 'each of `replicas`, unreachable');
     const [peer] = reached['peers'] as [Fields];
-    expect(fieldsOf(peer)).to.deep.equal(documentedFields('each of `peers`'));
-    expect(fieldsOf(reached['refusals'])).to.deep.equal(documentedFields('`refusals`'));
+    expectDocumented(peer, 'each of `peers`');
+    expectDocumented(reached['refusals'], '`refusals`');
   });
 
   it('match the status of a replica with a data directory, and are null in memory', async () => {
@@ -106,13 +106,13 @@ describe('The JSON fields in docs/interface.md', () => {
     );
     try {
       const status = await reported(durable.address);
-      expect(fieldsOf(status)).to.deep.equal(documentedFields('each of `replicas`, reachable'));
-      expect(fieldsOf(status['storage'])).to.deep.equal(documentedFields('`storage`'));
+      expectDocumented(status, 'each of `replicas`, reachable');
+      expectDocumented(status['storage'], '`storage`');
       expect(status['storage']).to.include({ snapshotThrough: 1023, hasSpace: true });
-      expect(fieldsOf(status['agreedCheckpoint'])).to.deep.equal(documentedFields('`agreedCheckpoint`'));
+      expectDocumented(status['agreedCheckpoint'], '`agreedCheckpoint`');
       expect(status['trouble']).to.equal('some trouble');
-      expect(fieldsOf(status['leader'])).to.deep.equal(documentedFields('`leader`'));
-      expect(fieldsOf(status['view'])).to.deep.equal(documentedFields('`view` of a replica'));
+      expectDocumented(status['leader'], '`leader`');
+      expectDocumented(status['view'], '`view` of a replica');
       expect(status['view']).to.include({ viewNumber: 3, primary: 'a:1', backup: null });
     } finally {
       await durable.close();
@@ -129,12 +129,10 @@ describe('The JSON fields in docs/interface.md', () => {
     const directory = await mkdtemp(join(tmpdir(), 'synod-interface-'));
     try {
       const [file, target] = [join(directory, 'backup'), join(directory, 'restored')];
-      expect(fieldsOf(await runJson('snapshot', 'save', file))).to.deep.equal(
-        documentedFields('`snapshot save`'),
-      );
+      expectDocumented(await runJson('snapshot', 'save', file), '`snapshot save`');
       const restore = ['snapshot', 'restore', file, '--data-dir', target, '--replicas', '1', '--json'];
       const restored = JSON.parse((await runCommandLine(restore)).stdout) as Fields;
-      expect(fieldsOf(restored)).to.deep.equal(documentedFields('`snapshot restore`'));
+      expectDocumented(restored, '`snapshot restore`');
       expect(
         Object.keys(JSON.parse(await readFile(join(target, 'dev.json'), 'utf8')) as Fields),
       ).to.deep.equal(
@@ -147,17 +145,17 @@ describe('The JSON fields in docs/interface.md', () => {
 
   it('match the output of check', async () => {
     const report = await runJson('check', '--duration', '200ms');
-    expect(fieldsOf(report)).to.deep.equal(documentedFields('`check`'));
+    expectDocumented(report, '`check`');
     for (const object of ['calls', 'transactions', 'latencyMs']) {
-      expect(fieldsOf(report[object])).to.deep.equal(documentedFields(`\`${object}\``));
+      expectDocumented(report[object], `\`${object}\``);
     }
     const reportOn = (verdict: CheckVerdict): Fields => ({
       ...createCheckReport({ ...someCheck, verdict }),
     });
     const violated = reportOn({ kind: 'violated', key: 'k', explanation: '', picture: '', steps: 1 });
-    expect(fieldsOf(violated['violation'])).to.deep.equal(documentedFields('`violation`'));
+    expectDocumented(violated['violation'], '`violation`');
     const unknown = reportOn({ kind: 'unknown', limit: 'time', key: 'k', keysJudged: 0, steps: 1 });
-    expect(fieldsOf(unknown['exhausted'])).to.deep.equal(documentedFields('`exhausted`'));
+    expectDocumented(unknown['exhausted'], '`exhausted`');
   });
 
   it('match errors', async () => {
@@ -168,10 +166,10 @@ describe('The JSON fields in docs/interface.md', () => {
     const timedOut = JSON.parse(
       (await timingOut(2, () => runClient(['put', 'key', 'value', ...flags]))).stdout,
     ) as Fields;
-    expect(fieldsOf(refused)).to.deep.equal(documentedFields('any failure'));
+    expectDocumented(refused, 'any failure');
     const seen = [...fieldsOf(refused['error']), ...fieldsOf(timedOut['error'])];
     expect(new Set(seen)).to.deep.equal(new Set(documentedFields('`error`')));
     const { endpoints } = timedOut['error'] as { endpoints: [Fields] };
-    expect(fieldsOf(endpoints[0])).to.deep.equal(documentedFields('each of `endpoints`'));
+    expectDocumented(endpoints[0], 'each of `endpoints`');
   });
 });

@@ -1,3 +1,4 @@
+import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 
 const page = readFileSync(new URL('../../../docs/interface.md', import.meta.url), 'utf8');
@@ -37,10 +38,37 @@ export function table(heading: string, ...titles: readonly string[]): string[][]
 export const codeLines = (heading: string): string[] =>
   (/```\n([\s\S]*?)```/.exec(section(heading))?.[1] ?? '').trimEnd().split('\n');
 
-/** Returns the documented fields of an object. The cell has each in backticks, with remarks in parentheses. */
-export function documentedFields(object: string): string[] {
-  const rows = table('## JSON', 'Object', 'Fields');
-  const row = rows.find(([name]) => name === object);
+function fieldsCell(object: string): string {
+  const row = table('## JSON', 'Object', 'Fields').find(([name]) => name === object);
   if (row === undefined) throw new Error(`docs/interface.md has no fields of ${object}`);
-  return quoted(row[1]!.replaceAll(/\([^)]*\)/g, ''));
+  return row[1]!;
+}
+
+/** Returns the documented fields of an object. The cell has each in backticks, with its type and remarks in parentheses. */
+export const documentedFields = (object: string): string[] =>
+  quoted(fieldsCell(object).replaceAll(/\([^)]*\)/g, ''));
+
+/** Returns the documented types by field, such as `number?` or `string[]`. */
+export function documentedTypes(object: string): Map<string, string> {
+  const typed = /`(\w+)` \(((?:string|number|boolean|object|array|true|false)(?:\[\])*\??)[;)]/g;
+  return new Map([...fieldsCell(object).matchAll(typed)].map(([, field, type]) => [field!, type!]));
+}
+
+function hasType(value: unknown, type: string): boolean {
+  if (type.endsWith('?')) return value === null || hasType(value, type.slice(0, -1));
+  if (type.endsWith('[]'))
+    return Array.isArray(value) && value.every((each) => hasType(each, type.slice(0, -2)));
+  if (typeof value === 'boolean') return type === 'boolean' || type === String(value);
+  return value !== null && type === (Array.isArray(value) ? 'array' : typeof value);
+}
+
+/** Asserts that a value has the documented fields of an object, in their order and with their types. */
+export function expectDocumented(value: unknown, object: string): void {
+  expect(Object.keys(value as object)).to.deep.equal(documentedFields(object));
+  for (const [field, type] of documentedTypes(object)) {
+    const actual = (value as Record<string, unknown>)[field];
+    expect(hasType(actual, type), `${object}: ${field} is ${JSON.stringify(actual)}, not ${type}`).to.equal(
+      true,
+    );
+  }
 }

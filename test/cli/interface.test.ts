@@ -7,7 +7,15 @@ import { synodProgram } from '../../src/cli/program.js';
 import { readyLine, replicaLine, serverLine, viewServiceLine } from '../../src/cli/serve/startup-lines.js';
 import { leafCommands, pathOf } from './command-tree.js';
 import { FakeTerminal } from './fake-terminal.js';
-import { codeLines, headings, quoted, section, table } from './interface-page.js';
+import {
+  codeLines,
+  documentedFields,
+  documentedTypes,
+  headings,
+  quoted,
+  section,
+  table,
+} from './interface-page.js';
 
 const commands = leafCommands(synodProgram(new FakeTerminal(), () => undefined));
 const options = commands.flatMap((command) => command.options);
@@ -17,13 +25,26 @@ const headingOf = (command: Command): string => {
   return `### \`synod ${pathOf(command).join(' ')}${words}\``;
 };
 
-/** Returns the row of a flag on the page: flag, default, environment variable. */
+/** Returns the first cells of a flag's row on the page: the flag and its default. */
 function rowOf(option: Option): string[] {
   const value: unknown = option.defaultValue;
   const shown = option.defaultValueDescription ?? (value === undefined ? undefined : JSON.stringify(value));
-  const absent = option.mandatory ? 'required' : option.isBoolean() ? 'off' : 'none';
-  const fallback = shown === undefined ? absent : `\`${shown.replaceAll('"', '')}\``;
-  return [`\`${option.flags}\``, fallback, option.envVar === undefined ? '' : `\`${option.envVar}\``];
+  const absent = option.mandatory ? 'required' : option.required ? 'none' : 'off';
+  return [`\`${option.flags}\``, shown === undefined ? absent : `\`${shown.replaceAll('"', '')}\``];
+}
+
+const flagTable = (heading: string): string[][] =>
+  section(heading).includes('| Flag |') ? table(heading, 'Flag', 'Default', 'Meaning') : [];
+
+/** Returns the rows of a command's own table, and the client flags that its section neither overrides nor excludes. */
+function documentedFlags(command: Command): string[][] {
+  const own = flagTable(headingOf(command));
+  if (!command.options.some(({ long }) => long === '--endpoints')) return own;
+  const excluded = /client flags\S* except `(\S+)`/.exec(section(headingOf(command)))?.[1];
+  const inherited = flagTable('## Client flags').filter(
+    ([flag]) => !own.some(([other]) => other === flag) && quoted(flag!)[0]!.split(' ')[0] !== excluded,
+  );
+  return [...inherited, ...own];
 }
 
 describe('docs/interface.md', () => {
@@ -32,12 +53,20 @@ describe('docs/interface.md', () => {
     expect(documented.map((heading) => `### ${heading}`)).to.deep.equal(commands.map(headingOf));
   });
 
-  for (const command of commands.filter(({ options }) => options.length > 0)) {
-    it(`lists the flags, defaults and variables of ${pathOf(command).join(' ')}`, () => {
-      const documented = table(headingOf(command), 'Flag', 'Default', 'Environment');
-      expect(documented).to.deep.equal(command.options.map(rowOf));
+  for (const command of commands) {
+    it(`lists the flags of ${pathOf(command).join(' ')}, with their defaults and meanings`, () => {
+      const documented = documentedFlags(command);
+      expect(documented.map((row) => row.slice(0, 2))).to.have.deep.members(command.options.map(rowOf));
+      for (const [flag, , meaning] of documented) expect(meaning, flag).not.to.be.empty;
     });
   }
+
+  it('gives a type for each JSON field', () => {
+    const untyped = table('## JSON', 'Object', 'Fields').flatMap(([object]) =>
+      documentedFields(object!).filter((field) => !documentedTypes(object!).has(field)),
+    );
+    expect(untyped).to.deep.equal([]);
+  });
 
   it('lists the exit codes', () => {
     const documented = table('## Exit codes', 'Code', 'Meaning').map(([code]) => Number(code));
@@ -53,11 +82,16 @@ describe('docs/interface.md', () => {
   });
 
   it('lists the environment variables', () => {
-    const documented = table('## Environment', 'Variable', 'Meaning').map(
-      ([variable]) => quoted(variable!)[0],
+    const documented = table('## Environment', 'Variable', 'Meaning').map((row) =>
+      row.flatMap(quoted).join(),
     );
-    const actual = [...options.flatMap(({ envVar }) => envVar ?? []), tokenVariable];
-    expect(documented.sort()).to.deep.equal([...new Set(actual)].sort());
+    const actual = options.flatMap(({ envVar, long }) => (envVar === undefined ? [] : `${envVar},${long}`));
+    expect(documented).to.have.members([...new Set(actual), `${tokenVariable},--token-file`]);
+    for (const { long } of options.filter((option) => option.envVar === undefined))
+      expect(
+        actual.some((pair) => pair.endsWith(`,${long}`)),
+        long,
+      ).to.equal(false);
   });
 
   it('lists the log levels', () => {

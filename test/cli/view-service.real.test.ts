@@ -8,12 +8,9 @@ import { hangLimitText, runClient } from '../support/run-client.js';
 import { serveView, type ServedView } from '../support/served-view.js';
 import { timingOut } from '../support/timing-out.js';
 import { FakeTerminal, nothingPrinted, runCommandLine } from './fake-terminal.js';
-import { quoted, table } from './interface-page.js';
+import { expectDocumented } from './interface-page.js';
 
 type Fields = Readonly<Record<string, unknown>>;
-
-const documentedFields = (object: string): string[] =>
-  quoted(table('## JSON', 'Object', 'Fields').find(([name]) => name === object)![1]!);
 
 describe('Commands with --view-service', () => {
   let cluster: LocalCluster;
@@ -50,7 +47,7 @@ describe('Commands with --view-service', () => {
 
   it('refuse to change members', async () => {
     const { exitCode, stderr } = await run('member', 'remove', '1');
-    expect(stderr).to.match(/takes servers in and out by itself: start a server with --view-service\n$/);
+    expect(stderr).to.match(/manages the members automatically; start a server with --view-service\n$/);
     expect(exitCode).to.equal(3);
   });
 
@@ -111,8 +108,8 @@ describe('Commands with --view-service', () => {
 
   it('print the JSON fields in docs/interface.md', async () => {
     const status = JSON.parse((await run('status', '--json')).stdout) as Fields;
-    expect(Object.keys(status)).to.deep.equal(documentedFields('`status` with `--view-service`'));
-    expect(Object.keys(status['view'] as Fields)).to.deep.equal(documentedFields('`view`'));
+    expectDocumented(status, '`status` with `--view-service`');
+    expectDocumented(status['view'], '`view`');
     expect(status['view']).to.include({ viewNumber: 3, primary, backup: gone, acknowledged: true });
     expect((status['replicas'] as Fields[]).map(({ endpoint }) => endpoint)).to.deep.equal([primary, gone]);
   });

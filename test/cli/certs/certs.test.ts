@@ -7,7 +7,7 @@ import { exitCodes } from '../../../src/cli/errors.js';
 import { CredentialFiles } from '../../../src/tls/credential-files.js';
 import { alternativeNames, peerRoleOf } from '../../../src/tls/peer-role.js';
 import { runCommandLine } from '../fake-terminal.js';
-import { documentedFields } from '../interface-page.js';
+import { expectDocumented } from '../interface-page.js';
 
 describe('synod certs', () => {
   let parent: string;
@@ -70,7 +70,7 @@ describe('synod certs', () => {
     const { stdout } = await run('--for', 'alice', '--json');
     const { certificates } = JSON.parse(stdout) as { certificates: Record<string, unknown>[] };
     expect(certificates.map(({ name }) => name)).to.deep.equal(['ca', 'alice']);
-    expect(Object.keys(certificates[1]!)).to.deep.equal(documentedFields('each of `certificates`'));
+    expectDocumented(certificates[1], 'each of `certificates`');
   });
 
   it('replaces nothing that it has not issued', async () => {
@@ -83,7 +83,7 @@ describe('synod certs', () => {
     await rm(join(directory, 'ca.crt'));
     const foreign = await run('--for', 'server');
     expect(foreign.exitCode).to.equal(exitCodes.directory);
-    expect(foreign.stderr).to.contain('server.crt is not of the authority in this directory');
+    expect(foreign.stderr).to.contain('server.crt was not issued by the CA in this directory');
 
     await writeFile(join(directory, 'peer.crt'), 'text');
     expect((await run('--for', 'peer')).stderr).to.contain('peer.crt is not a certificate');

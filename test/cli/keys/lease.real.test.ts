@@ -4,7 +4,7 @@ import { startLocalCluster, type LocalCluster } from '../../support/local-cluste
 import { longTtlSeconds, untilRenewalExtends, withRenewals } from '../../support/renewals.js';
 import { runClient } from '../../support/run-client.js';
 import { FakeTerminal, nothingPrinted } from '../fake-terminal.js';
-import { documentedFields } from '../interface-page.js';
+import { documentedFields, expectDocumented } from '../interface-page.js';
 
 describe('The commands for leases', () => {
   let cluster: LocalCluster;
@@ -86,9 +86,9 @@ describe('The commands for leases', () => {
       JSON.parse((await run(...commandLine, '--json')).stdout) as Record<string, string>;
     const granted = await json('lease', 'grant', '900');
     const id = granted['id']!;
-    expect(Object.keys(granted)).to.deep.equal(documentedFields('`lease grant`'));
-    expect(Object.keys(await json('lease', 'show', id))).to.deep.equal(documentedFields('`lease show`'));
-    expect(Object.keys(await json('lease', 'list'))).to.deep.equal(documentedFields('`lease list`'));
+    expectDocumented(granted, '`lease grant`');
+    expectDocumented(await json('lease', 'show', id), '`lease show`');
+    expectDocumented(await json('lease', 'list'), '`lease list`');
     const none = documentedFields('`lease keep-alive`, `lease revoke`');
     expect(Object.keys(await json('lease', 'keep-alive', id, '--once'))).to.deep.equal(none);
     expect(Object.keys(await json('lease', 'revoke', id))).to.deep.equal(none);

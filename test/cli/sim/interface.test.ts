@@ -3,12 +3,10 @@ import { join } from 'node:path';
 import type { SimFlags } from '../../../src/cli/sim/plan.js';
 import { temporaryDirectory } from '../../processes/temporary-directory.js';
 import { outcomeOf } from '../../sim/outcomes.js';
-import { documentedFields } from '../interface-page.js';
+import { expectDocumented } from '../interface-page.js';
 import { SimHarness } from './sim-harness.js';
 
 type Fields = Readonly<Record<string, unknown>>;
-
-const fieldsOf = (object: unknown): string[] => Object.keys(object as Fields);
 
 describe('The fields of synod sim --json in docs/interface.md', () => {
   async function printed(flags: Partial<SimFlags>, fails: boolean): Promise<Fields> {
@@ -20,20 +18,20 @@ describe('The fields of synod sim --json in docs/interface.md', () => {
 
   it('match the output for several seeds', async () => {
     const report = await printed({ seeds: 1 }, true);
-    expect(fieldsOf(report)).to.deep.equal(documentedFields('`sim`'));
+    expectDocumented(report, '`sim`');
     const [engine] = report['engines'] as [Fields];
-    expect(fieldsOf(engine)).to.deep.equal(documentedFields('each of `engines`'));
+    expectDocumented(engine, 'each of `engines`');
     const [failure] = engine['failures'] as [Fields];
-    expect(fieldsOf(failure)).to.deep.equal(documentedFields('each of `failures`, `failure`'));
-    expect(fieldsOf(failure['shrunk'])).to.deep.equal(documentedFields('`shrunk`'));
+    expectDocumented(failure, 'each of `failures`, `failure`');
+    expectDocumented(failure['shrunk'], '`shrunk`');
   });
 
   it('match the output for --seed', async () => {
     const passed = await printed({ seed: 1 }, false);
-    expect(fieldsOf(passed)).to.deep.equal(documentedFields('`sim --seed`'));
+    expectDocumented(passed, '`sim --seed`');
     expect(passed['failure']).to.equal(null);
     const { failure } = await printed({ seed: 1 }, true);
-    expect(fieldsOf(failure)).to.deep.equal(documentedFields('each of `failures`, `failure`'));
+    expectDocumented(failure, 'each of `failures`, `failure`');
   });
 
   it('match the output for --totals', async () => {
@@ -42,10 +40,10 @@ describe('The fields of synod sim --json in docs/interface.md', () => {
       const record = join(directory.path, 'parts.jsonl');
       await printed({ seeds: 1, record }, false);
       const sums = await printed({ totals: record }, false);
-      expect(fieldsOf(sums)).to.deep.equal(documentedFields('`sim --totals`'));
+      expectDocumented(sums, '`sim --totals`');
       const [series] = sums['series'] as [Fields];
-      expect(fieldsOf(series)).to.deep.equal(documentedFields('each of `series`'));
-      expect(fieldsOf(series['report'])).to.deep.equal(documentedFields('each of `engines`'));
+      expectDocumented(series, 'each of `series`');
+      expectDocumented(series['report'], 'each of `engines`');
     } finally {
       await directory.remove();
     }
