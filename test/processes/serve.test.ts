@@ -234,7 +234,7 @@ describe('synod serve', () => {
     expect(exit).to.equal(78);
     expect(stderr.match(/^synod: .*$/gm)).to.have.length(1);
     expect(stderr).to.match(
-      /^synod: replica 1 stopped itself to protect the data: replica 2 has recorded another incarnation of replica 1 .+$/m,
+      /^synod: replica 1 shut down to protect its data: replica 2 has recorded another incarnation of replica 1 .+$/m,
     );
   });
 });
