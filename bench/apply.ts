@@ -88,6 +88,6 @@ for (const load of cases) {
   console.log(
     values.json
       ? JSON.stringify({ ...load, microseconds })
-      : `batches of ${load.batch}, ${load.sessions} sessions with ${load.underWay} writes under way: ${microseconds} µs a put`,
+      : `batches of ${load.batch}, ${load.sessions} sessions with ${load.underWay} writes in progress: ${microseconds} µs per put`,
   );
 }

@@ -1,28 +1,37 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { fileURLToPath } from 'node:url';
-import { parts, type Part } from './plan.js';
+import { defaultFreshInFlight, loadsOf, parts, summaryLoads, type Load, type Part } from './plan.js';
 import { systemNames, type SystemName } from './systems/select.js';
 import { operations, type Operation } from './systems/system.js';
 
 export interface Options {
   readonly systems: readonly SystemName[];
-  readonly parts: readonly Part[];
-  readonly operations: readonly Operation[];
-  readonly inFlight: readonly number[];
+  readonly loads: readonly Load[];
+  readonly withPause: boolean;
   readonly rounds: number;
   readonly seconds: number;
+  /** In seconds since the start of the process. */
+  readonly timeLimit?: number;
   readonly checkout: string;
   readonly baseline?: string;
   readonly dataDir: string;
-  readonly quick: boolean;
   readonly skipMissing: boolean;
   readonly json?: string;
   readonly from?: string;
   readonly page?: string;
 }
 
-/** Options whose default depends on others, or is everything. */
-type Optional = 'systems' | 'parts' | 'operations' | 'inFlight' | 'seconds';
+/** The flags as given. The defaults of the optional ones depend on `quick` and `summary`. */
+type Flags = Omit<Options, 'systems' | 'loads' | 'withPause' | 'seconds'> & {
+  readonly quick: boolean;
+  readonly summary: boolean;
+  readonly keys: number;
+  readonly systems?: readonly SystemName[];
+  readonly parts?: readonly Part[];
+  readonly operations?: readonly Operation[];
+  readonly inFlight?: readonly number[];
+  readonly seconds?: number;
+};
 
 const listOf =
   <Item extends string>(allowed: readonly Item[]) =>
@@ -34,7 +43,7 @@ const listOf =
     });
 
 function parseCount(text: string): number {
-  if (!/^[1-9]\d{0,5}$/.test(text)) throw new InvalidArgumentError('Expected a whole number from 1');
+  if (!/^[1-9]\d{0,7}$/.test(text)) throw new InvalidArgumentError('Expected a positive integer');
   return Number(text);
 }
 
@@ -43,48 +52,94 @@ const ownCheckout = fileURLToPath(new URL('../..', import.meta.url));
 const ownBuild = fileURLToPath(new URL('.', import.meta.url));
 
 const help = `
-Parts: leader (unary calls to the leader), overload (ten times the calls that saturate it), spread (calls to all
-servers), values (16 bytes and 16 KiB), clerks (the client library), pause (kill -9 of the leader).
+Parts:
+  fresh     distinct keys from etcd's Go client, on a new cluster without a warm-up
+  leader    one key, with all requests sent to the leader
+  overload  one key, with 10,240 requests in flight
+  spread    one key, with the requests spread over all servers
+  values    one key, with values of 16 bytes and 16 KiB
+  clerks    1,000 keys from Synod's client library
+  pause     the time without responses after kill -9 of the leader
+
+Systems:
+  omnipaxos, paxos  Synod with that engine, through KVService
+  omnipaxos-tls     the same with TLS for clients and peers
+  omnipaxos-etcd    Synod through the etcd API
+  etcd-debian       the etcd in PATH
+  etcd-current      the etcd that bench/etcd/go.mod pins
+  grpc-js           a grpc-js server that responds immediately
+
+Only systems with the etcd API run the part fresh and the operation txn.
 
 Examples:
   make bench ARGS=--quick
-  make bench ARGS='--systems omnipaxos --operations put --in-flight 256 --rounds 1'
-  make bench ARGS='--json build/bench.json --page docs'
-  make bench ARGS='--from build/bench.json --page docs'`;
+  make bench ARGS='--summary --page docs'
+  make bench ARGS='--systems omnipaxos-etcd,etcd-current --parts fresh --keys 100000'
+  make bench ARGS='--baseline ../earlier --systems omnipaxos,omnipaxos-etcd --parts leader'`;
 
-/** Ends the process on a usage error. */
+function selectLoads(flags: Flags): Pick<Options, 'loads' | 'withPause'> {
+  const { quick, summary, keys, inFlight } = flags;
+  const selected = flags.operations ?? operations;
+  if (summary && flags.parts === undefined && inFlight === undefined)
+    return {
+      loads: summaryLoads(keys).filter(({ operation }) => selected.includes(operation)),
+      withPause: true,
+    };
+  const selectedParts: readonly Part[] = flags.parts ?? (quick || summary ? ['fresh', 'leader'] : parts);
+  const loads = loadsOf({
+    parts: selectedParts,
+    operations: selected,
+    keys,
+    inFlight: {
+      fresh: inFlight ?? [defaultFreshInFlight],
+      leader: inFlight ?? (quick ? [1, 64, 256, 1024] : [1, 16, 64, 256, 1024]),
+    },
+  });
+  return { loads, withPause: selectedParts.includes('pause') };
+}
+
+/** Exits the process on a usage error. */
 export function parseOptions(commandArguments: readonly string[]): Options {
-  const command = new Command('versus-etcd')
-    .description('Measures Synod and etcd in turn, on this machine and one disk, under the same load.')
-    .option('--quick', 'only the part leader, with 1, 64, 256 and 1,024 calls in flight', false)
-    .option('--systems <list>', `of ${systemNames.join(', ')}; default: all`, listOf(systemNames))
-    .option('--parts <list>', `of ${parts.join(', ')}; default: all`, listOf(parts))
-    .option('--operations <list>', 'of put, get, txn; default: all', listOf(operations))
-    .option('--in-flight <list>', 'calls in flight in the part leader', (text) =>
+  const flags = new Command('versus-etcd')
+    .description('Measures Synod and etcd in turn under the same loads, on this machine and one disk.')
+    .option('--quick', 'run only the parts fresh and leader, with fewer and shorter loads', false)
+    .option('--summary', 'run only the loads and systems of docs/performance.md', false)
+    .option('--systems <list>', 'systems to measure (default: all)', listOf(systemNames))
+    .option('--parts <list>', 'parts to run (default: all)', listOf(parts))
+    .option('--operations <list>', 'any of put, get and txn (default: all)', listOf(operations))
+    .option('--in-flight <list>', 'numbers of concurrent requests in the parts fresh and leader', (text) =>
       text.split(',').map(parseCount),
     )
-    .option('--rounds <count>', 'rounds; each starts every system once', parseCount, 3)
-    .option('--seconds <count>', 'duration of each load; default: 3, or 2 with --quick', parseCount)
+    .option('--keys <count>', 'number of keys in the part fresh', parseCount, 10_000)
+    .option('--rounds <count>', 'number of times each load is measured on each system', parseCount, 3)
+    .option(
+      '--seconds <count>',
+      'duration of each load (default: 3, or 2 with --quick or --summary)',
+      parseCount,
+    )
+    .option(
+      '--time-limit <seconds>',
+      'skip further rounds if they would not complete within this time',
+      parseCount,
+    )
     .addOption(
       new Option('--checkout <dir>', 'built checkout of Synod to measure').default(ownCheckout, 'this one'),
     )
-    .option('--baseline <dir>', 'a second built checkout, measured in the same run')
+    .option('--baseline <dir>', 'another built checkout to measure in the same run')
     .addOption(
-      new Option('--data-dir <dir>', 'where data directories are created').default(ownBuild, 'build/bench'),
+      new Option('--data-dir <dir>', 'parent of the data directories').default(ownBuild, 'build/bench'),
     )
-    .option('--skip-missing', 'leave out systems whose program is not installed', false)
-    .option('--json <file>', 'write the results to a file')
-    .option('--from <file>', 'measure nothing; report the results in this file')
-    .option('--page <dir>', 'write results and chart to performance.md in this directory')
+    .option('--skip-missing', 'skip systems and parts that need etcd or Go if it is not installed', false)
+    .option('--json <file>', 'write the results to this file')
+    .option('--from <file>', 'report the results in this file instead of measuring')
+    .option('--page <dir>', 'update performance.md, .svg and .json in this directory')
     .addHelpText('after', help)
-    .parse(commandArguments, { from: 'user' });
-  const options = command.opts<Omit<Options, Optional> & Partial<Pick<Options, Optional>>>();
+    .parse(commandArguments, { from: 'user' })
+    .opts<Flags>();
   return {
-    ...options,
-    systems: options.systems ?? systemNames,
-    operations: options.operations ?? operations,
-    seconds: options.seconds ?? (options.quick ? 2 : 3),
-    parts: options.parts ?? (options.quick ? ['leader'] : parts),
-    inFlight: options.inFlight ?? (options.quick ? [1, 64, 256, 1024] : [1, 16, 64, 256, 1024]),
+    ...flags,
+    ...selectLoads(flags),
+    systems: flags.systems ?? (flags.summary ? ['omnipaxos-etcd', 'etcd-current'] : systemNames),
+    seconds: flags.seconds ?? (flags.quick || flags.summary ? 2 : 3),
   };
 }

@@ -1,20 +1,19 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loadClerks } from './load/clerks.js';
+import { loadEtcdClient } from './load/etcd-client.js';
 import { pauseAfterKill } from './load/pause.js';
+import type { Seen } from './load/seen.js';
 import { loadUnary, type LoadContext } from './load/unary.js';
-import { defaultValueBytes, type Load } from './plan.js';
+import { leaderLoad, type Load, type Stage } from './plan.js';
 import type { Sample } from './results.js';
 import { countSegments } from './systems/segments.js';
-import type { Cluster, System } from './systems/system.js';
+import { operations, type Cluster, type System } from './systems/system.js';
 import { cpuSecondsOf, peakBytesOf, untilIdle } from './systems/usage.js';
 import { stop, type Workspace } from './systems/workspace.js';
 
-/** Code that runs once for each batch is optimized only after thousands of batches, which lone calls make the fastest. */
-const warmUps = [
-  { inFlight: 64, seconds: 2 },
-  { inFlight: 1, seconds: 4 },
-];
+const warmUpInFlight = 64;
+const warmUpSeconds = { concurrent: 2, sequential: 4 };
 
 type Context = Omit<LoadContext, 'begin'>;
 
@@ -24,22 +23,31 @@ async function countersOf(cluster: Cluster) {
   return { syncs: await cluster.syncs(), segments: countSegments(pids), cpuSeconds: cpuSecondsOf(processes) };
 }
 
+function send(context: LoadContext, load: Load, checkout: string | null): Promise<Seen> {
+  switch (load.kind) {
+    case 'unary':
+      return loadUnary(context, load);
+    case 'clerks':
+      return loadClerks(context, load, checkout ?? '');
+    case 'fresh':
+      return loadEtcdClient(context, load);
+  }
+}
+
 async function measure(context: Context, load: Load, checkout: string | null): Promise<Sample> {
   const { cluster } = context;
   let before = await countersOf(cluster);
   const begin = async () => {
     before = await countersOf(cluster);
   };
-  const seen =
-    load.kind === 'unary'
-      ? await loadUnary({ ...context, begin }, load)
-      : await loadClerks({ ...context, begin }, load, checkout ?? '');
+  const seen = await send({ ...context, begin }, load, checkout);
   const after = await countersOf(cluster);
   const each = (first: number | null, last: number | null) =>
     first === null || last === null || seen.answered === 0 ? null : (last - first) / seen.answered;
   return {
     perSecond: seen.answered / seen.seconds,
     meanMs: seen.meanMs,
+    p99Ms: seen.p99Ms ?? null,
     worstMs: seen.worstMs,
     failed: seen.failed,
     cpuMicroseconds: each(before.cpuSeconds * 1e6, after.cpuSeconds * 1e6),
@@ -48,49 +56,50 @@ async function measure(context: Context, load: Load, checkout: string | null): P
   };
 }
 
-/** Lets Node.js compile the code on the way of a call. */
+const isSequential = (load: Load): boolean => load.kind === 'unary' && load.inFlight === 1;
+
+/** Lets Node.js optimize the code that the loads will run. */
 async function warm(context: Context, loads: readonly Load[]): Promise<void> {
-  for (const operation of new Set(loads.map((load) => load.operation))) {
-    if (context.cluster.paths[operation] === undefined) continue;
-    for (const { inFlight, seconds } of warmUps) {
-      await loadUnary(
-        { ...context, seconds, begin: () => Promise.resolve() },
-        { kind: 'unary', operation, inFlight, valueBytes: defaultValueBytes, target: 'leader' },
-      );
-    }
+  const begin = () => Promise.resolve();
+  const { concurrent, sequential } = warmUpSeconds;
+  for (const operation of operations) {
+    const ofOperation = loads.filter((load) => load.operation === operation);
+    if (ofOperation.length > 0)
+      await loadUnary({ ...context, seconds: concurrent, begin }, leaderLoad(operation, warmUpInFlight));
+    // Sequential requests depend on code that runs once per batch, which is optimized only after thousands of batches.
+    if (ofOperation.some(isSequential))
+      await loadUnary({ ...context, seconds: sequential, begin }, leaderLoad(operation, 1));
   }
 }
 
 function isPossible(load: Load, system: System, { paths, ports }: Cluster): boolean {
+  if (load.kind === 'fresh') return system.hasEtcdApi;
   if (load.kind === 'clerks') return system.checkout !== null;
   return paths[load.operation] !== undefined && (load.target === 'leader' || ports.length > 1);
 }
 
-export interface Round {
+export interface StageResult {
   readonly samples: readonly { readonly load: Load; readonly sample: Sample }[];
   readonly peakBytes: number;
   readonly pauseMs: number | null;
 }
 
-export interface RoundPlan {
-  readonly loads: readonly Load[];
+export interface StagePlan extends Stage {
   readonly seconds: number;
-  readonly withPause: boolean;
   readonly onSample: (load: Load, sample: Sample) => void;
 }
 
-/** Starts a system with empty directories, runs all loads that it supports, and stops it. */
-export async function runRound(workspace: Workspace, system: System, plan: RoundPlan): Promise<Round> {
+/** Starts a system with empty directories, runs the loads of the stage that it supports, and stops it. */
+export async function runStage(workspace: Workspace, system: System, plan: StagePlan): Promise<StageResult> {
   const directory = join(workspace.directory, 'data');
   const cluster = await system.start(directory);
   const context = { workspace, cluster, seconds: plan.seconds };
-  await warm({ ...context, leader: await cluster.leader() }, plan.loads);
+  const loads = plan.loads.filter((load) => isPossible(load, system, cluster));
+  if (!plan.isFresh) await warm({ ...context, leader: await cluster.leader() }, loads);
   const samples = [];
-  // In reverse: the first loads, with few calls in flight, are the most sensitive to code that is not compiled yet.
-  for (const load of plan.loads.toReversed()) {
-    if (!isPossible(load, system, cluster)) continue;
-    // A lone call must not pay for a snapshot that the heavier loads have started.
-    if (load.kind === 'unary' && load.inFlight === 1) await untilIdle(() => cpuSecondsOf(cluster.processes));
+  for (const load of loads) {
+    // Sequential requests must not pay for a snapshot that a heavier load has started.
+    if (isSequential(load)) await untilIdle(() => cpuSecondsOf(cluster.processes));
     // Elections are possible under load.
     const leader = await cluster.leader();
     const sample = await measure({ ...context, leader }, load, system.checkout);
@@ -99,7 +108,9 @@ export async function runRound(workspace: Workspace, system: System, plan: Round
   }
   const peakBytes = peakBytesOf(cluster.processes);
   const pauseMs = plan.withPause && cluster.processes.length > 1 ? await pauseAfterKill(cluster) : null;
-  await Promise.all(cluster.processes.map(stop));
+  // After SIGTERM, etcd's leader spends seconds trying to hand over to members that are stopping too.
+  const signal = system.kind === 'etcd' ? 'SIGKILL' : 'SIGTERM';
+  await Promise.all(cluster.processes.map((child) => stop(child, signal)));
   await rm(directory, { recursive: true, force: true });
-  return { samples: samples.toReversed(), peakBytes, pauseMs };
+  return { samples, peakBytes, pauseMs };
 }

@@ -136,7 +136,7 @@ for (let index = 0; index < Number(values.rounds); index += 1) {
   console.log(
     values.json
       ? JSON.stringify(measured)
-      : `listens after ${measured.listeningMs} ms, answers after ${measured.answeredMs} ms; ` +
+      : `listening after ${measured.listeningMs} ms, first response after ${measured.answeredMs} ms; ` +
           `${measured.residentMib} MiB resident, ${measured.peakMib} MiB at the peak`,
   );
 }

@@ -7,6 +7,10 @@ export function median(values: readonly number[]): number {
   return (low + high) / 2;
 }
 
+/** The smallest value that is not exceeded by the given share of the values, or null if there are none. */
+export const percentile = (values: readonly number[], share: number): number | null =>
+  Float64Array.from(values).sort()[Math.ceil(share * values.length) - 1] ?? null;
+
 export interface Summary {
   readonly median: number;
   readonly lowest: number;

@@ -75,7 +75,7 @@ const stopBy = (signal: NodeJS.Signals): Promise<Figures> =>
 async function besideGreedyClients(): Promise<Figures> {
   const durationsMs = (await callBesideGreedyClients(400)).sort((one, other) => one - other);
   const p99Ms = durationsMs[Math.floor(0.99 * durationsMs.length)] ?? NaN;
-  return { 'ms of a call, p50': median(durationsMs), 'ms of a call, p99': p99Ms };
+  return { 'p50 latency in ms': median(durationsMs), 'p99 latency in ms': p99Ms };
 }
 
 async function afterOutage(): Promise<Figures> {
@@ -86,7 +86,7 @@ async function afterOutage(): Promise<Figures> {
     routed.network.heal();
     return Object.fromEntries(
       (await routed.recoveries()).flatMap(({ engine, serviceMs, lastReplicaMs }) => [
-        [`ms until ${engine} answers`, serviceMs],
+        [`ms until ${engine} responds`, serviceMs],
         [`ms until all replicas of ${engine} are back`, lastReplicaMs],
       ]),
     );
@@ -109,7 +109,7 @@ const { values, positionals } = parseArgs({
 });
 const roundCount = Number(values.rounds);
 if (!Number.isInteger(roundCount) || roundCount < 1)
-  throw new RangeError('--rounds is a whole number from 1');
+  throw new RangeError('--rounds must be a positive integer');
 
 // Clusters are in process groups of their own, which Ctrl-C does not reach.
 for (const signal of ['SIGINT', 'SIGTERM'])

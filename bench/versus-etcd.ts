@@ -1,73 +1,130 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { cpus } from 'node:os';
+import { cpus, totalmem, type } from 'node:os';
+import { isDeepStrictEqual } from 'node:util';
 import { parseOptions, type Options } from './options.js';
-import { describeLoad, loadsOf, type Load } from './plan.js';
+import { describeLoad, stagesOf, type Load } from './plan.js';
 import { writePage } from './report/page.js';
 import { describeRun } from './report/summary.js';
 import { tablesOf, toText } from './report/tables.js';
 import { Results, type Sample, type SystemResults } from './results.js';
-import { runRound, type Round } from './run.js';
-import { checkLoadGenerator, MissingProgramError, selectBaseline, selectSystem } from './systems/select.js';
+import { runStage, type StageResult } from './run.js';
 import { measureSyncMs } from './systems/disk.js';
+import { buildGoProgram, checkH2load, MissingProgramError } from './systems/programs.js';
+import { selectBaseline, selectSystem } from './systems/select.js';
 import type { System } from './systems/system.js';
 import { Workspace } from './systems/workspace.js';
 
 const progress = (text: string) => void process.stderr.write(`${text}\n`);
 
+/** Returns undefined if a program is missing and the options allow that. */
+function unlessMissing<Value>({ skipMissing }: Options, find: () => Value): Value | undefined {
+  try {
+    return find();
+  } catch (error) {
+    if (!(skipMissing && error instanceof MissingProgramError)) throw error;
+    progress(`skipped: ${error.message}`);
+    return undefined;
+  }
+}
+
+/** Each system is followed by its baseline, so that the two are measured close together. */
 function selectSystems(workspace: Workspace, options: Options): readonly System[] {
-  const { systems, baseline, checkout, skipMissing } = options;
-  checkLoadGenerator();
-  const selected = systems.flatMap((name): readonly System[] => {
-    try {
-      return [selectSystem(workspace, name, checkout)];
-    } catch (error) {
-      if (!(skipMissing && error instanceof MissingProgramError)) throw error;
-      progress(`left out: ${error.message}`);
-      return [];
-    }
-  });
-  return baseline === undefined ? selected : [...selected, ...selectBaseline(workspace, systems, baseline)];
+  const { systems, baseline, checkout } = options;
+  return systems
+    .flatMap((name) => [
+      unlessMissing(options, () => selectSystem(workspace, name, checkout)),
+      baseline === undefined ? undefined : selectBaseline(workspace, name, baseline),
+    ])
+    .filter((system) => system !== undefined);
 }
 
-function describeSample(name: string, load: Load, { perSecond, cpuMicroseconds, failed }: Sample): string {
+/** Builds etcd's Go client if it is needed. Without the client, the fresh loads are left out. */
+function selectLoads(systems: readonly System[], options: Options): readonly Load[] {
+  const warm = options.loads.filter(({ kind }) => kind !== 'fresh');
+  if (warm.length > 0) checkH2load();
+  const needsClient = warm.length < options.loads.length && systems.some(({ hasEtcdApi }) => hasEtcdApi);
+  return needsClient && unlessMissing(options, () => buildGoProgram('load')) !== undefined
+    ? options.loads
+    : warm;
+}
+
+function describeSample(load: Load, { perSecond, cpuMicroseconds, failed }: Sample): string {
   const errors = failed === 0 ? '' : `, ${failed} FAILED`;
-  const figures = `${perSecond.toFixed(0).padStart(7)}/s, ${cpuMicroseconds?.toFixed(0) ?? '?'} µs of processor time${errors}`;
-  return `  ${name.padEnd(22)} ${describeLoad(load).padEnd(32)} ${figures}`;
+  const figures = `${perSecond.toFixed(0).padStart(7)}/s, ${cpuMicroseconds?.toFixed(0) ?? '?'} µs of CPU time${errors}`;
+  return `  ${describeLoad(load).padEnd(40)} ${figures}`;
 }
 
-function resultsOf({ kind, name, version }: System, rounds: readonly Round[]): SystemResults {
-  const loads = rounds[0]?.samples.map(({ load }) => load) ?? [];
+const describeMachine = (): string =>
+  `${type()}, ${cpus().length} CPUs (${cpus()[0]?.model.trim() ?? 'unknown model'}), ` +
+  `${(totalmem() / 2 ** 30).toFixed(0)} GiB of memory, Node.js ${process.version}`;
+
+/** A system with the results of its stages, for each round. */
+interface Subject {
+  readonly system: System;
+  readonly rounds: StageResult[][];
+}
+
+function resultsOf(
+  { system: { kind, name, version }, rounds }: Subject,
+  loads: readonly Load[],
+): SystemResults {
+  const stages = rounds.flat();
+  const measured = stages.flatMap(({ samples }) => samples);
+  const samplesOf = (load: Load) =>
+    measured.filter((each) => isDeepStrictEqual(each.load, load)).map(({ sample }) => sample);
   return {
     ...{ kind, name, version },
-    series: loads.map((load, index) => ({
-      load,
-      samples: rounds.flatMap(({ samples }) => samples[index]?.sample ?? []),
-    })),
-    peakBytes: rounds.map(({ peakBytes }) => peakBytes),
-    pausesMs: rounds.flatMap(({ pauseMs }) => pauseMs ?? []),
+    series: loads
+      .map((load) => ({ load, samples: samplesOf(load) }))
+      .filter(({ samples }) => samples.length > 0),
+    peakBytes: rounds.map((round) => Math.max(...round.map(({ peakBytes }) => peakBytes))),
+    pausesMs: stages.flatMap(({ pauseMs }) => pauseMs ?? []),
   };
 }
 
 async function measure(workspace: Workspace, options: Options): Promise<Results> {
-  const { rounds, seconds, json } = options;
-  const systems = selectSystems(workspace, options).map((system) => ({ system, rounds: [] as Round[] }));
-  const loads = loadsOf(options);
-  const measuredAt = new Date().toISOString();
-  const machine = `${cpus().length} processors, Node.js ${process.version}`;
-  const syncMs = measureSyncMs(workspace.directory);
+  const { rounds, seconds, timeLimit = Infinity, json } = options;
+  const systems = selectSystems(workspace, options);
+  const loads = selectLoads(systems, options);
+  const subjects = systems.map((system): Subject => ({ system, rounds: [] }));
+  const setting = {
+    measuredAt: new Date().toISOString(),
+    arguments: process.argv.slice(2),
+    machine: describeMachine(),
+    syncMs: measureSyncMs(workspace.directory),
+    seconds,
+  };
+  const roundSeconds: number[] = [];
   const current = (): Results => ({
-    ...{ measuredAt, machine, syncMs, rounds, seconds },
-    systems: systems.map(({ system, rounds: ended }) => resultsOf(system, ended)),
+    ...setting,
+    rounds: roundSeconds.length,
+    systems: subjects.map((subject) => resultsOf(subject, loads)),
   });
-  for (let round = 1; round <= rounds; round += 1) {
-    for (const { system, rounds: ended } of systems) {
-      progress(`round ${round} of ${rounds}: ${system.name}`);
-      const onSample = (load: Load, sample: Sample) => progress(describeSample(system.name, load, sample));
-      const withPause = options.parts.includes('pause');
-      ended.push(await runRound(workspace, system, { loads, seconds, withPause, onSample }));
-      // Now already, so that an error in the next system loses nothing.
-      if (json !== undefined) writeFileSync(json, `${JSON.stringify(current(), null, 1)}\n`);
+  const save = () => {
+    if (json !== undefined) writeFileSync(json, `${JSON.stringify(current(), null, 1)}\n`);
+  };
+  const onSample = (load: Load, sample: Sample) => progress(describeSample(load, sample));
+  for (let round = 0; round < rounds; round += 1) {
+    const beganSeconds = process.uptime();
+    if (round > 0 && beganSeconds + Math.max(...roundSeconds) > timeLimit) {
+      progress(`stopping: round ${round + 1} would exceed the time limit`);
+      break;
     }
+    for (const stage of stagesOf(loads, options.withPause)) {
+      // The order alternates, so that a machine that is getting slower or faster favors no system.
+      for (const subject of round % 2 === 0 ? subjects : subjects.toReversed()) {
+        if (stage.isFresh && !subject.system.hasEtcdApi) continue;
+        progress(
+          `round ${round + 1} of ${rounds}, at ${process.uptime().toFixed(0)} s: ${subject.system.name}`,
+        );
+        const result = await runStage(workspace, subject.system, { ...stage, seconds, onSample });
+        (subject.rounds[round] ??= []).push(result);
+        // An error in the next stage must not lose these results.
+        save();
+      }
+    }
+    roundSeconds.push(process.uptime() - beganSeconds);
+    save();
   }
   return current();
 }
@@ -95,9 +152,9 @@ try {
       ? await measureInWorkspace(options)
       : Results.parse(JSON.parse(readFileSync(options.from, 'utf8')));
   console.log([describeRun(results), ...tablesOf(results).map(toText)].join('\n\n'));
-  if (options.page !== undefined) writePage(options.page, results);
+  if (options.page !== undefined) await writePage(options.page, results);
 } catch (error) {
   if (!(error instanceof MissingProgramError)) throw error;
-  console.error(`${error.message}\nWith --skip-missing, the benchmark runs with what is installed.`);
+  console.error(`${error.message}\nUse --skip-missing to run without etcd or Go.`);
   process.exitCode = 69;
 }

@@ -14,6 +14,8 @@ export interface H2loadRequest {
   readonly isEncrypted: boolean;
   readonly path: string;
   readonly bodyFile: string;
+  /** h2load appends a line for each request to this file. */
+  readonly logFile: string;
   readonly inFlight: number;
   readonly seconds: number;
 }
@@ -24,6 +26,7 @@ export function h2loadArguments({
   isEncrypted,
   path,
   bodyFile,
+  logFile,
   inFlight,
   seconds,
 }: H2loadRequest): readonly string[] {
@@ -31,6 +34,7 @@ export function h2loadArguments({
   return [
     ...['-t', '1', '-c', String(connections), '-m', String(Math.ceil(inFlight / connections))],
     ...['-D', String(seconds), '-d', bodyFile, '-H', 'content-type: application/grpc', '-H', 'te: trailers'],
+    `--log-file=${logFile}`,
     `${isEncrypted ? 'https' : 'http'}://127.0.0.1:${port}${path}`,
   ];
 }
@@ -63,6 +67,10 @@ export function parseH2load(output: string): H2loadReport {
     worstMs: milliseconds(worst),
   };
 }
+
+/** The latencies in a log of h2load, whose columns are start time, HTTP status and microseconds. */
+export const latenciesMsIn = (log: string): readonly number[] =>
+  Array.from(log.matchAll(/^\d+\t200\t(\d+)/gm), ([, microseconds]) => Number(microseconds) / 1000);
 
 /**
  * The number of calls that were answered with a message. Replies of etcd grow with its revision, so a reply before the

@@ -5,10 +5,11 @@ export interface Seen {
   readonly failed: number;
   readonly seconds: number;
   readonly meanMs: number;
+  readonly p99Ms?: number | null;
   readonly worstMs: number;
 }
 
-/** Loads that ran side by side, as one. */
+/** Loads that ran side by side, as one. Percentiles cannot be combined, so the result has none. */
 export function combine(loads: readonly Seen[]): Seen {
   const sum = (of: (seen: Seen) => number) => loads.reduce((total, seen) => total + of(seen), 0);
   const answered = sum((seen) => seen.answered);

@@ -1,9 +1,10 @@
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { UnaryLoad } from '../plan.js';
+import { percentile } from '../statistics.js';
 import type { Cluster } from '../systems/system.js';
 import { outputOf, type Workspace } from '../systems/workspace.js';
-import { answeredCalls, h2loadArguments, parseH2load } from './h2load.js';
+import { answeredCalls, h2loadArguments, latenciesMsIn, parseH2load } from './h2load.js';
 import { encodeRequest, untilAnswered } from './raw-client.js';
 import { combine, type Seen } from './seen.js';
 
@@ -47,6 +48,8 @@ export async function loadUnary(context: LoadContext, load: UnaryLoad): Promise<
     await Promise.all(targets.map((port) => replyBytes(cluster, port, path, request)));
 
   const bodyFile = writeBody(workspace.directory, request);
+  const logFile = join(workspace.directory, 'latencies');
+  writeFileSync(logFile, '');
   const before = await replySizes();
   await begin();
   const reports = await Promise.all(
@@ -56,6 +59,7 @@ export async function loadUnary(context: LoadContext, load: UnaryLoad): Promise<
         isEncrypted: cluster.ca !== undefined,
         path,
         bodyFile,
+        logFile,
         inFlight,
         seconds,
       });
@@ -63,10 +67,11 @@ export async function loadUnary(context: LoadContext, load: UnaryLoad): Promise<
     }),
   );
   const after = await replySizes();
-  return combine(
+  const seen = combine(
     reports.map((report, index) => {
       const answered = answeredCalls(report, before[index] ?? 0, after[index] ?? 0);
       return { ...report, answered, failed: report.failed + report.done - answered };
     }),
   );
+  return { ...seen, p99Ms: percentile(latenciesMsIn(readFileSync(logFile, 'utf8')), 0.99) };
 }

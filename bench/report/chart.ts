@@ -1,152 +1,127 @@
-import { defaultValueBytes, overloadInFlight, type Load, type UnaryLoad } from '../plan.js';
-import type { Results, SystemResults } from '../results.js';
-import { summarize } from '../statistics.js';
-import { basicOperations, type Operation } from '../systems/system.js';
-import { leaderLoad, loadsIn, samplesOf } from './rates.js';
+import type { Summary } from '../statistics.js';
 
-const width = 880;
-const panelWidth = width / 2;
+export interface ChartBar {
+  readonly label: string;
+  readonly ratio: Summary;
+}
+
+export interface ChartGroup {
+  readonly title: string;
+  readonly bars: readonly ChartBar[];
+}
+
+export const chartTitle = 'Requests per second of Synod relative to etcd';
+
+const width = 800;
 const margin = 24;
-const legendHeight = 64;
-const titleHeight = 28;
-const barHeight = 13;
-const barGap = 3;
-const groupGap = 14;
-/** Space of a panel for the number of calls in flight, and for the figure behind each bar. */
-const labelWidth = 52;
-const figureWidth = 64;
-const barsWidth = panelWidth - margin * 2 - labelWidth - figureWidth;
-const legendCharacterWidth = 7;
+const headHeight = 68;
+const titleHeight = 34;
+const rowHeight = 24;
+const barHeight = 14;
+const axisHeight = 48;
+/** The labels are left of the plot, and the figures are right of it. */
+const plot = { left: 270, right: width - margin - 60 };
 
-/** Embedded, so that the chart follows the reader's colour scheme. */
+/** Embedded, so that the chart follows the reader's color scheme. */
 const style = `
   text { font: 13px system-ui, -apple-system, 'Segoe UI', 'DejaVu Sans', sans-serif; fill: #1f2328; }
   .title { font-weight: 600; }
-  .figure { font-size: 11px; }
+  .note { fill: #59636e; }
   .page { fill: #ffffff; }
-  .range { stroke: #1f2328; stroke-width: 1; }
-  .synod0 { fill: #1f6feb; } .synod1 { fill: #9cc3ff; }
-  .etcd0 { fill: #c3c9d0; } .etcd1 { fill: #848d97; }
+  .grid { stroke: #d1d9e0; }
+  .mark { stroke: #1f2328; }
+  .faster { fill: #54aeff; }
+  .slower { fill: #fb8f44; }
   @media (prefers-color-scheme: dark) {
     text { fill: #e6edf3; }
+    .note { fill: #9198a1; }
     .page { fill: #0d1117; }
-    .range { stroke: #e6edf3; }
-    .synod0 { fill: #4493f8; } .synod1 { fill: #274f86; }
-    .etcd0 { fill: #444c56; } .etcd1 { fill: #8b949e; }
+    .grid { stroke: #3d444d; }
+    .mark { stroke: #e6edf3; }
+    .faster { fill: #1f6feb; }
+    .slower { fill: #bd561d; }
   }`;
 
-const escape = (text: string) =>
-  text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
+const escape = (content: string): string =>
+  content.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
 
-const text = (x: number, y: number, content: string, attributes = '') =>
+const text = (x: number, y: number, content: string, attributes = ''): string =>
   `<text x="${x.toFixed(1)}" y="${y.toFixed(1)}"${attributes}>${escape(content)}</text>`;
 
-const rectangle = (x: number, y: number, wide: number, high: number, className: string) =>
+const rectangle = (x: number, y: number, wide: number, high: number, className: string): string =>
   `<rect class="${className}" x="${x.toFixed(1)}" y="${y.toFixed(1)}" width="${wide.toFixed(1)}" height="${high}"/>`;
 
-interface Bar {
-  readonly system: SystemResults;
-  readonly className: string;
+const line = (x1: number, y1: number, x2: number, y2: number, className: string): string =>
+  `<line class="${className}" x1="${x1.toFixed(1)}" y1="${y1}" x2="${x2.toFixed(1)}" y2="${y2}"/>`;
+
+/** The axis is logarithmic and symmetric, so that half and twice the rate have bars of the same length. */
+interface Axis {
+  readonly ticks: readonly number[];
+  readonly xOf: (ratio: number) => number;
 }
 
-/** The voting engines and etcd, with a colour for each. */
-function barsOf({ systems }: Results): readonly Bar[] {
-  return (['synod', 'etcd'] as const).flatMap((kind) =>
-    systems
-      .filter((system) => system.kind === kind)
-      .slice(0, 2)
-      .map((system, index) => ({ system, className: `${kind}${index}` })),
-  );
+const doublingLimit = 4;
+
+function axisOf(groups: readonly ChartGroup[]): Axis {
+  const ratios = groups.flatMap(({ bars }) => bars.flatMap(({ ratio }) => [ratio.lowest, ratio.highest]));
+  const needed = Math.max(1, ...ratios.map((ratio) => Math.ceil(Math.abs(Math.log2(ratio)))));
+  const doublings = Math.min(needed, doublingLimit);
+  const shareOf = (ratio: number) => Math.min(1, Math.max(0, (Math.log2(ratio) / doublings + 1) / 2));
+  return {
+    ticks: Array.from({ length: 2 * doublings + 1 }, (_, index) => 2 ** (index - doublings)),
+    xOf: (ratio) => plot.left + shareOf(ratio) * (plot.right - plot.left),
+  };
 }
 
-function legend(bars: readonly Bar[]): readonly string[] {
-  let x = margin;
-  return bars.flatMap(({ system, className }) => {
-    const at = x;
-    x += 16 + system.name.length * legendCharacterWidth + 20;
-    return [rectangle(at, 38, 11, 11, className), text(at + 16, 48, system.name)];
-  });
-}
-
-interface Panel {
-  readonly left: number;
-  readonly operation: Operation;
-  readonly inFlight: readonly number[];
-  readonly bars: readonly Bar[];
-  readonly highest: number;
-}
-
-function drawBar(
-  { system, className }: Bar,
-  { left, operation, highest }: Panel,
-  count: number,
-  top: number,
-) {
-  const samples = samplesOf(system, leaderLoad(operation, count));
-  if (samples.length === 0) return [];
-  const rate = summarize(samples.map(({ perSecond }) => perSecond));
-  const x = (value: number) => left + labelWidth + (value / highest) * barsWidth;
-  const middle = top + barHeight / 2;
+function drawBar({ label, ratio }: ChartBar, middle: number, { xOf }: Axis): readonly string[] {
+  const [base, tip] = [xOf(1), xOf(ratio.median)];
+  const className = ratio.median < 1 ? 'slower' : 'faster';
   return [
-    rectangle(x(0), top, Math.max(1, x(rate.median) - x(0)), barHeight, className),
-    `<line class="range" x1="${x(rate.lowest).toFixed(1)}" x2="${x(rate.highest).toFixed(1)}" y1="${middle}" y2="${middle}"/>`,
-    text(
-      x(Math.max(rate.median, rate.highest)) + 6,
-      middle + 4,
-      Math.round(rate.median).toLocaleString('en-US'),
-      ' class="figure"',
+    text(margin, middle + 4, label),
+    rectangle(Math.min(base, tip), middle - barHeight / 2, Math.abs(tip - base), barHeight, className),
+    line(xOf(ratio.lowest), middle, xOf(ratio.highest), middle, 'mark'),
+    text(width - margin, middle + 4, ratio.median.toFixed(2), ' text-anchor="end"'),
+  ];
+}
+
+const heightOf = (groups: readonly ChartGroup[]): number =>
+  groups.reduce((sum, { bars }) => sum + titleHeight + bars.length * rowHeight, 0);
+
+function drawGroup(group: ChartGroup, top: number, axis: Axis): readonly string[] {
+  const [first, last] = [top + titleHeight, top + heightOf([group])];
+  return [
+    text(margin, first - 8, group.title, ' class="title"'),
+    ...axis.ticks.map((tick) =>
+      line(axis.xOf(tick), first, axis.xOf(tick), last, tick === 1 ? 'mark' : 'grid'),
     ),
+    ...group.bars.flatMap((bar, index) => drawBar(bar, first + (index + 0.5) * rowHeight, axis)),
   ];
 }
 
-function drawPanel(panel: Panel): readonly string[] {
-  const { left, operation, inFlight, bars } = panel;
-  const groupHeight = bars.length * (barHeight + barGap) + groupGap;
-  const name = operation === 'put' ? 'durable puts a second' : 'linearizable gets a second';
-  return [
-    text(left, legendHeight + 14, name, ' class="title"'),
-    ...inFlight.flatMap((count, group) => {
-      const top = legendHeight + titleHeight + group * groupHeight;
-      const middle = top + (groupHeight - groupGap - barGap) / 2;
-      return [
-        text(left + labelWidth - 10, middle + 5, count.toLocaleString('en-US'), ' text-anchor="end"'),
-        ...bars.flatMap((bar, index) => drawBar(bar, panel, count, top + index * (barHeight + barGap))),
-      ];
-    }),
-  ];
-}
-
-const isShown = (load: Load): load is UnaryLoad =>
-  load.kind === 'unary' &&
-  load.target === 'leader' &&
-  load.valueBytes === defaultValueBytes &&
-  load.inFlight !== overloadInFlight;
-
-/** Draws the calls a second at the leader: a group of bars for each number of calls in flight. */
-export function drawChart(results: Results): string {
-  const bars = barsOf(results);
-  const loads = loadsIn(results).filter(isShown);
-  const inFlight = [...new Set(loads.map((load) => load.inFlight))];
-  const height =
-    legendHeight +
-    titleHeight +
-    inFlight.length * (bars.length * (barHeight + barGap) + groupGap) +
-    margin / 2;
-  const panels = basicOperations.flatMap((operation, index) => {
-    const samples = loads
-      .filter((load) => load.operation === operation)
-      .flatMap((load) => bars.flatMap(({ system }) => samplesOf(system, load)));
-    const highest = Math.max(1, ...samples.map(({ perSecond }) => perSecond));
-    return drawPanel({ left: margin + index * panelWidth, operation, inFlight, bars, highest });
-  });
+/** Draws each ratio as a bar that starts at 1, with a line from the lowest to the highest round. */
+export function drawChart(groups: readonly ChartGroup[]): string {
+  const axis = axisOf(groups);
+  const bottom = headHeight + heightOf(groups);
+  const height = bottom + axisHeight;
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img">`,
-    '<title>Calls a second of Synod and etcd</title>',
+    `<title>${chartTitle}</title>`,
     `<style>${style}\n</style>`,
     rectangle(0, 0, width, height, 'page'),
-    text(margin, 24, 'Unary calls to the leader, by number of calls in flight'),
-    ...legend(bars),
-    ...panels,
+    text(margin, 28, chartTitle, ' class="title"'),
+    text(axis.xOf(1) - 12, headHeight - 8, '← etcd is faster', ' class="note" text-anchor="end"'),
+    text(axis.xOf(1) + 12, headHeight - 8, 'Synod is faster →', ' class="note"'),
+    ...groups.flatMap((group, index) =>
+      drawGroup(group, headHeight + heightOf(groups.slice(0, index)), axis),
+    ),
+    ...axis.ticks.map((tick) =>
+      text(
+        axis.xOf(tick),
+        bottom + 20,
+        tick < 1 ? `1/${1 / tick}` : String(tick),
+        ' class="note" text-anchor="middle"',
+      ),
+    ),
     '</svg>',
     '',
   ].join('\n');

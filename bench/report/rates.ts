@@ -1,29 +1,33 @@
 import { isDeepStrictEqual } from 'node:util';
-import { defaultValueBytes, type Load } from '../plan.js';
+import type { Load } from '../plan.js';
 import type { Results, Sample, SystemResults } from '../results.js';
-import { median } from '../statistics.js';
-import type { Operation } from '../systems/system.js';
-
-export const leaderLoad = (operation: Operation, inFlight: number): Load => ({
-  ...{ kind: 'unary', operation, inFlight, valueBytes: defaultValueBytes, target: 'leader' },
-});
+import { median, summarize, type Summary } from '../statistics.js';
 
 /** The samples of a load, or none if it was not measured. */
 export const samplesOf = (system: SystemResults, load: Load): readonly Sample[] =>
   system.series.find((each) => isDeepStrictEqual(each.load, load))?.samples ?? [];
 
-/** Median of the calls a second. */
-export function rateOf(system: SystemResults | undefined, load: Load): number | undefined {
-  const samples = system === undefined ? [] : samplesOf(system, load);
-  return samples.length === 0 ? undefined : median(samples.map(({ perSecond }) => perSecond));
+/** The median of the requests per second. */
+export const rateOf = (samples: readonly Sample[]): number | undefined =>
+  samples.length === 0 ? undefined : median(samples.map(({ perSecond }) => perSecond));
+
+/** The ratio of the median rates, and the lowest and highest ratio of two samples from the same round. */
+export function ratioOf(samples: readonly Sample[], references: readonly Sample[]): Summary | undefined {
+  const [rate, reference] = [rateOf(samples), rateOf(references)];
+  if (rate === undefined || reference === undefined || reference === 0) return undefined;
+  const ofRounds = samples.flatMap(({ perSecond }, round) => {
+    const other = references[round]?.perSecond ?? 0;
+    return other === 0 ? [] : [perSecond / other];
+  });
+  return { ...summarize([...ofRounds, rate / reference]), median: rate / reference };
 }
 
-/** The median of the faster etcd. */
-export function etcdRate({ systems }: Results, load: Load): number | undefined {
-  const rates = systems.flatMap((system) => (system.kind === 'etcd' ? [rateOf(system, load) ?? 0] : []));
-  const fastest = Math.max(0, ...rates);
-  return fastest === 0 ? undefined : fastest;
-}
+/** The samples of the etcd that is faster under this load. */
+export const etcdSamplesOf = ({ systems }: Results, load: Load): readonly Sample[] =>
+  systems
+    .filter(({ kind }) => kind === 'etcd')
+    .map((system) => samplesOf(system, load))
+    .sort((one, other) => (rateOf(other) ?? 0) - (rateOf(one) ?? 0))[0] ?? [];
 
 /** All loads of the results. */
 export function loadsIn({ systems }: Results): readonly Load[] {

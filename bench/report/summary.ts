@@ -6,7 +6,7 @@ export function describeRun({ measuredAt, machine, syncMs, rounds, seconds, syst
     name.includes(version) ? name : `${name} (${version})`,
   );
   return (
-    `Measured on ${measuredAt.slice(0, 10)}: ${machine}; a sync of 4 KiB takes ${syncMs.toFixed(2)} ms; ${rounds} ${rounds === 1 ? 'round' : 'rounds'}, ` +
-    `${seconds} s for each load; ${versions.join(', ')}.`
+    `Measured on ${measuredAt.slice(0, 10)} in ${rounds} ${rounds === 1 ? 'round' : 'rounds'}, with ${seconds} s per load. ` +
+    `Machine: ${machine}; writing and syncing 4 KiB takes ${syncMs.toFixed(2)} ms. Systems: ${versions.join('; ')}.`
   );
 }

@@ -1,8 +1,8 @@
 import { describeLoad, type Load } from '../plan.js';
-import type { Results, Sample, SystemResults } from '../results.js';
-import { median, summarize } from '../statistics.js';
-import { etcdRate, loadsIn, rateOf, samplesOf } from './rates.js';
-import { targetsOf } from './targets.js';
+import type { Results, Sample } from '../results.js';
+import { median, summarize, type Summary } from '../statistics.js';
+import { baselineName } from '../systems/select.js';
+import { etcdSamplesOf, loadsIn, ratioOf, samplesOf } from './rates.js';
 
 export interface Table {
   readonly title: string;
@@ -10,108 +10,120 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
 }
 
-const missing = '–';
-const whole = (value: number) => value.toLocaleString('en-US', { maximumFractionDigits: 0 });
-const ratio = (value: number) => value.toFixed(2);
+export const missing = '–';
+export const whole = (value: number): string => value.toLocaleString('en-US', { maximumFractionDigits: 0 });
 
-function rateCell(samples: readonly Sample[]): string {
-  if (samples.length === 0) return missing;
-  const { median: middle, lowest, highest } = summarize(samples.map(({ perSecond }) => perSecond));
-  return samples.length === 1 ? whole(middle) : `${whole(middle)} (${whole(lowest)}–${whole(highest)})`;
+function withRange({ median: middle, lowest, highest }: Summary, format: (value: number) => string): string {
+  return format(lowest) === format(highest)
+    ? format(middle)
+    : `${format(middle)} (${format(lowest)}–${format(highest)})`;
 }
+
+export const ratioCell = (ratio: Summary | undefined): string =>
+  ratio === undefined ? missing : withRange(ratio, (value) => value.toFixed(2));
+
+/** The median of one figure of the samples. */
+export function medianCell(
+  samples: readonly Sample[],
+  of: (sample: Sample) => number | null,
+  digits: number,
+): string {
+  const values = samples.flatMap((sample) => of(sample) ?? []);
+  return values.length === 0 ? missing : median(values).toFixed(digits);
+}
+
+export const failedIn = (samples: readonly Sample[]): number =>
+  samples.reduce((sum, { failed }) => sum + failed, 0);
+
+const rateCell = (samples: readonly Sample[]): string =>
+  withRange(summarize(samples.map(({ perSecond }) => perSecond)), whole);
 
 const latencyCell = (samples: readonly Sample[]): string =>
-  samples.length === 0
-    ? missing
-    : `${median(samples.map(({ meanMs }) => meanMs)).toFixed(1)} (${whole(Math.max(...samples.map(({ worstMs }) => worstMs)))})`;
+  [
+    medianCell(samples, ({ meanMs }) => meanMs, 1),
+    medianCell(samples, ({ p99Ms }) => p99Ms, 1),
+    whole(Math.max(...samples.map(({ worstMs }) => worstMs))),
+  ].join(' / ');
 
-function costCell(samples: readonly Sample[]): string {
-  if (samples.length === 0) return missing;
-  const middle = (of: (sample: Sample) => number | null, digits = 2) => {
-    const values = samples.flatMap((sample) => of(sample) ?? []);
-    return values.length === 0 ? missing : median(values).toFixed(digits);
-  };
-  return `${middle(({ cpuMicroseconds }) => cpuMicroseconds, 0)} / ${middle(({ syncs }) => syncs)} / ${middle(({ segments }) => segments)}`;
-}
+const costCell = (samples: readonly Sample[]): string =>
+  [
+    medianCell(samples, ({ cpuMicroseconds }) => cpuMicroseconds, 0),
+    medianCell(samples, ({ syncs }) => syncs, 2),
+    medianCell(samples, ({ segments }) => segments, 2),
+  ].join(' / ');
 
-function rates(results: Results, loads: readonly Load[]): Table {
-  const compared = results.systems.filter(({ kind }) => kind === 'synod');
-  const hasEtcd = results.systems.some(({ kind }) => kind === 'etcd');
-  const toEtcd = (system: SystemResults, load: Load) => {
-    const [rate, reference] = [rateOf(system, load), etcdRate(results, load)];
-    return rate === undefined || reference === undefined ? missing : ratio(rate / reference);
-  };
-  return {
-    title: 'Answered calls a second: median (lowest–highest)',
-    head: [
-      '',
-      ...results.systems.map(({ name }) => name),
-      ...(hasEtcd ? compared.map(({ name }) => `${name} / etcd`) : []),
-    ],
-    rows: loads.map((load) => [
-      describeLoad(load),
-      ...results.systems.map((system) => rateCell(samplesOf(system, load))),
-      ...(hasEtcd ? compared.map((system) => toEtcd(system, load)) : []),
-    ]),
-  };
-}
+const failedCell = (samples: readonly Sample[]): string =>
+  failedIn(samples) === 0 ? missing : whole(failedIn(samples));
 
-function perSystem(
-  results: Results,
-  loads: readonly Load[],
-  title: string,
-  cell: (samples: readonly Sample[]) => string,
-): Table {
-  return {
+type Column = readonly [head: string, cell: (load: Load) => string];
+
+const byLoad = (results: Results, title: string, columns: readonly Column[]): Table => ({
+  title,
+  head: ['', ...columns.map(([head]) => head)],
+  rows: loadsIn(results).map((load) => [describeLoad(load), ...columns.map(([, cell]) => cell(load))]),
+});
+
+function perSystem(results: Results, title: string, cell: (samples: readonly Sample[]) => string): Table {
+  const cellOf = (samples: readonly Sample[]) => (samples.length === 0 ? missing : cell(samples));
+  return byLoad(
+    results,
     title,
-    head: ['', ...results.systems.map(({ name }) => name)],
-    rows: loads.map((load) => [
-      describeLoad(load),
-      ...results.systems.map((system) => cell(samplesOf(system, load))),
-    ]),
-  };
+    results.systems.map((system) => [system.name, (load) => cellOf(samplesOf(system, load))]),
+  );
 }
 
-function wholeRun({ systems }: Results): Table {
+function ratiosToEtcd(results: Results): Table {
+  const columns = results.systems
+    .filter(({ kind }) => kind === 'synod')
+    .map((system): Column => [
+      system.name,
+      (load) => ratioCell(ratioOf(samplesOf(system, load), etcdSamplesOf(results, load))),
+    ]);
+  return byLoad(results, 'Ratio to the faster etcd: of the medians (lowest–highest round)', columns);
+}
+
+function ratiosToBaseline(results: Results): Table {
+  const columns = results.systems.flatMap((system): readonly Column[] => {
+    const baseline = results.systems.find(({ name }) => name === baselineName(system.name));
+    if (baseline === undefined) return [];
+    return [[system.name, (load) => ratioCell(ratioOf(samplesOf(system, load), samplesOf(baseline, load)))]];
+  });
+  return byLoad(results, 'Ratio to the baseline: of the medians (lowest–highest round)', columns);
+}
+
+function perCluster({ systems }: Results): Table {
   const cell = (values: readonly number[], unit: number) =>
     values.length === 0 ? missing : whole(median(values) / unit);
   return {
-    title: 'Whole servers, medians',
+    title: 'Cluster: medians',
     head: ['', ...systems.map(({ name }) => name)],
     rows: [
-      ['longest wait after kill -9 of the leader, ms', ...systems.map(({ pausesMs }) => cell(pausesMs, 1))],
+      ['pause after kill -9 of the leader, ms', ...systems.map(({ pausesMs }) => cell(pausesMs, 1))],
       ['peak memory of all servers, MiB', ...systems.map(({ peakBytes }) => cell(peakBytes, 1 << 20))],
-    ].filter(([, ...cells]) => cells.some((each) => each !== missing)),
+    ],
   };
 }
 
-/** The tables of a report. */
-export function tablesOf(results: Results): readonly Table[] {
-  const loads = loadsIn(results);
-  const targets = targetsOf(results);
-  const tables = [
-    rates(results, loads),
-    perSystem(results, loads, 'Time for a call, ms: mean (longest)', latencyCell),
+/** The tables for a terminal, without empty rows and tables. */
+export const tablesOf = (results: Results): readonly Table[] =>
+  [
+    perSystem(results, 'Requests per second: median (lowest–highest round)', rateCell),
+    ratiosToEtcd(results),
+    ratiosToBaseline(results),
+    perSystem(results, 'Latency in ms: mean / p99 / maximum', latencyCell),
     perSystem(
       results,
-      loads,
-      'Cost of a call, all servers together: processor time in µs / syncs / TCP segments between servers',
+      'Cost per request on all servers: CPU time in µs / syncs / TCP segments between servers',
       costCell,
     ),
-    wholeRun(results),
-    {
-      title: 'Targets, as ratios of medians; etcd is the faster one',
-      head: ['', 'measured', 'target', ''],
-      rows: targets.map(({ name, measured, goal, isMet }) => [
-        name,
-        ratio(measured),
-        ratio(goal),
-        isMet ? 'met' : 'missed',
-      ]),
-    },
-  ];
-  return tables.filter(({ rows }) => rows.length > 0);
-}
+    perSystem(results, 'Failed requests in all rounds', failedCell),
+    perCluster(results),
+  ]
+    .map((table) => ({
+      ...table,
+      rows: table.rows.filter(([, ...cells]) => cells.some((cell) => cell !== missing)),
+    }))
+    .filter(({ rows }) => rows.length > 0);
 
 /** For a terminal. */
 export function toText({ title, head, rows }: Table): string {
@@ -125,10 +137,4 @@ export function toText({ title, head, rows }: Table): string {
       .join('  ')
       .trimEnd();
   return [title, ...lines.map(format)].join('\n');
-}
-
-export function toMarkdown({ title, head, rows }: Table): string {
-  const format = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
-  const rule = `|${head.map((_, column) => (column === 0 ? ' --- |' : ' ---: |')).join('')}`;
-  return [`**${title}**`, '', format(head), rule, ...rows.map(format)].join('\n');
 }

@@ -16,6 +16,7 @@ export const etcd = (workspace: Workspace, program: string, version: string): Sy
   kind: 'etcd',
   name: `etcd ${version}`,
   version,
+  hasEtcdApi: true,
   checkout: null,
   start: async (directory) => {
     const ports = await workspace.freePorts(3);

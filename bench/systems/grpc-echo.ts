@@ -11,6 +11,7 @@ export const grpcEcho = (workspace: Workspace): System => ({
   kind: 'reference',
   name: 'grpc-js echo',
   version: `Node.js ${process.version}`,
+  hasEtcdApi: false,
   checkout: null,
   start: async () => {
     const ports = await workspace.freePorts(1);

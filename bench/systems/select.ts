@@ -1,7 +1,8 @@
-import { spawnSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { etcd } from './etcd.js';
 import { grpcEcho } from './grpc-echo.js';
+import { buildGoProgram, run } from './programs.js';
 import { engines, etcdPaths, synod } from './synod.js';
 import type { System } from './system.js';
 import type { Workspace } from './workspace.js';
@@ -15,23 +16,6 @@ export const systemNames = [
   'grpc-js',
 ] as const;
 export type SystemName = (typeof systemNames)[number];
-
-/** A program that the benchmark needs and does not find. */
-export class MissingProgramError extends Error {}
-
-const etcdSource = fileURLToPath(new URL('../../../bench/etcd', import.meta.url));
-const etcdProgram = fileURLToPath(new URL('../etcd-current', import.meta.url));
-
-/** Runs a program to its end. @throws MissingProgramError if it does not exist */
-function run(program: string, programArguments: readonly string[], advice: string, cwd?: string): string {
-  const { error, status, stdout, stderr } = spawnSync(program, programArguments, { encoding: 'utf8', cwd });
-  if (error !== undefined) throw new MissingProgramError(`${program} is missing: ${advice}`);
-  if (status !== 0) throw new Error(`${program} ${programArguments.join(' ')} failed:\n${stderr}`);
-  return stdout;
-}
-
-export const checkLoadGenerator = () =>
-  void run('h2load', ['--version'], "install Debian's package nghttp2-client");
 
 function findEtcd(workspace: Workspace, program: string, advice: string): System {
   const version =
@@ -53,34 +37,26 @@ export function selectSystem(workspace: Workspace, name: SystemName, checkout: s
         isEncrypted: true,
       });
     case 'omnipaxos-etcd':
-      return synod(workspace, {
-        ...{ name: etcdApiName, engine: 'omnipaxos', checkout, paths: etcdPaths },
-      });
+      return synod(workspace, { name: etcdApiName, engine: 'omnipaxos', checkout, paths: etcdPaths });
     case 'etcd-debian':
       return findEtcd(workspace, 'etcd', "install Debian's package etcd-server");
     case 'etcd-current':
-      run(
-        'go',
-        ['build', '-o', etcdProgram, '.'],
-        'install Go; bench/etcd/go.mod names the version',
-        etcdSource,
-      );
-      return findEtcd(workspace, etcdProgram, 'go build wrote no program');
+      return findEtcd(workspace, buildGoProgram('etcd'), 'go build wrote no program');
     case 'grpc-js':
       return grpcEcho(workspace);
   }
 }
 
-export const etcdApiName = 'omnipaxos by the etcd API';
+export const etcdApiName = 'omnipaxos, etcd API';
 
-export const baselineName = (engine: string) => `${engine} (baseline)`;
+export const baselineName = (name: string): string => `${name} (baseline)`;
 
-/** The selected engines again, from the build of another checkout. */
-export const selectBaseline = (
-  workspace: Workspace,
-  names: readonly SystemName[],
-  checkout: string,
-): readonly System[] =>
-  engines
-    .filter((engine) => names.includes(engine))
-    .map((engine) => synod(workspace, { name: baselineName(engine), engine, checkout }));
+/** The same system from the build of another checkout, or undefined if a baseline does not apply to it. */
+export function selectBaseline(workspace: Workspace, name: SystemName, checkout: string): System | undefined {
+  const isEngine = engines.some((engine) => engine === name);
+  // Older versions do not have the etcd API.
+  const isEtcdApi = name === 'omnipaxos-etcd' && existsSync(join(checkout, 'build/gen/etcdserverpb'));
+  if (!isEngine && !isEtcdApi) return undefined;
+  const system = selectSystem(workspace, name, checkout);
+  return { ...system, name: baselineName(system.name) };
+}

@@ -71,6 +71,7 @@ export const synod = (
   kind: 'synod',
   name,
   version: versionOf(checkout),
+  hasEtcdApi: paths === etcdPaths,
   // The library uses `KVService`.
   checkout: paths === synodPaths ? checkout : null,
   start: async (directory) => {

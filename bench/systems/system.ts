@@ -29,6 +29,8 @@ export interface System {
   readonly kind: (typeof systemKinds)[number];
   readonly name: string;
   readonly version: string;
+  /** Whether the loads use the etcd API. */
+  readonly hasEtcdApi: boolean;
   /** The checkout whose client library calls the system, or null if it has none. */
   readonly checkout: string | null;
   /** Starts with empty directories below `directory`, and resolves when every server answers. */

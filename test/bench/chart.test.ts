@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { drawChart } from '../../bench/report/chart.js';
-import { results, systemResults } from './support.js';
+import { chartGroupsOf } from '../../bench/report/page.js';
+import { results } from './support.js';
 
 interface Box {
   readonly content: string;
@@ -16,9 +17,9 @@ const characterWidth = 0.6;
 function textBoxes(svg: string): readonly Box[] {
   return [...svg.matchAll(/<text x="([\d.]+)" y="([\d.]+)"([^>]*)>([^<]*)</g)].map(
     ([, x, y, rest, content]) => {
-      const size = rest!.includes('figure') ? 11 : 13;
+      const size = 13;
       const width = content!.length * size * characterWidth;
-      const left = rest!.includes('text-anchor="end"') ? Number(x) - width : Number(x);
+      const left = Number(x) - width * (rest!.includes('"end"') ? 1 : rest!.includes('"middle"') ? 0.5 : 0);
       return {
         content: content!,
         left,
@@ -49,24 +50,45 @@ function checkXml(text: string): void {
 }
 
 describe('chart', () => {
-  const svg = drawChart(results);
+  const svg = drawChart(chartGroupsOf(results));
+  const chartOf = (title: string, ...ratios: number[]) =>
+    drawChart([
+      {
+        title,
+        bars: ratios.map((median) => ({ label: 'put', ratio: { median, lowest: median, highest: median } })),
+      },
+    ]);
+  const barsIn = (chart: string) =>
+    [...chart.matchAll(/<rect class="(slower|faster)" x="([\d.]+)" y="[\d.]+" width="([\d.]+)"/g)].map(
+      ([, className, x, width]) => ({ className, left: Number(x), width: Number(width) }),
+    );
 
-  it('is well-formed, also with special characters in a name', () => {
+  it('is well-formed, also with special characters in a title', () => {
     checkXml(svg);
-    checkXml(drawChart({ ...results, systems: [systemResults('etcd', 'a<b & "c"', 5, 5)] }));
+    checkXml(chartOf('a<b & "c"', 1));
   });
 
-  it('has a bar for each system and load, with its median', () => {
+  it('has a bar for each row of the page, with its ratio', () => {
     const figures = textBoxes(svg).map(({ content }) => content);
-    expect(figures.filter((content) => content === '15,000')).to.have.length(5);
-    expect(figures.filter((content) => content === '30,000')).to.have.length(5);
-    expect(figures).not.to.include('grpc-js echo');
+    expect(barsIn(svg)).to.have.length(12);
+    expect(figures.filter((content) => content === '0.50')).to.have.length(6);
+    expect(figures.filter((content) => content === '1.50')).to.have.length(6);
+  });
+
+  it('draws a loss as long as the same gain, in the opposite direction', () => {
+    const [loss, gain] = barsIn(chartOf('', 0.25, 4));
+    expect(loss).to.deep.equal({ className: 'slower', left: gain!.left - gain!.width, width: gain!.width });
+    expect(gain!.className).to.equal('faster');
+  });
+
+  it('draws a system that completed no request', () => {
+    expect(barsIn(chartOf('', 0))).to.have.length(1);
   });
 
   it('keeps all labels apart and inside', () => {
     const [, width, height] = /viewBox="0 0 (\d+) ([\d.]+)"/.exec(svg)!.map(Number);
     const boxes = textBoxes(svg);
-    expect(boxes).to.have.length.greaterThan(50);
+    expect(boxes).to.have.length.greaterThan(30);
     for (const [index, box] of boxes.entries()) {
       expect(box.right, box.content).to.be.lessThan(width!);
       expect(box.bottom, box.content).to.be.lessThan(height!);

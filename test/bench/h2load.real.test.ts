@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { answeredCalls, h2loadArguments, parseH2load } from '../../bench/load/h2load.js';
+import { answeredCalls, h2loadArguments, latenciesMsIn, parseH2load } from '../../bench/load/h2load.js';
 
 const output = `starting benchmark...
 Main benchmark duration is over for thread #0. Stopping all clients.
@@ -19,6 +19,11 @@ describe('h2load output', () => {
     expect(parseH2load(output)).to.deep.equal({
       ...{ seconds: 2, done: 2112, failed: 2, replyBytes: 10_560, meanMs: 0.842, worstMs: 1400 },
     });
+  });
+
+  it('gives the latency of each request in its log, except for failed streams', () => {
+    const log = '1798311000000000\t200\t1500\n1798311000000100\t-1\t9\n1798311000000200\t200\t250\n';
+    expect(latenciesMsIn(log)).to.deep.equal([1.5, 0.25]);
   });
 
   it('is rejected without a result', () => {
@@ -45,6 +50,7 @@ describe('h2load arguments', () => {
       isEncrypted: false,
       path: '/',
       bodyFile: 'f',
+      logFile: 'l',
       inFlight,
       seconds: 1,
     });

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
+import { leaderLoad } from '../../bench/plan.js';
 import { withResults } from '../../bench/report/page.js';
-import { tablesOf, toMarkdown, toText } from '../../bench/report/tables.js';
-import { targetsOf } from '../../bench/report/targets.js';
+import { ratioOf } from '../../bench/report/rates.js';
+import { tablesOf, toText } from '../../bench/report/tables.js';
 import { Results } from '../../bench/results.js';
-import { median, summarize } from '../../bench/statistics.js';
-import { results, systemResults } from './support.js';
+import { median, percentile, summarize } from '../../bench/statistics.js';
+import { results, sample, systemResults } from './support.js';
 
 describe('statistics', () => {
   it('take the middle value, in any order', () => {
@@ -14,56 +15,67 @@ describe('statistics', () => {
     expect(summarize([5, 1, 9])).to.deep.equal({ median: 5, lowest: 1, highest: 9 });
     expect(() => median([])).to.throw(RangeError);
   });
-});
 
-describe('targets', () => {
-  const find = (name: string, from = results) => targetsOf(from).find((target) => target.name === name);
-
-  it('compare with the faster etcd', () => {
-    const put = find('put, 64 in flight / etcd');
-    expect(put).to.deep.include({ measured: 1.5, goal: 1.2, isMet: true });
-    expect(find('put, 256 in flight / etcd')).to.deep.include({ measured: 1.5, goal: 1.6, isMet: false });
+  it('take a percentile by its rank, in any order', () => {
+    expect(
+      percentile(
+        Array.from({ length: 200 }, (_, index) => 200 - index),
+        0.99,
+      ),
+    ).to.equal(198);
+    expect(percentile([3], 0.99)).to.equal(3);
+    expect(percentile([], 0.99)).to.equal(null);
   });
 
-  it('compare clerks with the unary calls of etcd', () => {
-    expect(find('put by clerks / unary put of etcd, 256 in flight')?.measured).to.equal(12);
-  });
-
-  it('want a pause of at most 0.3 of the shorter one of etcd', () => {
-    expect(find('pause after kill -9 / etcd')).to.deep.include({ measured: 0.2, isMet: true });
-    const slow = {
-      ...results,
-      systems: [systemResults('synod', 'omnipaxos', 1, 400), ...results.systems.slice(2)],
-    };
-    expect(find('pause after kill -9 / etcd', slow)?.isMet).to.equal(false);
-  });
-
-  it('compare paxos with a baseline only if there is one', () => {
-    expect(find('paxos put, 1 in flight / baseline')).to.equal(undefined);
-    const systems = [...results.systems, systemResults('synod', 'paxos (baseline)', 1000, 0)];
-    expect(find('paxos put, 1 in flight / baseline', { ...results, systems })).to.deep.include({
-      ...{ measured: 3, isMet: true },
+  it('pair the samples of the same round for the range of a ratio', () => {
+    expect(ratioOf([10, 40, 30].map(sample), [20, 20, 10].map(sample))).to.deep.equal({
+      median: 1.5,
+      lowest: 0.5,
+      highest: 3,
     });
   });
-
-  it('are left out if no etcd was measured', () => {
-    const systems = results.systems.filter(({ kind }) => kind !== 'etcd');
-    expect(targetsOf({ ...results, systems }).map(({ name }) => name)).to.deep.equal([
-      ...['put, 10240 in flight / best rate', 'get, 10240 in flight / best rate'],
-    ]);
-  });
 });
+
+const withFailures: Results = {
+  ...results,
+  systems: [
+    {
+      ...systemResults('synod', 'omnipaxos', 1, 1),
+      series: [{ load: leaderLoad('put', 1), samples: [{ ...sample(100), failed: 7 }] }],
+    },
+  ],
+};
 
 describe('report', () => {
   it('survives being stored as JSON', () => {
     expect(Results.parse(JSON.parse(JSON.stringify(results)))).to.deep.equal(results);
   });
 
+  const cellsOf = (from: Results, title: string, load: string) =>
+    tablesOf(from)
+      .find((table) => table.title.startsWith(title))
+      ?.rows.find(([name]) => name === load)
+      ?.slice(1);
+
   it('shows medians, ranges and ratios to the faster etcd', () => {
-    const [rates] = tablesOf(results);
-    const row = rates?.rows.find(([name]) => name === 'put, 256 in flight');
-    expect(row?.[1]).to.equal('15,000 (13,500–16,500)');
-    expect(row?.slice(-2)).to.deep.equal(['1.50', '0.30']);
+    expect(cellsOf(results, 'Requests', 'put, 256 in flight')?.[0]).to.equal('15,000 (13,500–16,500)');
+    expect(cellsOf(results, 'Ratio to the faster etcd', 'put, 256 in flight')).to.deep.equal([
+      '1.50',
+      '1.20',
+    ]);
+  });
+
+  it('compares with a baseline only if there is one', () => {
+    expect(cellsOf(results, 'Ratio to the baseline', 'put, 1 in flight')).to.equal(undefined);
+    const systems = [...results.systems, systemResults('synod', 'omnipaxos (baseline)', 5000, 0)];
+    expect(cellsOf({ ...results, systems }, 'Ratio to the baseline', 'put, 1 in flight')).to.deep.equal([
+      '3.00',
+    ]);
+  });
+
+  it('lists failed requests only if there are any', () => {
+    expect(cellsOf(results, 'Failed', 'put, 1 in flight')).to.equal(undefined);
+    expect(cellsOf(withFailures, 'Failed', 'put, 1 in flight')).to.deep.equal(['7']);
   });
 
   it('has as many cells in each row as in the head', () => {
@@ -82,7 +94,33 @@ describe('report', () => {
       ],
     };
     expect(toText(table)).to.equal('T\n         a\nput  1,000\nget      2');
-    expect(toMarkdown(table)).to.equal('**T**\n\n|  | a |\n| --- | ---: |\n| put | 1,000 |\n| get | 2 |');
+  });
+});
+
+describe('performance page', () => {
+  const empty = '<!-- results: written by make bench -->\n<!-- end of results -->';
+  const rowsIn = (page: string) =>
+    page
+      .split('\n')
+      .filter((line) => line.startsWith('|'))
+      .slice(2);
+
+  it('compares the etcd API with the pinned etcd in 12 rows of both kinds, and marks the losses', () => {
+    const page = withResults(empty, results);
+    expect(rowsIn(page))
+      .to.have.length(12)
+      .and.include.members([
+        '| distinct keys | update, 4 KiB, 64 in flight | 8,000 | 16,000 | **0.50** | 12.5 | 12.5 |',
+        '| one key | put, 16 KiB, 256 in flight | 12,000 | 8,000 | 1.50 | 12.5 | 12.5 |',
+      ]);
+    expect(page).to.include('slower in 6 of the 12 rows').and.include('No request failed.');
+    expect(page).to.include('300 ms with Synod and 1,500 ms with etcd');
+  });
+
+  it('reports failed requests, and shows no ratio without etcd', () => {
+    const page = withResults(empty, withFailures);
+    expect(rowsIn(page)).to.deep.equal(['| one key | put, 256 B, 1 in flight | 100 | – | – | 12.5 | – |']);
+    expect(page).to.include('7 with Synod and 0 with etcd');
   });
 
   it('replaces earlier results in a page, and nothing else', () => {
@@ -91,7 +129,7 @@ describe('report', () => {
     expect(once)
       .to.match(/^before\n<!-- results/)
       .and.match(/<!-- end of results -->\nafter\n$/);
-    expect(once).to.include('etcd 3.7.4').and.not.include('old');
+    expect(once).to.include('etcd 3.7.4').and.not.include('\nold\n');
     expect(withResults(once, results)).to.equal(once);
     expect(() => withResults('no place', results)).to.throw('the page has no lines');
   });
