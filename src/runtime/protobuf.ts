@@ -188,7 +188,7 @@ type Write<A, B, C> = (writer: Writer, first: A, second: B, third: C) => unknown
 /** A writer that has recorded more lengths is not reused, so that one long message does not hold memory forever. */
 const reusedLengths = 16 * 1024;
 
-/** The writer for the next message. A message that fails keeps its writer. */
+/** The writer for the next message. It is taken while in use, so that a nested or failed encoding cannot disturb another one. */
 let idleWriter: Writer | undefined;
 
 function takeWriter(): Writer {
@@ -245,7 +245,7 @@ export class Writer {
       writer.restart(target);
       write(writer, first, second, third);
       // A gap would expose the former content of the memory.
-      if (writer.release() !== target.length) throw new Error('a message changed while it was encoded');
+      if (Writer.release(writer) !== target.length) throw new Error('a message changed while it was encoded');
       return target;
     };
   }
@@ -255,7 +255,7 @@ export class Writer {
     return (first, second, third) => {
       const writer = takeWriter();
       write(writer, first, second, third);
-      return writer.release();
+      return Writer.release(writer);
     };
   }
 
@@ -359,11 +359,11 @@ export class Writer {
     this.#lengthCount = 0;
   }
 
-  /** Makes the writer available for the next message, and returns the size of this one. */
-  private release(): number {
-    const size = this.#position;
-    if (this.#lengthCount <= reusedLengths) idleWriter = this;
-    this.restart(undefined);
+  /** Makes a writer available for the next message, and returns the size of its last one. */
+  private static release(writer: Writer): number {
+    const size = writer.#position;
+    if (writer.#lengthCount <= reusedLengths) idleWriter = writer;
+    writer.restart(undefined);
     return size;
   }
 }

@@ -14,7 +14,7 @@ describe('the tags of hand-written codecs', () => {
     const modules = readdirSync(new URL('src/', build), { recursive: true, encoding: 'utf8' })
       .filter((path) => path.endsWith('.js'))
       .map((path) => new URL(`src/${path}`, build))
-      .filter((url) => readFileSync(url, 'utf8').includes('= tagsOf('));
+      .filter((url) => readFileSync(url, 'utf8').includes('tagsOf('));
     for (const url of modules) await import(url.href);
     expect(modules).not.to.be.empty;
     expect(declaredTags.length).to.be.at.least(modules.length);

@@ -10,7 +10,7 @@ import {
 } from '../../../gen/synod/kv/v1/command.js';
 import type { KeyRange } from '../mvcc/key-range.js';
 import type { StoreOperation } from '../mvcc/operation.js';
-import type { Compare, Transaction, TransactionOperation } from '../mvcc/transaction.js';
+import type { Compare, Relation, Transaction, TransactionOperation } from '../mvcc/transaction.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { EncodedStoreOperation } from './encoded-write.js';
 import type { Session, StoreCommand } from '../operation.js';
@@ -23,10 +23,14 @@ function rangeFromWire(message: KeyRangeMessage | undefined): KeyRange {
   return { key: toBinaryString(message.key), end: message.end && toBinaryString(message.end) };
 }
 
-function compareFromWire({ range, relation: number, operand }: CompareMessage): Compare {
+function relationFromWire(number: number): Relation {
   const relation = relations[number];
   if (relation === undefined) throw new Error('the log holds a compare of an unknown kind');
-  const common = { range: rangeFromWire(range), relation };
+  return relation;
+}
+
+function compareFromWire({ range, relation, operand }: CompareMessage): Compare {
+  const common = { range: rangeFromWire(range), relation: relationFromWire(relation) };
   switch (operand?.$case) {
     case 'version':
       return { ...common, target: 'version', operand: operand.value };
