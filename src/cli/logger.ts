@@ -90,7 +90,7 @@ export type WriteNow = (bytes: Buffer) => number;
  * Writes lines at once, so that none is lost when the process crashes. If the reader has stopped, lines wait up to a limit and are
  * then dropped, because a server must not wait for the reader of its log.
  */
-export class LogOutput {
+class LogOutput {
   readonly #writeNow: WriteNow;
   /** Reports the number of dropped lines, as a line. */
   readonly #droppedLine: (lines: number) => string;
@@ -146,7 +146,7 @@ export class LogOutput {
 let descriptor: number | undefined;
 
 /** Standard error, as the destination of a log. */
-export function standardError(): WriteNow {
+function standardError(): WriteNow {
   // A shell has a logger for each command.
   const opened = (descriptor ??= nonBlocking());
   return (bytes) => {

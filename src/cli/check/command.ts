@@ -133,7 +133,7 @@ const transactionClients = 3;
 const transactionShare = 0.1;
 
 /** The load of a check on a running cluster, and the clients that send it. */
-export interface LoadClients {
+interface LoadClients {
   readonly run: LoadRun;
   /** Runs beside the rest of the load. */
   readonly transactions: StoreLoad;
@@ -142,7 +142,7 @@ export interface LoadClients {
 }
 
 /** Creates the clients. They connect with their first request. */
-export function openLoadClients(
+function openLoadClients(
   plan: CheckPlan,
   credentials: ClientCredentials,
   logger: Logger,

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { keyCountLimit } from '../../check/load/workload.js';
 import type { ClerkTarget } from '../../client/clerk.js';
 import { targetOf, type ClientFlags } from '../client.js';
-import { CommandFailure, wrongUsage } from '../errors.js';
+import { wrongUsage, type CommandFailure } from '../errors.js';
 import { describeSystemError, formatDuration } from '../format.js';
 
 export interface CheckFlags extends ClientFlags {

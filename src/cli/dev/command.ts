@@ -163,7 +163,7 @@ async function startAndWait(
 const replaceAfterMs = 15_000;
 
 /** Lets spares replace lost voters. @throws CommandFailure */
-export async function enableReplacement(
+async function enableReplacement(
   endpoints: readonly string[],
   credentials: ClientCredentials,
   terminal: Terminal,

@@ -6,7 +6,7 @@ import { openDirectory, UnusableDirectory } from '../../nodejs/directory.js';
 import { fileMode } from '../../nodejs/disk.js';
 import type { EngineName } from '../../replica/engine.js';
 import { defaultEngine } from '../../server/defaults.js';
-import { CommandFailure, directoryRefused, storageFailure } from '../errors.js';
+import { directoryRefused, storageFailure, type CommandFailure } from '../errors.js';
 import { votingEngines } from '../flags.js';
 import { counted, describeSystemError, isSystemError } from '../format.js';
 

@@ -78,7 +78,7 @@ export async function interact(
 const historyPath = () => join(homedir(), '.synod_history');
 
 /** The commands of earlier shells, the latest first. */
-export function loadHistory(): string[] {
+function loadHistory(): string[] {
   try {
     return readFileSync(historyPath(), 'utf8').split('\n');
   } catch {
@@ -87,7 +87,7 @@ export function loadHistory(): string[] {
 }
 
 /** Values can be secrets, so that only the user may read the file. */
-export function saveHistory(lines: readonly string[]): void {
+function saveHistory(lines: readonly string[]): void {
   try {
     writeFileSync(historyPath(), lines.join('\n'), { mode: 0o600 });
   } catch {
@@ -100,7 +100,7 @@ const keyLimit = 100;
 const timeoutMs = 500;
 
 /** Returns what the last word of a line can become, and this word: commands, flags, or keys of the store. */
-export async function completions(
+async function completions(
   line: string,
   program: Command,
   flags: ClientFlags,

@@ -79,7 +79,7 @@ async function simulateSeeds(
   return exitCodeOf(reports);
 }
 
-export interface OneSeedOptions {
+interface OneSeedOptions {
   readonly runner: SeedRunner;
   readonly picture: string | undefined;
   /** HTML file for the diagram of the run. */
@@ -89,7 +89,7 @@ export interface OneSeedOptions {
 }
 
 /** Simulates one seed, and prints its fault schedule, event counts, verdict and trace hash. */
-export async function simulateSeed(
+async function simulateSeed(
   request: SeedRequest,
   { runner, picture, page, json, terminal }: OneSeedOptions,
 ): Promise<ExitCode> {
