@@ -75,9 +75,15 @@ const deterministic = '^src/(runtime|replicated-log|storage|state|engines|replic
 const adapters = [
   '/(service|[a-z-]+-service)\\.ts$',
   '^src/client/clerk\\.ts$',
-  '^src/api/(access/|kv/pipeline-wire)',
+  '^src/api/(access/|kv/pipeline-wire|admin/reflection|etcd/snapshot)',
 ];
-const codecs = ['/wire\\.ts$', '/[a-z]+-wire\\.ts$', '^src/state/codec/', '^src/api/'];
+const codecs = [
+  '/wire\\.ts$',
+  '/[a-z]+-wire\\.ts$',
+  '^src/state/codec/',
+  '^src/api/',
+  '^src/sim/clusters/[a-z]+-connection\\.ts$',
+];
 
 /** Programs and workers, which nothing imports. */
 const programs =
@@ -147,7 +153,7 @@ export default {
       from: { path: deterministic, pathNot: [...adapters, '^src/sim/network/'] },
       to: {
         path: '^src/(nodejs|rpc)/|node_modules/@grpc',
-        pathNot: '^src/rpc/(call-error|address|decoding)\\.ts$',
+        pathNot: '^src/rpc/(call-error|address|decoding|metadata)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },
     },

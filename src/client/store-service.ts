@@ -24,15 +24,33 @@ import {
 const requiresLeader = new Metadata();
 requiresLeader.set('hasleader', 'true');
 
-/** The versioned store of the replica at the other end of a channel, through its etcd API. */
-export function storeConnection(channel: Client): StoreConnection {
-  const call = <Request, Reply>(method: MethodDefinition<Request, Reply>) => unaryCall(channel, method);
+/** How the requests of a client reach a replica. */
+export interface StoreTransport {
+  unary<Request, Response>(method: MethodDefinition<Request, Response>): Call<Request, Response>;
+  /** Sends the only request of a stream that needs a leader, and returns its responses. */
+  stream<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+    options: Partial<Pick<CallOptions, 'signal' | 'timeoutMs'>>,
+  ): AsyncIterable<Response>;
+}
+
+/** The versioned store of the replica at the other end of a channel. */
+export const storeConnection = (channel: Client): StoreConnection =>
+  storeOver({
+    unary: (method) => unaryCall(channel, method),
+    stream: (method, request, { signal, timeoutMs }) =>
+      duplexCall(channel, method, [request], requiresLeader, signal, timeoutMs),
+  });
+
+/** The versioned store of a replica, through its etcd API. */
+export function storeOver(transport: StoreTransport): StoreConnection {
+  const call = <Request, Reply>(method: MethodDefinition<Request, Reply>) => transport.unary(method);
   const [range, txn] = [call(keyValues.range), call(keyValues.txn)];
   const [grant, revoke] = [call(leases.leaseGrant), call(leases.leaseRevoke)];
   const [timeToLive, list] = [call(leases.leaseTimeToLive), call(leases.leaseLeases)];
   const watch: StreamCall<Watch, WatchedChanges> = async function* (request, { signal }) {
-    const requests = [watchToWire(request)];
-    for await (const response of duplexCall(channel, watches.watch, requests, requiresLeader, signal)) {
+    for await (const response of transport.stream(watches.watch, watchToWire(request), { signal })) {
       const changes = changesFromWire(response);
       if (changes !== undefined) yield changes;
     }
@@ -46,7 +64,7 @@ export function storeConnection(channel: Client): StoreConnection {
     revokeLease: async (id, options) => {
       await revoke({ ID: BigInt(id) }, options);
     },
-    renewLease: (id, options) => renewLease(channel, id, options),
+    renewLease: (id, options) => renewLease(transport, id, options),
     findLease: async (id, options) =>
       leaseFromWire(await timeToLive({ ID: BigInt(id), keys: true }, options)),
     listLeases: async (_request, options) => (await list({}, options)).leases.map(({ ID }) => String(ID)),
@@ -54,17 +72,8 @@ export function storeConnection(channel: Client): StoreConnection {
   };
 }
 
-/** Sends the only request of a stream. */
-async function renewLease(channel: Client, id: string, { signal, timeoutMs }: CallOptions): Promise<number> {
-  const requests = [{ ID: BigInt(id) }];
-  for await (const reply of duplexCall(
-    channel,
-    leases.leaseKeepAlive,
-    requests,
-    requiresLeader,
-    signal,
-    timeoutMs,
-  ))
+async function renewLease(transport: StoreTransport, id: string, options: CallOptions): Promise<number> {
+  for await (const reply of transport.stream(leases.leaseKeepAlive, { ID: BigInt(id) }, options))
     return renewalFromWire(reply);
   throw new CallError({
     code: 'UNAVAILABLE',

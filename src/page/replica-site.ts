@@ -2,6 +2,7 @@ import type { Client } from '@grpc/grpc-js';
 import type { RequestListener } from 'node:http';
 import type { GetStatusRequest, GetStatusResponse } from '../../gen/synod/inspect/v1/inspect.js';
 import type { AccessControl } from '../api/access/access-control.js';
+import type { MethodTable } from '../api/table.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import { clusterView } from './cluster-view.js';
 import type { EventLog } from './events.js';
@@ -12,6 +13,7 @@ import { StoreCalls } from './store-calls.js';
 export interface ReplicaSiteOptions {
   readonly replica: ServiceBackend;
   readonly access: AccessControl | undefined;
+  readonly table: MethodTable;
   readonly log: EventLog;
   /** The peer addresses of all replicas. */
   readonly addresses: () => readonly string[];
@@ -23,6 +25,7 @@ export interface ReplicaSiteOptions {
 export function replicaSite({
   replica,
   access,
+  table,
   log,
   addresses,
   channelTo,
@@ -44,7 +47,7 @@ export function replicaSite({
       return { ...clusterView(answers, id), host: { kind: 'replica', id }, events: log.events };
     },
   });
-  const { read, write, rightsOf } = new StoreCalls(replica, access);
+  const { read, write, rightsOf } = new StoreCalls(replica, access, table);
   const isOwnName = (name: string) => {
     const { address, peerAddress } = replica.status();
     return [address, peerAddress].some((own) => own.replace(/:\d+$/, '') === name);

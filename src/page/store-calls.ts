@@ -1,18 +1,27 @@
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { z } from 'zod';
-import type { AccessControl } from '../api/access/access-control.js';
+import type { AccessControl, Credentials } from '../api/access/access-control.js';
 import { KeySet } from '../api/access/key-set.js';
-import { run } from '../api/etcd/kv.js';
 import { oneKey, withPrefix } from '../state/mvcc/key-range.js';
-import type { VersionedStore } from '../state/mvcc/store.js';
-import type { Transaction } from '../state/mvcc/transaction.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
 import { CallError, toCallError } from '../rpc/call-error.js';
 import type { KeyWrite, StoreView, Written } from './protocol.js';
 import { PageError, parseBody } from './site.js';
 import { StoreReader, type Rights } from './store-view.js';
+import {
+  KVService,
+  type Compare,
+  Compare_CompareResult as CompareResult,
+  Compare_CompareTarget as CompareTarget,
+  type RequestOp,
+  type TxnRequest,
+} from '../../gen/etcdserverpb/rpc.js';
+import type { MethodTable } from '../api/table.js';
+import { metadataOf } from '../rpc/metadata.js';
+import { fromBinaryString } from '../runtime/bytes.js';
+import type { ReadView } from '../state/read-view.js';
 
 const binary = z
   .string()
@@ -30,19 +39,25 @@ const keyWrite = z.object({ key: binary.min(1), value: binary.nullable(), ifRevi
 const allKeys = new KeySet([withPrefix('')]);
 const writeLimitMs = 5000;
 
-function transactionOf({ key, value, ifRevision }: KeyWrite): Transaction {
-  const range = oneKey(key);
-  return {
-    compares:
-      ifRevision === undefined ? [] : [{ range, target: 'mod', relation: 'equal', operand: ifRevision }],
-    success: [
-      value === null
-        ? { kind: 'delete', range }
-        : { kind: 'put', key, value, lease: undefined, keepsLease: (ifRevision ?? 0) > 0 },
-    ],
-    failure: [],
+function transactionOf(write: KeyWrite): TxnRequest {
+  const { ifRevision } = write;
+  const range = { key: fromBinaryString(write.key), rangeEnd: Buffer.alloc(0) };
+  const isUnchanged: Compare = {
+    ...{ ...range, target: CompareTarget.MOD, result: CompareResult.EQUAL },
+    targetUnion: { $case: 'modRevision', value: BigInt(ifRevision ?? 0) },
   };
+  const put = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: (ifRevision ?? 0) > 0 };
+  const request: RequestOp['request'] =
+    write.value === null
+      ? { $case: 'requestDeleteRange', value: { ...range, prevKv: false } }
+      : { $case: 'requestPut', value: { ...put, key: range.key, value: fromBinaryString(write.value) } };
+  return { compare: ifRevision === undefined ? [] : [isUnchanged], success: [{ request }], failure: [] };
 }
+
+const credentialsOf = ({ headers, socket }: IncomingMessage): Credentials => ({
+  metadata: metadataOf({ authorization: headers.authorization }),
+  connection: socket,
+});
 
 /** Whether a client is on this machine, or has presented a valid certificate. */
 const isTrusted = ({ socket }: IncomingMessage): boolean =>
@@ -52,8 +67,9 @@ const isTrusted = ({ socket }: IncomingMessage): boolean =>
 function writeFailure(error: unknown): PageError {
   const { code, reason, message } = toCallError(error);
   if (code === 'INVALID_ARGUMENT') return new PageError(400, `Not written: ${message}.`);
-  const outcome = reason === 'NOT_PROPOSED' ? 'Not written' : 'The write may or may not take effect';
-  return new PageError(503, `${outcome}: ${message}.`);
+  if (reason === 'NOT_PROPOSED')
+    return new PageError(503, 'Not written: the replica could not propose the write.');
+  return new PageError(503, `The write may or may not take effect: ${message}.`);
 }
 
 /** Reads and writes keys for the page of a replica, with the rights of the client. All methods throw `PageError`. */
@@ -61,15 +77,12 @@ export class StoreCalls {
   constructor(
     private readonly replica: ServiceBackend,
     private readonly access: AccessControl | undefined,
+    private readonly table: MethodTable,
   ) {}
 
-  readonly rightsOf = ({ headers, socket }: IncomingMessage): Rights => {
+  readonly rightsOf = (request: IncomingMessage): Rights => {
     if (this.access === undefined) return { read: allKeys, write: allKeys };
-    const metadata = {
-      get: (name: string) => (name === 'authorization' ? headers.authorization : undefined),
-      getBinary: () => undefined,
-    };
-    const user = this.access.userOf({ metadata, socket });
+    const user = this.access.userOf(credentialsOf(request));
     if (user instanceof CallError) throw new PageError(401, `Access is refused: ${user.message}.`);
     return user;
   };
@@ -96,23 +109,23 @@ export class StoreCalls {
     if (![rights.read, rights.write].every((keys) => keys.covers(oneKey(write.key))))
       throw new PageError(403, 'Not written: you need the rights to read and to write this key.');
     this.#store();
-    const signal = AbortSignal.timeout(writeLimitMs);
-    const outcome = await run({ kind: 'transaction', transaction: transactionOf(write) }, [], (received) =>
-      this.replica.execute(received, signal),
-    ).catch((error: unknown) => {
-      throw writeFailure(error);
-    });
-    if (outcome.succeeded[0] === false)
+    const context = { ...credentialsOf(request), signal: AbortSignal.timeout(writeLimitMs) };
+    const { succeeded, header } = await this.table
+      .call(KVService.txn, transactionOf(write), context)
+      .catch((error: unknown) => {
+        throw writeFailure(error);
+      });
+    if (!succeeded)
       throw new PageError(
         409,
         `Not written: the key ${write.ifRevision === 0 ? 'exists already' : 'was changed meanwhile'}.`,
       );
-    return { revision: outcome.revision, slot: this.replica.status().log.applied ?? 0 };
+    return { revision: Number(header?.revision), slot: this.replica.status().log.applied ?? 0 };
   };
 
-  #store(): VersionedStore {
-    const { versions } = this.replica;
-    if (versions !== undefined) return versions;
+  #store(): ReadView {
+    const view = this.replica.view();
+    if (view.isAvailable) return view;
     throw new PageError(
       409,
       'Keys cannot be listed: the cluster has no versioned store. Use synod get and synod put.',

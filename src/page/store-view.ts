@@ -1,6 +1,6 @@
 import type { User } from '../api/access/policy.js';
 import { endOf, oneKey, unlimited, withPrefix, type KeyRange } from '../state/mvcc/key-range.js';
-import type { VersionedStore } from '../state/mvcc/store.js';
+import type { ReadView } from '../state/read-view.js';
 import { isTombstone, type LeaseId, type Version } from '../state/mvcc/version.js';
 import type { KeyChange, KeyDetail, KeyRow, LeaseView, StoreQuery, StoreView } from './protocol.js';
 
@@ -39,7 +39,7 @@ export class StoreReader {
   #countable = limits.countedInAll;
 
   constructor(
-    private readonly store: VersionedStore,
+    private readonly store: ReadView,
     private readonly rights: Rights,
     private readonly query: StoreQuery,
   ) {}
@@ -101,7 +101,7 @@ export class StoreReader {
     for (
       let version = store.get(key);
       version !== undefined;
-      version = store.get(key, { revision: version.modRevision - 1 })
+      version = store.get(key, version.modRevision - 1)
     ) {
       yield version;
       if (version.modRevision <= store.compactRevision) return;

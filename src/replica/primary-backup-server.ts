@@ -5,6 +5,7 @@ import type { SessionParameters } from '../state/limits.js';
 import type { Result } from '../state/operation.js';
 import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/result-wire.js';
 import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
+import { ReadView } from '../state/read-view.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { Listeners } from '../runtime/events.js';
 import type { Clock } from '../runtime/clock.js';
@@ -51,7 +52,7 @@ export interface PrimaryBackupServerOptions {
 export class PrimaryBackupServer implements ServiceBackend {
   readonly replica: PrimaryBackupReplica<Result, KeyValueStateMachine>;
   readonly #options: PrimaryBackupServerOptions;
-  readonly #frontend: KeyValueFrontend;
+  readonly frontend: KeyValueFrontend;
   readonly #closing = new AbortController();
 
   constructor(options: PrimaryBackupServerOptions) {
@@ -70,12 +71,12 @@ export class PrimaryBackupServer implements ServiceBackend {
       fatal: this.fail,
     });
     const { membership, router } = this.replica;
-    this.#frontend = new KeyValueFrontend({
+    this.frontend = new KeyValueFrontend({
       log: router,
       // Other servers than the primary have no current state to read.
       reads: () => (membership.role.kind === 'primary' ? 'barrier' : 'log'),
       parameters: sessionParameters,
-      remembersRequests: () => false,
+      view: () => this.view(),
       read: (operation) => this.replica.state.store.get(operation),
       clusterId: () => this.replica.membership.viewService,
       clock: options.clock,
@@ -89,18 +90,16 @@ export class PrimaryBackupServer implements ServiceBackend {
     this.replica.start();
   }
 
-  /** @throws CallError */
-  execute(...call: Parameters<ServiceBackend['execute']>): Promise<Result> {
-    return this.#frontend.execute(...call);
-  }
-
   get identity(): BackendIdentity {
     const { id } = this.#options;
     return { clusterId: this.replica.membership.viewService ?? '', replica: id, round: 1 };
   }
 
   /** The backup receives results instead of commands, so this engine offers KVService alone. */
-  readonly versions = undefined;
+  view(): ReadView {
+    return new ReadView({ versions: undefined, hasShortHistory: true }, this.#options.clock);
+  }
+
   readonly membersHash = 0;
   readonly memberOperations = undefined;
   readonly stateChanged = new Listeners<[]>();
@@ -161,7 +160,7 @@ export class PrimaryBackupServer implements ServiceBackend {
       digestChecks: undefined,
       trouble: unavailableReason,
       digest: Buffer.from(state.digest()).toString('hex'),
-      view: this.#view(),
+      view: this.#viewStatus(),
       voters: undefined,
     };
   }
@@ -182,7 +181,7 @@ export class PrimaryBackupServer implements ServiceBackend {
     await this.replica.close();
   }
 
-  #view(): ViewStatus {
+  #viewStatus(): ViewStatus {
     const { view, role, isAcknowledged } = this.replica.membership;
     return {
       viewService: this.#options.viewService,

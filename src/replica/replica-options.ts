@@ -41,6 +41,8 @@ export interface ReplicaSettings {
   readonly maximumStateVersion?: number;
   /** For tests: smaller limits of the store's history. */
   readonly historyLimits?: HistoryLimits;
+  /** For tests: a smaller limit of the history once the versioned store is used. */
+  readonly usedHistoryLimitBytes?: number;
   /** For tests: fewer fragments in each chunk of a snapshot. */
   readonly chunkLimitFragments?: number | undefined;
   /** For tests: a shorter distance from a change of the members to its first slot. */

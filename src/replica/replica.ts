@@ -1,8 +1,8 @@
 import { encodeCommand } from '../state/codec/command.js';
-import { stateVersions } from '../state/limits.js';
-import type { LeaseCommand, Result } from '../state/operation.js';
+import { stateVersions } from '../state/versions.js';
+import type { LeaseCommand } from '../state/operation.js';
 import { KeyValueStateMachine } from '../state/machine.js';
-import { VersionedTexts } from '../state/versioned-texts.js';
+import { ReadView } from '../state/read-view.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
@@ -11,7 +11,6 @@ import { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
-import { leavingCluster } from './call-errors.js';
 import { divergedError, recoverReplica } from './directory/recovery.js';
 import { DivergenceDetector, type CheckpointMismatch } from './divergence.js';
 import type { Engine, EngineName, EngineOptions, RecoveredEngine } from './engine.js';
@@ -25,7 +24,7 @@ import { epochsOf, MembershipManager } from './membership/manager.js';
 import type { MemberOperations } from './membership/operations.js';
 import { raiseStateVersion } from './membership/state-version.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
-import type { BackendIdentity, ServiceBackend } from './service-backend.js';
+import type { BackendIdentity } from './service-backend.js';
 import { SnapshotManager } from './snapshots/manager.js';
 import { readyToSave, type SnapshotProvider } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -53,10 +52,10 @@ export class Replica<Opened extends Engine = Engine> {
   readonly registry: PeerRegistry;
   readonly engine: Opened;
   readonly helloProtocol: HelloProtocol;
+  readonly frontend: KeyValueFrontend;
   readonly #settings: ReplicaSettings;
   readonly #engineName: EngineName;
   readonly #state: KeyValueStateMachine;
-  readonly #frontend: KeyValueFrontend;
   readonly #voteGuard = new VoteGuard();
   readonly #divergenceDetector: DivergenceDetector;
   readonly #admission: VotingAdmission;
@@ -135,11 +134,12 @@ export class Replica<Opened extends Engine = Engine> {
     const { log } = this.engine;
     const shared = { registry, links, state, divergenceDetector, log };
     const turns = { precedence: () => this.#precedence(), isServing: () => this.serving, clock };
-    this.#frontend = new KeyValueFrontend({
+    this.frontend = new KeyValueFrontend({
       log,
       parameters: settings.sessionParameters,
       reads: () => settings.reads,
-      remembersRequests: () => this.versions !== undefined,
+      view: () => this.view(),
+      isLeaving: () => this.#membership.isLeaving,
       read: (operation) => state.store.get(operation),
       clusterId: () => registry.clusterId,
       clock,
@@ -212,14 +212,6 @@ export class Replica<Opened extends Engine = Engine> {
     });
   }
 
-  /**
-   * Executes a client request; see `ServiceBackend`.
-   * @throws CallError
-   */
-  execute(...call: Parameters<ServiceBackend['execute']>): Promise<Result> {
-    return this.#membership.isLeaving ? Promise.reject(leavingCluster()) : this.#frontend.execute(...call);
-  }
-
   get membersHash(): number {
     return this.#membership.addressesHash;
   }
@@ -260,8 +252,11 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   get versions(): VersionedStore | undefined {
-    const { store } = this.#state;
-    return store instanceof VersionedTexts ? store.versions : undefined;
+    return this.#state.versions;
+  }
+
+  view(): ReadView {
+    return new ReadView(this.#state, this.#settings.clock);
   }
 
   leaseRemainingMs(id: LeaseId): number | undefined {

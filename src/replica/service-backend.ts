@@ -1,6 +1,6 @@
-import type { Result } from '../state/operation.js';
-import type { ReceivedRequest } from '../state/codec/wire.js';
-import type { VersionedStore } from '../state/mvcc/store.js';
+import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded-write.js';
+import type { GetOperation, Result, Session, SessionRequest } from '../state/operation.js';
+import type { ReadView } from '../state/read-view.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
@@ -15,28 +15,47 @@ export interface BackendIdentity {
   readonly round: number;
 }
 
-/** The part of a replica that the client-facing gRPC services use, for every engine. */
+/** What a client asks the log to agree on. */
+export type Proposal =
+  /** With a session or a request id, a write is applied at most once. Without either, it is applied at most once for each attempt. */
+  | {
+      readonly kind: 'write';
+      readonly write: EncodedWrite | EncodedStoreOperation;
+      readonly session: Session | undefined;
+      readonly requestId: string | undefined;
+    }
+  | { readonly kind: 'renew-lease'; readonly id: LeaseId }
+  | SessionRequest;
+
+/** Where a request comes from. */
+export interface Origin {
+  readonly signal: CancelSignal;
+  /** The cluster that the client uses. Default: any. */
+  readonly clusterId?: string | undefined;
+  /** Identifies the client, so that clients take turns while too many requests run. Default: the signal. */
+  readonly client?: object;
+}
+
+/** Executes the requests of clients. All methods reject with `CallError`. */
+export interface Frontend {
+  /** Resolves with the result of the command once this replica has applied it. */
+  propose(proposal: Proposal, origin: Origin): Promise<Result>;
+  /** Resolves when the local store contains every write that was acknowledged before, or at once for a serializable read. */
+  read(isSerializable: boolean, origin: Origin): Promise<ReadView>;
+  /** Reads a text of `KVService`, which every engine and state version has, also through the log. */
+  get(operation: GetOperation, origin: Origin): Promise<Result>;
+}
+
+/** The part of a replica that the API uses, for every engine. */
 export interface ServiceBackend {
-  /**
-   * Executes a client request.
-   * @param clusterId the cluster that the client uses; undefined accepts any
-   * @param client identifies the client, for instance its connection. While too many requests run, clients take turns. Default: the
-   * signal
-   * @throws CallError
-   */
-  execute(
-    request: ReceivedRequest,
-    signal: CancelSignal,
-    clusterId?: string,
-    client?: object,
-  ): Promise<Result>;
+  readonly frontend: Frontend;
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   save(signal: CancelSignal): AsyncIterable<TransferChunk>;
   /** Cheap, unlike `status`. */
   readonly identity: BackendIdentity;
-  /** The versioned store. Undefined as long as the cluster, or its engine, has none. */
-  readonly versions: VersionedStore | undefined;
-  /** Emits in the turn in which `versions` may have changed. Another store can have taken its place. */
+  /** The local state, which can be behind that of the cluster. */
+  view(): ReadView;
+  /** Emits in the turn in which the state has changed. */
   readonly stateChanged: Listeners<[]>;
   /** What is left of a lease by the clock of this replica; undefined if it knows no such lease. */
   leaseRemainingMs(id: LeaseId): number | undefined;

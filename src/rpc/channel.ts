@@ -16,7 +16,8 @@ import { CallError, toCallError } from './call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { connectionLimits, CredentialsWithinLimits } from './connect.js';
 import { channelTarget } from './host-resolver.js';
-import { clusterMetadata, fromServiceError, leaderOf, requestIdKey } from './status.js';
+import { clusterMetadata, fromServiceError, leaderOf } from './status.js';
+import { requestIdKey } from './metadata.js';
 
 /** Largest message that clients and replicas accept. */
 export const receiveLimitBytes = 8 * 1024 * 1024;

@@ -21,6 +21,31 @@ export const requestDecoder =
     return message;
   };
 
+/** A request does not decode. */
+export class MalformedRequest extends CallError {
+  constructor(readonly problem: string) {
+    super({
+      code: 'INVALID_ARGUMENT',
+      reason: 'BAD_REQUEST',
+      message: `the request does not decode: ${problem}`,
+    });
+  }
+}
+
+/** As `requestDecoder`, but the decoder throws `MalformedRequest`. */
+export function checkedDecoder<Request>(
+  method: Pick<MethodDefinition<Request, unknown>, 'requestDeserialize'>,
+): (bytes: Buffer) => Request {
+  const decode = requestDecoder(method);
+  return (bytes) => {
+    try {
+      return decode(bytes);
+    } catch (error) {
+      throw new MalformedRequest(errorMessage(error));
+    }
+  };
+}
+
 /** Returns the result of `parse`. @throws CallError INVALID_ARGUMENT if `parse` throws */
 export function parseField<Value>(parse: () => Value): Value {
   try {

@@ -6,9 +6,8 @@ import {
   type ServerCall,
 } from '../grpc-server/call.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
-import { errorMessage } from '../runtime/errors.js';
 import { CallError, toCallError } from './call-error.js';
-import { requestDecoder } from './decoding.js';
+import { checkedDecoder, MalformedRequest } from './decoding.js';
 import type { Server } from './server.js';
 import { leaderTrailers, toCallStatus } from './status.js';
 
@@ -18,16 +17,10 @@ export type ServedMethod<Request, Reply> = Pick<
   'path' | 'requestDeserialize' | 'responseSerialize'
 >;
 
-/** As `ServedMethod`; a long reply can be encoded while the client takes it. */
-export type ServedUnaryMethod<Request, Reply> = Pick<
-  ServedMethod<Request, Reply>,
-  'path' | 'requestDeserialize'
-> & { readonly responseSerialize: (reply: Reply) => Uint8Array | MessageInParts };
-
 export interface CallContext {
   /** Aborts when the client cancels or disconnects, or the deadline passes. */
   readonly signal: CancelSignal;
-  readonly call: Pick<ServerCall, 'metadata' | 'socket'>;
+  readonly call: Pick<ServerCall, 'path' | 'metadata' | 'socket'>;
 }
 
 export interface HandlerHooks {
@@ -36,14 +29,14 @@ export interface HandlerHooks {
   /** Called when a handler throws anything but `CallError`. The client receives INTERNAL. */
   readonly onFailure?: (error: unknown) => void;
   /** The address of the leader if that is another replica. Sent with each reply of a unary method. */
-  readonly leader?: () => string | undefined;
+  readonly leader?: (() => string | undefined) | undefined;
   /** The largest request. Default: the limit of the server. */
-  readonly receiveLimitBytes?: number;
+  readonly receiveLimitBytes?: number | undefined;
 }
 
 const add = (
   server: Server,
-  { path }: Pick<ServedMethod<unknown, unknown>, 'path'>,
+  path: string,
   { receiveLimitBytes }: HandlerHooks,
   handler: MethodHandler,
 ): void => server.add(path, receiveLimitBytes === undefined ? handler : { ...handler, receiveLimitBytes });
@@ -51,53 +44,48 @@ const add = (
 const handlerError = (error: unknown, hooks: HandlerHooks): CallError => {
   const failure = toCallError(error);
   if (failure !== error) hooks.onFailure?.(error);
+  else if (failure instanceof MalformedRequest) hooks.onMalformed?.(failure.problem);
   return failure;
 };
 
-/** Returns a strict decoder, which throws a `CallError` for an invalid request after reporting it. */
-const checkedDecoder = <Request>(
-  method: Pick<ServedMethod<Request, unknown>, 'requestDeserialize'>,
-  hooks: HandlerHooks,
-): ((bytes: Buffer) => Request) => {
-  const decode = requestDecoder(method);
-  return (bytes) => {
-    try {
-      return decode(bytes);
-    } catch (error) {
-      const problem = errorMessage(error);
-      hooks.onMalformed?.(problem);
-      const message = `the request does not decode: ${problem}`;
-      throw new CallError({ code: 'INVALID_ARGUMENT', reason: 'BAD_REQUEST', message });
-    }
-  };
-};
-
-/**
- * Serves a unary method. Errors become a status with trailers.
- * @param readKnown decodes the usual requests faster; returns undefined for all others, which the generated decoder decodes
- */
-export function serveUnary<Request, Reply, Known = never>(
+/** Serves a unary method. Errors become a status with trailers. */
+export function serveUnary<Request, Reply>(
   server: Server,
-  method: ServedUnaryMethod<Request, Reply>,
-  handler: (request: Request | Known, context: CallContext) => Promise<Reply>,
+  method: ServedMethod<Request, Reply>,
+  handler: (request: Request, context: CallContext) => Promise<Reply>,
   hooks: HandlerHooks = {},
-  readKnown?: (message: Buffer) => Known | undefined,
 ): void {
-  const decode = checkedDecoder(method, hooks);
+  const decode = checkedDecoder(method);
+  mountUnary(
+    server,
+    method.path,
+    method.responseSerialize,
+    (bytes, context) => handler(decode(bytes), context),
+    hooks,
+  );
+}
+
+/** As `serveUnary`, for a handler that decodes its request. A long response can be encoded while the client receives it. */
+export function mountUnary<Reply>(
+  server: Server,
+  path: string,
+  serialize: (reply: Reply) => Uint8Array | MessageInParts,
+  handler: (request: Buffer, context: CallContext) => Promise<Reply>,
+  hooks: HandlerHooks,
+): void {
   const handle = async (message: Buffer, call: ServerCall): Promise<void> => {
     const signal = new Cancellation();
     call.onCancel = () => signal.abort();
     try {
-      const request = readKnown?.(message) ?? decode(message);
-      const reply = await handler(request, { signal, call });
-      call.whenTaken(() => call.reply(method.responseSerialize(reply), leaderTrailers(hooks.leader?.())));
+      const reply = await handler(message, { signal, call });
+      call.whenTaken(() => call.reply(serialize(reply), leaderTrailers(hooks.leader?.())));
     } catch (error) {
       const failure = handlerError(error, hooks);
       // Thousands of calls can be cancelled at once, when a client disconnects.
       if (!signal.aborted) call.end(toCallStatus(failure));
     }
   };
-  add(server, method, hooks, {
+  add(server, path, hooks, {
     request: 'single',
     handle: (message, call) => void handle(message, call),
   });
@@ -110,7 +98,24 @@ export function serveReplyStream<Request, Reply>(
   handler: (request: Request, context: CallContext) => AsyncIterable<Reply>,
   hooks: HandlerHooks = {},
 ): void {
-  const decode = checkedDecoder(method, hooks);
+  const decode = checkedDecoder(method);
+  mountReplyStream(
+    server,
+    method.path,
+    method.responseSerialize,
+    (bytes, context) => handler(decode(bytes), context),
+    hooks,
+  );
+}
+
+/** As `serveReplyStream`, for a handler that decodes its request. */
+export function mountReplyStream<Reply>(
+  server: Server,
+  path: string,
+  serialize: (reply: Reply) => Uint8Array,
+  handler: (request: Buffer, context: CallContext) => AsyncIterable<Reply>,
+  hooks: HandlerHooks,
+): void {
   const handle = async (message: Buffer, call: ServerCall): Promise<void> => {
     const signal = new Cancellation();
     let proceed: () => void = () => undefined;
@@ -121,10 +126,10 @@ export function serveReplyStream<Request, Reply>(
     const send = (reply: Reply) =>
       new Promise<void>((resolve) => {
         proceed = resolve;
-        if (call.send(method.responseSerialize(reply), resolve)) resolve();
+        if (call.send(serialize(reply), resolve)) resolve();
       });
     try {
-      for await (const reply of handler(decode(message), { signal, call })) {
+      for await (const reply of handler(message, { signal, call })) {
         if (signal.aborted) return;
         await send(reply);
       }
@@ -133,7 +138,7 @@ export function serveReplyStream<Request, Reply>(
       call.end(toCallStatus(handlerError(error, hooks)));
     }
   };
-  add(server, method, hooks, {
+  add(server, path, hooks, {
     request: 'single',
     handle: (message, call) => void handle(message, call),
   });
@@ -165,19 +170,30 @@ export const clientCancelled = (): CallError =>
     message: 'the client cancelled the stream or disconnected',
   });
 
-/**
- * Serves a bidirectional method. `open` is called once for each stream. An error that it throws ends the stream.
- * @param readKnown as for `serveUnary`
- */
-export function serveStream<Request, Reply, Known = never>(
+/** Serves a bidirectional method. `open` is called once for each stream. An error that it throws ends the stream. */
+export function serveStream<Request, Reply>(
   server: Server,
   method: ServedMethod<Request, Reply>,
-  open: (send: SendReply<Reply>, context: StreamContext) => StreamHandler<Request | Known>,
+  open: (send: SendReply<Reply>, context: StreamContext) => StreamHandler<Request>,
   hooks: HandlerHooks = {},
-  readKnown?: (message: Buffer) => Known | undefined,
 ): void {
-  const decode = checkedDecoder(method, hooks);
-  add(server, method, hooks, {
+  const decode = checkedDecoder(method);
+  const openDecoding = (send: SendReply<Reply>, context: StreamContext): StreamHandler<Buffer> => {
+    const handler = open(send, context);
+    return { ...handler, onMessage: (bytes) => handler.onMessage(decode(bytes)) };
+  };
+  mountStream(server, method.path, method.responseSerialize, openDecoding, hooks);
+}
+
+/** As `serveStream`, for a handler that decodes its requests. */
+export function mountStream<Reply>(
+  server: Server,
+  path: string,
+  serialize: (reply: Reply) => Uint8Array,
+  open: (send: SendReply<Reply>, context: StreamContext) => StreamHandler<Buffer>,
+  hooks: HandlerHooks,
+): void {
+  add(server, path, hooks, {
     request: 'stream',
     open: (call) => {
       const signal = new Cancellation();
@@ -189,11 +205,11 @@ export function serveStream<Request, Reply, Known = never>(
         return true;
       };
       const send: SendReply<Reply> = (reply, onSent) => {
-        if (!signal.aborted) call.whenTaken(() => call.send(method.responseSerialize(reply), onSent));
+        if (!signal.aborted) call.whenTaken(() => call.send(serialize(reply), onSent));
       };
       const endByHandler = (error?: unknown) =>
         end(error === undefined ? undefined : handlerError(error, hooks));
-      let handler: StreamHandler<Request | Known>;
+      let handler: StreamHandler<Buffer>;
       try {
         handler = open(send, { signal, call, end: endByHandler });
       } catch (error) {
@@ -214,7 +230,7 @@ export function serveStream<Request, Reply, Known = never>(
         onMessage: (message) => {
           if (signal.aborted) return;
           try {
-            handler.onMessage(readKnown?.(message) ?? decode(message));
+            handler.onMessage(message);
           } catch (error) {
             fail(error);
           }

@@ -95,6 +95,11 @@ export class Server {
     return this.#isClosed;
   }
 
+  /** The full names of the services, in the order in which they were added. */
+  get services(): string[] {
+    return [...new Set(Array.from(this.#methods.keys(), (path) => path.slice(1, path.lastIndexOf('/'))))];
+  }
+
   /** See `GrpcServer.limitConnections`. An eighth of the number may be in the handshake of TLS. Must be called before `listen`. */
   limitConnections(connections: number, onReached: () => void): void {
     this.#grpc.limitConnections(connections, onReached);

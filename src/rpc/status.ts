@@ -1,8 +1,9 @@
 import { Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import { ErrorInfo } from '../../gen/google/rpc/error_details.js';
 import { Status } from '../../gen/google/rpc/status.js';
-import type { CallStatus, MetadataEntry, RequestMetadata } from '../grpc-server/call.js';
+import type { CallStatus, MetadataEntry } from '../grpc-server/call.js';
 import { CallError, type CallCode, type CallReason } from './call-error.js';
+import { clusterKey } from './metadata.js';
 
 const codes: readonly CallCode[] = [
   'CANCELLED',
@@ -58,16 +59,11 @@ const errorInfoType = 'type.googleapis.com/google.rpc.ErrorInfo';
 const detailsKey = 'grpc-status-details-bin';
 const retryKey = 'synod-retry-after-ms';
 const leaderKey = 'synod-leader';
-/** In a request, the cluster that the client uses; in an error, that of the replica. Binary, because ids may have any characters. */
-const clusterKey = 'synod-cluster-bin';
 
 const textOf = (metadata: Metadata, key: string): string | undefined => {
   const [value] = metadata.get(key);
   return value === undefined ? undefined : value.toString();
 };
-
-/** In the metadata of a unary call: any text that is unique to the call. */
-export const requestIdKey = 'synod-request-id';
 
 /** Metadata of a request for one cluster; undefined for any. */
 export function clusterMetadata(clusterId: string | undefined): Metadata {
@@ -75,10 +71,6 @@ export function clusterMetadata(clusterId: string | undefined): Metadata {
   if (clusterId !== undefined) metadata.set(clusterKey, Buffer.from(clusterId, 'utf8'));
   return metadata;
 }
-
-/** The cluster that a request is for; undefined if the client does not restrict it. */
-export const requestedCluster = (metadata: RequestMetadata): string | undefined =>
-  metadata.getBinary(clusterKey)?.toString('utf8');
 
 /** Encodes an error as `google.rpc.Status`, with its reason in `google.rpc.ErrorInfo`. */
 export function toRpcStatus(error: CallError): Status {

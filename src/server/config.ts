@@ -2,13 +2,13 @@ import { serverAddress } from '../engines/primary-backup/ids.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { defaultLogLimits } from '../replica/snapshots/compactor.js';
 import { replicaId } from '../replicated-log/ids.js';
-import { formatAddress, parseAddress, type Address } from '../rpc/address.js';
+import { formatAddress, isHttpUrl, parseAddress, type Address } from '../rpc/address.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
 import { freePortBeside, peerAddressBeside, peerAddressOf } from './addresses.js';
 import { defaultElectionTimeoutMs, defaultPingIntervalMs } from './defaults.js';
 import { planListeners, planPrimaryBackupListeners, type ListenerPlan } from './listeners.js';
-import { checkAddress, checkMembers, checkPositive, type Given } from './members.js';
+import { checkAddress, checkMembers, checkPositive, OptionsError, type Given } from './members.js';
 import type {
   JoinClusterOptions,
   NodeOptions,
@@ -60,11 +60,24 @@ export interface PrimaryBackupConfig extends NodeConfig {
 /** Returns the address for clients if the option `listen` is absent, or undefined if clients get no listener of their own. */
 export type DefaultListen = (peerListen: Address, peerAddress: Address) => Address | undefined;
 
-const nodeDefaults = ({ roundTimeoutMs = 1000, logger = silentLogger, onFailure }: Given<NodeOptions>) => ({
-  roundTimeoutMs: checkPositive('roundTimeoutMs', roundTimeoutMs),
-  logger,
-  onFailure: onFailure ?? (() => undefined),
-});
+function nodeDefaults({
+  roundTimeoutMs = 1000,
+  logger = silentLogger,
+  onFailure,
+  tracing,
+}: Given<NodeOptions>) {
+  if (tracing !== undefined) {
+    const { endpoint, ratio = 0 } = tracing;
+    if (!isHttpUrl(endpoint))
+      throw new OptionsError('the endpoint for traces must be a URL with http or https');
+    if (!(ratio >= 0 && ratio <= 1)) throw new OptionsError('the ratio of traces must be from 0 to 1');
+  }
+  return {
+    roundTimeoutMs: checkPositive('roundTimeoutMs', roundTimeoutMs),
+    logger,
+    onFailure: onFailure ?? (() => undefined),
+  };
+}
 
 const optionalAddress = (text: string | undefined): Address | undefined =>
   text === undefined ? undefined : checkAddress(text);

@@ -17,14 +17,12 @@ import { peerServiceLink } from './services/peer.js';
 
 export const paxosOverGrpc: EngineOverGrpc<PaxosLink, RecoveredPaxos, PaxosEngine> = {
   factory: paxosEngine,
-  serviceNames: ['synod.paxos.v1.PaxosPeerService'],
   serve: (server, { peer }) => servePaxosPeer(server, peer),
   link: paxosLink,
 };
 
 export const omnipaxosOverGrpc: EngineOverGrpc<OmnipaxosLink, RecoveredOmnipaxos, OmnipaxosEngine> = {
   factory: omnipaxosEngine,
-  serviceNames: ['synod.omnipaxos.v1.OmniPaxosPeerService'],
   serve: (server, { peer }) => serveOmnipaxosPeer(server, peer.registry, (stream) => peer.accept(stream)),
   link: omnipaxosLink,
 };
@@ -36,8 +34,6 @@ export interface EngineOverGrpc<
   Opened extends Engine,
 > {
   readonly factory: EngineFactory<Link, Recovered, Opened>;
-  /** The full names of the services that `serve` adds. */
-  readonly serviceNames: readonly string[];
   serve(server: Server, engine: Opened): void;
   link(registry: PeerRegistry, peer: ReplicaId, channel: Client): Link;
 }
@@ -53,7 +49,6 @@ type StoredValues = EngineFactory<never, RecoveredEngine, Engine>['storedValues'
 /** An engine without its type parameters, to start a replica of any engine. */
 export interface StartableEngine {
   readonly name: EngineName;
-  readonly serviceNames: readonly string[];
   readonly storedValues: StoredValues;
   /**
    * Opens a replica.
@@ -66,10 +61,9 @@ export interface StartableEngine {
 function startable<Link extends object, Recovered extends RecoveredEngine, Opened extends Engine>(
   engine: EngineOverGrpc<Link, Recovered, Opened>,
 ): StartableEngine {
-  const { factory, serviceNames } = engine;
+  const { factory } = engine;
   return {
     name: factory.name,
-    serviceNames,
     storedValues: (log, coveredThrough) => factory.storedValues(log, coveredThrough),
     openReplica: async (settings, channelTo) => {
       const replica = await Replica.open({

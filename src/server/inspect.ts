@@ -1,6 +1,4 @@
 import {
-  InspectServiceService as definition,
-  type GetStatusRequest,
   type GetStatusResponse,
   type Leader as LeaderMessage,
   type Peer as PeerMessage,
@@ -10,10 +8,6 @@ import {
 import { formatBallot } from '../replicated-log/ballot.js';
 import type { LeaderStatus } from '../replica/engine.js';
 import type { PeerStatus, ReplicaStatus, ViewStatus, VotersStatus } from '../replica/status.js';
-import { serveUnary } from '../rpc/handlers.js';
-import type { Server } from '../rpc/server.js';
-
-export const inspectService = 'synod.inspect.v1.InspectService';
 
 const peerToWire = ({ id, lastHeardMsAgo, ...peer }: PeerStatus): PeerMessage => ({
   ...peer,
@@ -85,8 +79,3 @@ export const statusToWire = (status: ReplicaStatus, version: string): Omit<GetSt
     voters: status.voters && votersToWire(status.voters),
   };
 };
-
-/** Serves `synod.inspect.v1.InspectService`, from local state alone. */
-export function serveInspect(server: Server, status: (request: GetStatusRequest) => GetStatusResponse): void {
-  serveUnary(server, definition.getStatus, (request) => Promise.resolve(status(request)));
-}

@@ -1,30 +1,23 @@
 import type { Client } from '@grpc/grpc-js';
 import { openAccessControl, type AccessControl } from '../api/access/access-control.js';
+import type { Health } from '../api/admin/health.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import type { Address } from '../rpc/address.js';
 import type { Server } from '../rpc/server.js';
 import type { NodeConfig } from './config.js';
 import { limitConnections } from './connection-limit.js';
-import { inspectService } from './inspect.js';
 import { hasInterceptors, serverFactory } from './interceptors/option.js';
 import { listenAddresses, type ListenAddresses } from './listeners.js';
 import { Monitoring } from './monitoring/monitoring.js';
 import { openPeerChannel, PeerChannels } from './peer-channel.js';
-import {
-  closeGraceMs,
-  serveClientServices,
-  serveOperatorServices,
-  shareClientServices,
-  sharePeerServices,
-} from './services/client-services.js';
-import { publishHealth, type Health } from './services/health.js';
+import { closeGraceMs, serveClientServices } from './services/client-services.js';
+import { publishHealth } from './services/health.js';
+import { serveHealthAndReflection } from './services/operator-services.js';
 import { openTls, type ReplicaTls } from './tls.js';
 
 /** What a node needs to know about its replica. */
 export interface HostedReplica {
   readonly backend: ServiceBackend;
-  /** The full names of the services that the replica has added to `Node.peerServer`. */
-  readonly peerServices: readonly string[];
   /** The interval of the heartbeats on which `backend.serving` depends. */
   readonly heartbeatIntervalMs: number;
   /** Called before peers can connect. The address is undefined if clients have no listener of their own. */
@@ -53,20 +46,15 @@ export class Node {
 
   /**
    * Reads the certificates and the access file. The node holds no resources until `channels` or `serve` is used.
-   * @throws OptionsError, AccessFileError, CredentialsError
+   * @throws AccessFileError, CredentialsError
    */
   static async open(config: NodeConfig): Promise<Node> {
-    const { logger, tracing, trace, dataDirectory } = config;
-    const monitoring = new Monitoring({
-      logger,
-      ...(tracing && { tracing }),
-      ...(trace && { trace }),
-      ...(dataDirectory !== undefined && { dataDirectory }),
-    });
+    const { logger } = config;
+    const monitoring = new Monitoring(config);
     const access = await openAccessControl(config.access, logger);
     const tls = await openTls(config, logger);
     const newServer = await serverFactory(config);
-    return new Node(config, monitoring, tls, access, newServer(access?.guard), newServer());
+    return new Node(config, monitoring, tls, access, newServer(), newServer());
   }
 
   /**
@@ -75,7 +63,7 @@ export class Node {
    */
   async serve(replica: HostedReplica): Promise<ListenAddresses> {
     const { listeners, logger } = this.config;
-    const healths = await this.#addServices(replica);
+    const healths = await this.#addServices(replica.backend);
     // Peers record this incarnation as soon as they can connect, so their listener is last. A replica in memory that failed afterwards
     // could not start again.
     const clients =
@@ -97,18 +85,25 @@ export class Node {
   }
 
   /** Returns the health services that must report whether the replica is serving. */
-  async #addServices({ backend, peerServices }: HostedReplica): Promise<Health[]> {
+  async #addServices(backend: ServiceBackend): Promise<Health[]> {
     const { config, clientServer, peerServer, monitoring, access, tls } = this;
     const { listeners, logger, dataDirectory, peerInterceptors } = config;
     const channelTo = (address: string, id: number): Client =>
       openPeerChannel(address, peerInterceptors?.(id), tls.toPeers);
     const page = { peerServer, dataDirectory, channelTo, isOff: hasInterceptors(config) };
     const health = await serveClientServices(clientServer, backend, logger, monitoring, access, tls, page);
-    const services = [...peerServices, inspectService];
-    if (listeners.shared === 'peers')
-      return [health, await shareClientServices(peerServer, services, clientServer, backend)];
-    await serveOperatorServices(peerServer, services);
-    if (listeners.shared === 'clients') await sharePeerServices(clientServer, health, peerServer, services);
+    const { services } = peerServer;
+    const peerHealth = await serveHealthAndReflection(peerServer, undefined);
+    for (const service of services) peerHealth.setStatus(service, 'SERVING');
+    if (listeners.shared === 'peers') {
+      peerServer.include(clientServer);
+      return [health, peerHealth];
+    }
+    peerHealth.setStatus('', 'SERVING');
+    if (listeners.shared === 'clients') {
+      for (const service of services) health.setStatus(service, 'SERVING');
+      clientServer.include(peerServer);
+    }
     return [health];
   }
 }

@@ -59,7 +59,6 @@ export async function runPrimaryBackup(config: PrimaryBackupConfig): Promise<Run
     serveBackup(node.peerServer, replica.replica, handlerHooks(logger));
     const { listen: address, peerListen: peerAddress } = await node.serve({
       backend: replica,
-      peerServices: ['synod.backup.v1.BackupService'],
       heartbeatIntervalMs: pingIntervalMs,
     });
     replica.start();

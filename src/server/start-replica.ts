@@ -59,7 +59,6 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
     servePeer(node.peerServer, replica);
     const { listen: address, peerListen: peerAddress } = await node.serve({
       backend: replica,
-      peerServices: [...engine.serviceNames, 'synod.peer.v1.PeerService'],
       heartbeatIntervalMs: config.settings.helloIntervalMs,
       onClientsListening: (listening) => {
         const reachable = listening ? reachableAddress(listening, config.peerAddress) : config.peerAddress;

@@ -10,7 +10,8 @@ import { limitConnections } from './connection-limit.js';
 import { defaultDeadPings, defaultPingIntervalMs } from './defaults.js';
 import { serverFactory, type IncomingCallOptions } from './interceptors/option.js';
 import { checkPositive, OptionsError } from './members.js';
-import { closeGraceMs, handlerHooks, serveOperatorServices } from './services/client-services.js';
+import { closeGraceMs, handlerHooks } from './services/client-services.js';
+import { serveOperatorServices } from './services/operator-services.js';
 import { clientListenerTls, fromReplicasOnly, type ServerTls } from './tls.js';
 
 export interface StartViewServiceOptions extends IncomingCallOptions {
@@ -69,7 +70,7 @@ export async function startViewService(options: StartViewServiceOptions): Promis
   );
   limitConnections(server, undefined, logger);
   serveViews(server, views, handlerHooks(logger));
-  await serveOperatorServices(server, ['synod.view.v1.ViewService']);
+  await serveOperatorServices(server);
   const address = await server.listen(parseAddress(options.address), tls);
   views.start();
   logger.info('listening', 'listening', { address: formatAddress(address) });

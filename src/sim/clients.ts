@@ -6,7 +6,7 @@ import { ClerkError } from '../client/errors.js';
 import type { Operation } from '../state/operation.js';
 import type { CallReason } from '../rpc/call-error.js';
 import type { Random } from '../runtime/random.js';
-import { clientConnection } from './clusters/client-connection.js';
+import { clientConnection, etcdClientConnection } from './clusters/client-connection.js';
 import type { SimulatedCluster } from './clusters/cluster.js';
 import type { SimulatedProcess } from './core/process.js';
 import type { Simulation } from './core/simulation.js';
@@ -157,7 +157,13 @@ export class Clients {
       callable:
         index === plainClient || index === repeatingClient
           ? new PlainClient(
-              this.#cluster.clientEnds(host, process, index).map(clientConnection),
+              this.#cluster
+                .clientEnds(host, process, index)
+                .map(
+                  index === plainClient && this.#plan.seed % 2 === 1
+                    ? etcdClientConnection
+                    : clientConnection,
+                ),
               process.clock,
               index === repeatingClient && this.#remembersRequests ? random : undefined,
             )

@@ -43,6 +43,7 @@ const storeCounters = [
   'versioned store: watches resumed',
   'versioned store: watches behind a compaction',
   'versioned store: compactions',
+  'requests without permission rejected',
   'locks received',
   'leases with keys',
   'leases lost',

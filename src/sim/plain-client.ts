@@ -56,10 +56,7 @@ export class PlainClient implements CallableClient {
     const endMs = this.#clock.now() + timeoutMs;
     const requestId = operation.kind === 'get' ? undefined : this.#random?.hex(16);
     const isRepeatable = operation.kind === 'get' || requestId !== undefined;
-    const request = {
-      ...({ kind: 'operation', operation, session: undefined } as const),
-      ...(requestId !== undefined && { requestId }),
-    };
+    const request = { kind: 'operation', operation, session: undefined } as const;
     let mayHaveExecuted = false;
     for (;;) {
       const connection = this.#connections[this.#index];
@@ -67,7 +64,10 @@ export class PlainClient implements CallableClient {
       try {
         const leftMs = endMs - this.#clock.now();
         const limits = { timeoutMs: isRepeatable ? Math.min(leftMs, attemptTimeoutMs) : leftMs };
-        return await connection.execute(request, limits);
+        return await connection.execute(request, {
+          ...limits,
+          ...(requestId !== undefined && { requestId }),
+        });
       } catch (cause) {
         const error = toCallError(cause);
         this.#index = (this.#index + 1) % this.#connections.length;

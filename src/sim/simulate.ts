@@ -1,4 +1,4 @@
-import { stateVersions } from '../state/limits.js';
+import { stateVersions } from '../state/versions.js';
 import type { History } from '../check/history/history.js';
 import { checkLinearizable } from '../check/linearizable/linearizable.js';
 import { Clients } from './clients.js';
@@ -9,6 +9,7 @@ import type { Recording } from './core/recording.js';
 import { Simulation, type SimulationSettings, type Violation } from './core/simulation.js';
 import { Impostor } from './faults/impostor.js';
 import { Nemesis } from './faults/nemesis.js';
+import { Guest } from './guest.js';
 import { LockClients } from './lock-clients.js';
 import { repeatedWrite, splitHistory } from './periods.js';
 import { drawPlan, type Plan, type SimulationOptions } from './plan.js';
@@ -92,6 +93,7 @@ class Run {
   readonly #clients: Clients;
   readonly #storeClients: StoreClients;
   readonly #lockClients: LockClients;
+  readonly #guest: Guest;
   readonly #nemesis: Nemesis;
   /** Whether all faults have ended. */
   #isHealed = false;
@@ -114,6 +116,7 @@ class Run {
     this.#clients = new Clients(simulation, this.#cluster, plan);
     this.#storeClients = new StoreClients(simulation, this.#cluster, plan, plan.storeClients);
     this.#lockClients = new LockClients(simulation, this.#cluster, plan, plan.lockClients);
+    this.#guest = new Guest(simulation, this.#cluster);
     this.#nemesis = new Nemesis({
       simulation,
       faultPolicy: plan.faultPolicy,
@@ -208,6 +211,7 @@ class Run {
     this.#clients.start();
     this.#storeClients.start();
     this.#lockClients.start();
+    this.#guest.start();
     const endMs = beginMs + safetyPhaseMs;
     time.schedule(endMs, () => undefined);
     await this.#runUntil(
@@ -223,6 +227,7 @@ class Run {
     this.#clients.endThinkTime();
     this.#storeClients.onHealed();
     this.#lockClients.onHealed();
+    this.#guest.stop();
     await this.#runUntil(
       () => (this.#clients.areDone ? undefined : `${this.#clients.inFlight} calls have not ended`),
       livenessLimitMs,

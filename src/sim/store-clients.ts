@@ -7,7 +7,8 @@ import type { StoreViolation } from '../check/versioned/violation.js';
 import type { Random } from '../runtime/random.js';
 import { clientConnection } from './clusters/client-connection.js';
 import type { SimulatedCluster } from './clusters/cluster.js';
-import { simulatedCompaction } from './clusters/store-service.js';
+import { compaction } from './clusters/etcd-connection.js';
+import { ApiTransport } from './clusters/api-transport.js';
 import type { SimulatedProcess } from './core/process.js';
 import type { Simulation } from './core/simulation.js';
 import type { Plan } from './plan.js';
@@ -122,8 +123,8 @@ export class StoreClients {
 
   #compact(revision: number): void {
     const [replica] = this.#cluster.clientEnds(this.#operator.name, this.#operator, revision);
-    if (replica?.store === undefined) return;
-    const compact = simulatedCompaction(replica, replica.store);
+    if (replica === undefined) return;
+    const compact = compaction(new ApiTransport(replica));
     compact(revision, { timeoutMs: compactionIntervalMs[0] }).then(
       () => this.#simulation.counters.add('versioned store: compactions'),
       // The revision can be compacted already, and the replica can be down.

@@ -24,8 +24,6 @@ export const usedHistoryLimitBytes = 256 * 1024 * 1024;
 export const pipelineFrameLimitOperations = 256;
 export const pipelineFrameLimitBytes = 2 * 1024 * 1024;
 
-export { stateVersions } from './versions.js';
-
 /** Fixed when a cluster is created. All replicas must have the same values (R8). */
 export interface SessionParameters {
   readonly sessionLimit: number;

@@ -90,8 +90,10 @@ export interface KeyValueStateOptions {
   readonly initialStateVersion?: number;
   /** For tests: the latest version that earlier software applies. */
   readonly maximumStateVersion?: number;
-  /** For tests: smaller limits of the history, the same on all replicas. They also apply once the versioned store is used. */
+  /** For tests: smaller limits of the history, the same on all replicas. */
   readonly historyLimits?: HistoryLimits;
+  /** For tests: the limit once the versioned store is used. Default: that of `historyLimits`, if they are given. */
+  readonly usedHistoryLimitBytes?: number;
   /** The voters of a new cluster, the same on all replicas; default: none, for engines that do not vote. */
   readonly members?: readonly Member[];
   /** For tests: a shorter distance from a change of the members to its first slot, the same on all replicas. */
@@ -141,10 +143,14 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#store.versions;
   }
 
+  /** Whether no command has lengthened the history yet; see `usedHistoryLimitBytes`. */
+  get hasShortHistory(): boolean {
+    return (this.versions?.limits.historyBytes ?? 0) < this.#usedHistoryLimitBytes;
+  }
+
   /** The short history of a store that only `KVService` uses does not count: it is cheap to copy. */
   get historyBytes(): number {
-    const { versions } = this;
-    return versions && versions.limits.historyBytes >= usedHistoryLimitBytes ? versions.historyBytes : 0;
+    return this.hasShortHistory ? 0 : (this.versions?.historyBytes ?? 0);
   }
 
   get sessions(): Sessions {
@@ -310,7 +316,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
         const { session, operation, requestId } = command;
         const identity = storeWriteIdentity(bytes);
         const write = (): WriteResult => ({ kind: 'stored', outcome: run(store, operation) });
-        if (this.#options.historyLimits === undefined) store.raiseHistoryLimit(usedHistoryLimitBytes);
+        store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
         return (
           this.#repeated(session, identity) ??
           this.#record(session, identity, this.#runOnce(requestId, identity, write))
@@ -393,6 +399,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       members.map(({ id }) => id),
       nextId,
     );
+  }
+
+  get #usedHistoryLimitBytes(): number {
+    const { usedHistoryLimitBytes: given, historyLimits } = this.#options;
+    return given ?? historyLimits?.historyBytes ?? usedHistoryLimitBytes;
   }
 
   get #historyLimits(): HistoryLimits {

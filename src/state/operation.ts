@@ -1,4 +1,3 @@
-import type { KeyRange } from './mvcc/key-range.js';
 import type { StoreOperation } from './mvcc/operation.js';
 import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
@@ -92,8 +91,6 @@ export type SessionRefusal =
 export type Result =
   | WriteResult
   | { readonly kind: 'get'; readonly value: string; readonly found: boolean }
-  /** Of a `read`. */
-  | { readonly kind: 'readable' }
   | { readonly kind: 'session-opened'; readonly clientId: ClientId }
   | { readonly kind: 'session-closed' }
   | { readonly kind: 'version-raised'; readonly stateVersion: number }
@@ -103,31 +100,11 @@ export type Result =
   | MemberResult
   | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };
 
-/** Request of a client to the versioned store. */
-export type StoreRequest =
-  /** Runs exactly once, if it runs. */
-  | {
-      readonly kind: 'run';
-      readonly operation: StoreOperation;
-      /** Keys whose former values the reply will contain. */
-      readonly reveals: readonly KeyRange[];
-      readonly requestId?: string;
-    }
-  /** Renews a lease, if it exists. */
-  | { readonly kind: 'renew-lease'; readonly id: LeaseId }
-  /**
-   * Resolves when the local store contains every write that was answered before, or at once if the client accepts old versions. The
-   * caller then reads the ranges.
-   */
-  | { readonly kind: 'read'; readonly ranges: Iterable<KeyRange>; readonly isSerializable: boolean };
+export type SessionRequest =
+  { readonly kind: 'open-session' } | { readonly kind: 'close-session'; readonly clientId: ClientId };
 
 /** Request of a client to a replica. */
 export type Request =
   /** With a session, a write is applied at most once, however often it is sent. Without, at most once per attempt. */
-  | ({
-      readonly kind: 'operation';
-      readonly operation: Operation;
-      readonly session: Session | undefined;
-    } & Repeatable)
-  | { readonly kind: 'open-session' }
-  | { readonly kind: 'close-session'; readonly clientId: ClientId };
+  | { readonly kind: 'operation'; readonly operation: Operation; readonly session: Session | undefined }
+  | SessionRequest;

@@ -2,7 +2,8 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
-import { permissionDenied, unauthenticated } from '../../src/api/access/access-control.js';
+import { unauthenticated } from '../../src/api/access/access-control.js';
+import { permissionDenied } from '../../src/api/access/rights.js';
 import {
   pipelineFrameLimitBytes,
   pipelineFrameLimitOperations,

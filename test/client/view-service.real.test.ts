@@ -1,8 +1,6 @@
 import { expect } from 'chai';
 import { Clerk, ClerkError, type ClerkOptions } from '../../src/index.js';
-import { serveKeyValue } from '../../src/server/services/kv.js';
 import { freePorts } from '../support/free-ports.js';
-import { withDecodedArguments } from '../support/received-request.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { serve, type Served } from '../support/served.js';
@@ -10,6 +8,7 @@ import { serveView, type ServedView } from '../support/served-view.js';
 import { timingOut } from '../support/timing-out.js';
 import { until } from '../support/until.js';
 import { callError, granted } from './fake-store.js';
+import { serveFakeStore } from '../support/execute.js';
 
 /** A server that answers after `hold` while it is the primary, and refuses calls otherwise. */
 interface FakeServer extends Served {
@@ -22,19 +21,14 @@ interface FakeServer extends Served {
 async function fakeServer(isPrimary: boolean): Promise<FakeServer> {
   const state: Omit<FakeServer, keyof Served> = { isPrimary, hold: () => undefined, executed: [] };
   const served = await serve((server) =>
-    serveKeyValue(
-      server,
-      () => async (received) => {
-        const request = withDecodedArguments(received);
-        if (!state.isPrimary) throw callError({ reason: 'NOT_PROPOSED', message: 'not the primary' });
-        if (request.kind === 'operation') {
-          await state.hold(request.operation.key);
-          state.executed.push(request.operation.key);
-        }
-        return granted(request, () => 1);
-      },
-      {},
-    ),
+    serveFakeStore(server, async (request) => {
+      if (!state.isPrimary) throw callError({ reason: 'NOT_PROPOSED', message: 'not the primary' });
+      if (request.kind === 'operation') {
+        await state.hold(request.operation.key);
+        state.executed.push(request.operation.key);
+      }
+      return granted(request, () => 1);
+    }),
   );
   return Object.assign(state, served);
 }

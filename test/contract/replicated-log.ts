@@ -13,6 +13,7 @@ import { turns } from '../support/fake-clock.js';
 import { rejection } from '../support/rejection.js';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../support/simulated-cluster.js';
 import { seed as firstSeed } from '../support/run-settings.js';
+import { execute } from '../support/execute.js';
 
 const never = (): AbortSignal => new AbortController().signal;
 
@@ -223,7 +224,7 @@ export function testReplicatedLog(engine: EngineName): void {
         const result = await cluster.run(session.propose(cluster.replica(proposer).engine.log, value));
         expect(result).to.deep.equal({ kind: 'put-hash', previousValue: state });
         state = chainHash(state, value);
-        const reads = cluster.ids.map((reader) => cluster.replica(reader).execute(get, never()));
+        const reads = cluster.ids.map((reader) => execute(cluster.replica(reader), get, never()));
         for (const read of await cluster.run(Promise.all(reads))) expect(read).to.include({ value: state });
       }
     });

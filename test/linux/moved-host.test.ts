@@ -5,7 +5,8 @@ import { HealthService } from '../../gen/grpc/health/v1/health.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { openChannel, unaryCall } from '../../src/rpc/channel.js';
 import { Server } from '../../src/rpc/server.js';
-import { Health } from '../../src/server/services/health.js';
+import { Health } from '../../src/api/admin/health.js';
+import { mount } from '../../src/server/services/mount.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -23,7 +24,9 @@ describe('a channel to a host name', () => {
     run('mount', '--bind', hosts, '/etc/hosts');
     run('ip', 'address', 'add', `${oldAddress}/32`, 'dev', 'lo');
     const server = new Server();
-    new Health(server).setStatus('', 'SERVING');
+    const health = new Health();
+    health.setStatus('', 'SERVING');
+    mount(server, health.methods, { access: undefined });
     await server.listen(parseAddress('0.0.0.0:7101'));
     const channel = openChannel(parseAddress('replica:7101'));
     const answer = () =>

@@ -1,4 +1,5 @@
 import { agreementMutants } from './agreement.js';
+import { apiMutants } from './api.js';
 import { durabilityMutants } from './durability.js';
 import { logMutants } from './log.js';
 import { membershipMutants } from './membership.js';
@@ -20,6 +21,7 @@ export const mutants: readonly Mutant[] = [
   ...peerMessageMutants,
   ...primaryBackupMutants,
   ...versionedStoreMutants,
+  ...apiMutants,
   ...upgradeMutants,
   ...membershipMutants,
 ];

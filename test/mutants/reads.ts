@@ -174,8 +174,9 @@ export const readMutants: readonly Mutant[] = [
       },
       {
         file: 'state/machine.js',
-        find: 'return decision.result;',
-        replace: 'return this.#store.write(operation, value);',
+        find: 'if (repeated !== undefined) return repeated;',
+        replace:
+          "if (repeated !== undefined) return repeated.kind === 'refused' ? repeated : store.apply(write);",
       },
     ],
   },

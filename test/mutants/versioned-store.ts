@@ -23,8 +23,8 @@ export const versionedStoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'api/etcd/kv.js',
-        find: "await execute({ kind: 'read', ranges: [range], isSerializable: request.serializable });",
-        replace: '',
+        find: 'caller.read([range], request.serializable)',
+        replace: 'caller.read([range], true)',
       },
     ],
   },
@@ -85,12 +85,12 @@ export const versionedStoreMutants: readonly Mutant[] = [
     // Clients take the changes so slowly that progress is often due meanwhile.
     setting: [
       {
-        file: 'sim/clusters/store-service.js',
+        file: 'sim/clusters/api.js',
         find: 'share: 0.2, limitMs: 50',
         replace: 'share: 1, limitMs: 4000',
       },
       {
-        file: 'sim/clusters/store-service.js',
+        file: 'sim/clusters/api.js',
         find: 'progressIntervalMs: 1000',
         replace: 'progressIntervalMs: 200',
       },
@@ -99,7 +99,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
       {
         file: 'api/etcd/watch.js',
         find: 'const revision = this.api.feed.progressOf(watches);',
-        replace: 'const { revision } = this.api.store;',
+        replace: 'const { revision } = this.api.backend.view();',
       },
     ],
   },
@@ -130,11 +130,12 @@ export const versionedStoreMutants: readonly Mutant[] = [
     // Watches stay at replicas that are cut off for long, and these need a snapshot sooner.
     setting: [
       {
-        file: 'sim/clusters/store-service.js',
-        find: 'electionTimeouts = 20',
-        replace: 'electionTimeouts = 1000',
+        file: 'sim/clusters/api.js',
+        find: 'toleratedTimeouts = 60',
+        replace: 'toleratedTimeouts = 3000',
       },
-      { file: 'sim/clusters/voting-cluster.js', find: 'historyBytes: 12_000', replace: 'historyBytes: 3000' },
+      { file: 'sim/clusters/voting-cluster.js', find: 'historyBytes: 8000', replace: 'historyBytes: 3000' },
+      { file: 'sim/clusters/voting-cluster.js', find: 'LimitBytes: 12_000', replace: 'LimitBytes: 3000' },
       { file: 'sim/plan.js', find: 'slots: 12 + random.below(25)', replace: 'slots: 4 + random.below(4)' },
     ],
     edits: [

@@ -9,8 +9,8 @@ import { until } from '../support/until.js';
 import { useBrowser } from './browser.js';
 import { click, inspect, inspectHeld, shows } from './live-page.js';
 
-const healthy = '3 of 3 replicas serve. One may fail.';
-const degraded = '2 of 3 replicas serve. None may fail now.';
+const healthy = '3 of 3 replicas are serving. The cluster can tolerate one failure.';
+const degraded = '2 of 3 replicas are serving. The cluster cannot tolerate another failure.';
 
 describe('the page of synod dev', function () {
   this.timeout(300_000);
@@ -98,7 +98,7 @@ describe('the page of synod dev', function () {
       async () => (await page.title()) === '2/3 Synod' || undefined,
     );
     await inspectHeld(tab, 'killed');
-    await after('Pause replica 2', 'The store does not serve.');
+    await after('Pause replica 2', 'The cluster is unavailable.');
     await shows(page, '#keys', 'the replica does not serve now');
     await inspectHeld(tab, 'no-majority');
     await after('Resume replica 2', degraded);
@@ -108,7 +108,7 @@ describe('the page of synod dev', function () {
     await shows(page, '.headline', 'Replica 3 cannot reach the leader');
     await shows(page, '.replica', /Replica 3cut off[\d,]+ slots behind/);
     await inspectHeld(tab, 'cut-off');
-    await after('Cut the link between replicas 1 and 2', 'The store does not serve.');
+    await after('Cut the link between replicas 1 and 2', 'The cluster is unavailable.');
     await shows(page, '.headline', 'no 2 of them reach each other');
     await after('Heal the link between replicas 1 and 2', degraded);
     await after('Heal replica 3', healthy);

@@ -52,7 +52,7 @@ describe('the page of a replica', function () {
     await inspect(tab, 'sign-in');
     await page.getByLabel('Token').fill('shop');
     await click(page, 'Sign in');
-    await shows(page, 'h1', '3 of 3 replicas serve. One may fail.');
+    await shows(page, 'h1', '3 of 3 replicas are serving. The cluster can tolerate one failure.');
     await click(page, /^shop\//);
     await click(page, 'open yes');
     await click(page, 'Edit');
@@ -65,15 +65,15 @@ describe('the page of a replica', function () {
     replicas.push(
       await startReplica({ ...options, join: [first.peerAddress], peerAddress: `127.0.0.1:${port}` }),
     );
-    await shows(page, '.replica', 'Replica 4learns');
+    await shows(page, '.replica', 'Replica 4learner');
     await shows(page, '#members', 'synod member add 4');
     await third.close();
-    await shows(page, 'h1', '2 of 3 replicas serve. None may fail now.');
+    await shows(page, 'h1', '2 of 3 replicas are serving. The cluster cannot tolerate another failure.');
     await shows(page, '.headline code', 'synod member replace 3');
     await shows(page, '.events', 'Contact with replica 3 was lost.');
     await inspectHeld(tab, 'learner');
     await second.close();
-    await shows(page, 'h1', 'Replica 1 reaches no majority and does not serve.');
+    await shows(page, 'h1', 'Replica 1 cannot reach a majority and is not serving.');
     await first.close();
     await shows(page, 'h1', 'Replica 1, which serves this page, does not answer.');
     await inspect(tab, 'lost');

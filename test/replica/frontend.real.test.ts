@@ -9,12 +9,18 @@ import { CallError } from '../../src/rpc/call-error.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { session } from '../support/commands.js';
 import { rejection } from '../support/rejection.js';
+import { execute } from '../support/execute.js';
+import type { CalledReplica } from '../../src/api/caller.js';
+import { ReadView } from '../../src/state/read-view.js';
 
 const { signal } = new AbortController();
 
+const view = () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock);
+
 /** A frontend on a log that answers each command with the output of `answer`. */
-const frontendOn = (answer: (command: Command) => Result | LogError): KeyValueFrontend =>
-  new KeyValueFrontend({
+const frontendOn = (answer: (command: Command) => Result | LogError): CalledReplica => ({
+  view,
+  frontend: new KeyValueFrontend({
     log: {
       propose: (bytes) => {
         const result = answer(decodeCommand(bytes));
@@ -23,14 +29,15 @@ const frontendOn = (answer: (command: Command) => Result | LogError): KeyValueFr
       readBarrier: () => Promise.resolve(),
     },
     parameters: defaultSessionParameters,
-    remembersRequests: () => true,
+    view,
     reads: () => 'barrier',
     read: () => ({ kind: 'get', value: '', found: false }),
     clusterId: () => 'red',
     clock: realClock,
     random: seededRandom(1),
     closing: signal,
-  });
+  }),
+});
 
 const put = (sequence?: number): Request => ({
   kind: 'operation',
@@ -46,7 +53,7 @@ describe('KeyValueFrontend', () => {
         : new LogError({ kind: 'outcome-unknown', stage: 'proposed' }),
     );
     const codeOf = async (request: Request) => {
-      const { code, reason } = await rejection(frontend.execute(request, signal), CallError);
+      const { code, reason } = await rejection(execute(frontend, request, signal), CallError);
       return [code, reason];
     };
     expect(await codeOf(put(1))).to.deep.equal(['UNAVAILABLE', 'OUTCOME_UNKNOWN']);
@@ -59,11 +66,11 @@ describe('KeyValueFrontend', () => {
 
   it('refuses a request for another cluster, and names both', async () => {
     const frontend = frontendOn(() => ({ kind: 'put' }));
-    const error = await rejection(frontend.execute(put(1), signal, 'blue'), CallError);
+    const error = await rejection(execute(frontend, put(1), signal, 'blue'), CallError);
     expect(error).to.include({ code: 'FAILED_PRECONDITION', reason: 'WRONG_CLUSTER', clusterId: 'red' });
     expect(error.message).to.include('red').and.include('blue');
     for (const clusterId of ['red', undefined]) {
-      expect(await frontend.execute(put(1), signal, clusterId)).to.deep.equal({ kind: 'put' });
+      expect(await execute(frontend, put(1), signal, clusterId)).to.deep.equal({ kind: 'put' });
     }
   });
 
@@ -78,7 +85,7 @@ describe('KeyValueFrontend', () => {
         const isFirst = command.kind === 'write' && command.session.clientId === 1;
         return isFirst ? { kind: 'refused', refusal, detail: '' } : { kind: 'put' };
       });
-      expect(await frontend.execute(put(), signal)).to.deep.equal({ kind: 'put' });
+      expect(await execute(frontend, put(), signal)).to.deep.equal({ kind: 'put' });
       expect(new Set(offsets)).to.have.lengthOf(2);
       expect(Math.min(...offsets)).to.be.above(0);
     });

@@ -15,7 +15,7 @@ import { ClerkError } from '../../src/client/errors.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { openChannel } from '../../src/rpc/channel.js';
-import { loadDescriptors } from '../../src/server/services/reflection.js';
+import { loadDescriptors } from '../../src/server/services/operator-services.js';
 import { startPrimaryBackup } from '../../src/server/start-primary-backup.js';
 import { startViewService } from '../../src/server/start-view-service.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';

@@ -19,7 +19,7 @@ import {
 import { silentLogger } from '../../src/runtime/logger.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { openPeerChannel } from '../../src/server/peer-channel.js';
-import { loadDescriptors } from '../../src/server/services/reflection.js';
+import { loadDescriptors } from '../../src/server/services/operator-services.js';
 import { openTls, type PeerTls } from '../../src/server/tls.js';
 import type { ConnectionTls } from '../../src/tls/connect.js';
 import { forLoopback, forPeer, TestAuthority } from '../support/certificates.js';

@@ -16,6 +16,7 @@ import {
   settled,
   withLearners,
 } from './member-scenarios.js';
+import { execute } from '../support/execute.js';
 
 /** `SYNOD_ROUNDS` cuts the power at every event, which takes minutes. */
 const eventsBetweenCuts = process.env['SYNOD_ROUNDS'] === undefined ? 101 : 1;
@@ -61,7 +62,7 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       const cluster = await withLearners(engine, 1);
       await change(cluster, 3, [4], [3]);
       const openSession = (at: number) =>
-        cluster.run(cluster.replica(at).execute({ kind: 'open-session' }, never));
+        cluster.run(execute(cluster.replica(at), { kind: 'open-session' }, never));
       const { code, reason } = await rejection(openSession(3), CallError);
       expect([code, reason]).to.deep.equal(['UNAVAILABLE', 'NOT_PROPOSED']);
       for (const machine of [1, 4, 5]) await openSession(machine);

@@ -9,11 +9,7 @@ import {
 import { clientId, type Command } from '../../src/state/operation.js';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import { Command as CommandMessage, Transaction } from '../../gen/synod/kv/v1/command.js';
-import {
-  decodeTransaction,
-  encodeTransaction,
-  transactionBytes,
-} from '../../src/state/codec/transaction-codec.js';
+import { decodeTransaction, encodeTransaction } from '../../src/state/codec/transaction-codec.js';
 import { commands, deleteCommand, putCommand, session, writeCommand } from '../support/commands.js';
 import { transactions } from './mvcc/transactions.js';
 import { idsOf } from '../support/registries.js';
@@ -92,7 +88,6 @@ describe('the encoding of commands', () => {
         const compare = { range, relation: 'less', target: 'mod', operand } as const;
         const transaction = { ...generated, compares: [...generated.compares, compare] };
         const bytes = encodeTransaction(transaction);
-        expect(transactionBytes(transaction)).to.equal(bytes.length);
         const kind = { $case: 'transaction', value: Transaction.decode(bytes) } as const;
         expect(bytes).to.deep.equal(Buffer.from(Transaction.encode(kind.value).finish()));
         const command = CommandMessage.encode({ session: session(1, 1), requestId: '', kind }).finish();

@@ -1,9 +1,7 @@
-import { clientId, type Result, type WriteOperation } from '../../src/state/operation.js';
+import { clientId, type Request, type Result, type WriteOperation } from '../../src/state/operation.js';
 import { Store } from '../../src/state/legacy/store.js';
-import type { KeyValueRequest } from '../../src/state/codec/wire.js';
-import { serveKeyValue } from '../../src/server/services/kv.js';
-import { withDecodedArguments } from './received-request.js';
 import { serve, type Served } from './served.js';
+import { serveFakeStore } from './execute.js';
 
 /** An injected bug that affects one in `every` calls. */
 export interface Lie {
@@ -70,7 +68,7 @@ export async function lyingStore(count = 1): Promise<LyingStore> {
   const served: Served[] = [];
   for (let index = 0; index < count; index += 1) {
     const execute = executeAt(liar, () => (counts[index]! += 1));
-    served.push(await serve((server) => serveKeyValue(server, () => execute, {})));
+    served.push(await serve((server) => serveFakeStore(server, execute)));
   }
   return {
     addresses: served.map(({ address }) => address),
@@ -96,8 +94,7 @@ export async function lyingStore(count = 1): Promise<LyingStore> {
 /** Answers requests with the lies of `liar`, or not at all. */
 const executeAt = (liar: Liar, called: () => void) => {
   let sessions = 0;
-  return (received: KeyValueRequest): Promise<Result> => {
-    const request = withDecodedArguments(received);
+  return (request: Request): Promise<Result> => {
     if (request.kind === 'open-session') {
       sessions += 1;
       return Promise.resolve({ kind: 'session-opened', clientId: clientId(sessions) });

@@ -1,44 +1,17 @@
-import { refusedStream, type MethodHandler, type ServerCall } from '../../grpc-server/call.js';
-import type { ReceivedRequest } from '../../state/codec/wire.js';
 import { CallError } from '../../rpc/call-error.js';
-import { toCallStatus } from '../../rpc/status.js';
 import type { Logger } from '../../runtime/logger.js';
+import type { MethodContext } from '../method.js';
 import { openAccessFile, type AccessFile } from './access-file.js';
 import { certificateName } from './certificate.js';
 import type { Policy, User } from './policy.js';
-import { permits, requirements, type KeysOfLease } from './requirements.js';
+import { Rights } from './rights.js';
 
 /** The parts of a call that identify its client. */
-export type Credentials = Pick<ServerCall, 'metadata' | 'socket'>;
+export type Credentials = Pick<MethodContext, 'metadata' | 'connection'>;
 
 /** Decides who may do what. */
 export class AccessControl {
-  constructor(readonly file: AccessFile) {}
-
-  /** Returns a handler that refuses clients without the rights for the method. */
-  readonly guard = (path: string, handler: MethodHandler): MethodHandler => {
-    const requirement = requirements.get(path);
-    if (requirement === 'nothing' || requirement === 'permissions') return handler;
-    const refusal = (caller: User | CallError): CallError | undefined => {
-      if (caller instanceof CallError) return caller;
-      const isAllowed = requirement === 'user' || (requirement === 'admin' && caller.isAdmin);
-      return isAllowed ? undefined : permissionDenied(caller, `call ${path}`);
-    };
-    /** Ends the call and returns false if it is refused. */
-    const admits = (call: ServerCall): boolean => {
-      const error = refusal(identify(this.file.policy, call));
-      if (error !== undefined) call.end(toCallStatus(error));
-      return error === undefined;
-    };
-    return handler.request === 'single'
-      ? {
-          ...handler,
-          handle: (message, call) => {
-            if (admits(call)) handler.handle(message, call);
-          },
-        }
-      : { ...handler, open: (call) => (admits(call) ? handler.open(call) : refusedStream) };
-  };
+  constructor(readonly file: Pick<AccessFile, 'policy' | 'watch' | 'close'>) {}
 
   /** Returns the user with its present rights, or the error of a client that is none. */
   userOf(credentials: Credentials): User | CallError {
@@ -49,21 +22,18 @@ export class AccessControl {
   readonly isToken = (name: string, token: string): boolean =>
     this.file.policy.userWithToken(token)?.name === name;
 
-  /**
-   * Returns the check for the requests of one call or stream. It throws a `CallError` unless the client may execute the request
-   * now: the policy can change while a stream is open.
-   */
-  checkFor(credentials: Credentials, keysOf: KeysOfLease): (request: ReceivedRequest) => void {
+  /** Returns the rights of the client of one call or stream. They follow the policy, which can change while a stream is open. */
+  rightsOf(credentials: Credentials): Rights {
     let policy: Policy | undefined;
-    let caller: User | CallError | undefined;
-    return (request) => {
-      if (caller === undefined || policy !== this.file.policy) {
+    let user: User | CallError | undefined;
+    return new Rights(() => {
+      if (user === undefined || policy !== this.file.policy) {
         ({ policy } = this.file);
-        caller = identify(policy, credentials);
+        user = identify(policy, credentials);
       }
-      if (caller instanceof CallError) throw caller;
-      if (!permits(caller, request, keysOf)) throw permissionDenied(caller, describe(request));
-    };
+      if (user instanceof CallError) throw user;
+      return user;
+    });
   }
 }
 
@@ -75,7 +45,7 @@ export const openAccessControl = async (
   path === undefined ? undefined : new AccessControl(await openAccessFile(path, logger));
 
 /** Returns the user, or the error of a client that is none. A token takes precedence over a certificate. */
-function identify(policy: Policy, { metadata, socket }: Credentials): User | CallError {
+function identify(policy: Policy, { metadata, connection }: Credentials): User | CallError {
   const authorization = metadata.get('authorization');
   const etcdToken = metadata.get('token');
   if (authorization !== undefined || etcdToken !== undefined) {
@@ -83,7 +53,7 @@ function identify(policy: Policy, { metadata, socket }: Credentials): User | Cal
     const user = token === undefined ? undefined : policy.userWithToken(token);
     return user ?? unauthenticated('the token is not valid');
   }
-  const name = certificateName(socket);
+  const name = certificateName(connection);
   if (name === undefined) return unauthenticated('a token or a client certificate is required');
   return (
     policy.userNamed(name) ??
@@ -93,29 +63,3 @@ function identify(policy: Policy, { metadata, socket }: Credentials): User | Cal
 
 export const unauthenticated = (message: string): CallError =>
   new CallError({ code: 'UNAUTHENTICATED', reason: 'INVALID_CREDENTIALS', message });
-
-export const permissionDenied = ({ name }: Pick<User, 'name'>, action: string): CallError =>
-  new CallError({
-    code: 'PERMISSION_DENIED',
-    reason: 'ACCESS_DENIED',
-    message: `user ${JSON.stringify(name)} may not ${action}`,
-  });
-
-/** What a request does, without its key and value. */
-function describe(request: ReceivedRequest): string {
-  switch (request.kind) {
-    case 'write':
-      return `${request.write.kind} this key`;
-    case 'operation':
-      return `${request.operation.kind} this key`;
-    case 'read':
-      return 'read these keys';
-    case 'renew-lease':
-      return 'use this lease';
-    case 'run':
-      return request.operation.kind === 'transaction' ? 'use these keys' : 'write';
-    case 'open-session':
-    case 'close-session':
-      return 'write';
-  }
-}

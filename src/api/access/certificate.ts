@@ -1,11 +1,10 @@
-import type { Duplex } from 'node:stream';
 import { TLSSocket, type PeerCertificate } from 'node:tls';
 
 /** Reading a certificate costs more than a call. */
-const names = new WeakMap<Duplex, string | undefined>();
+const names = new WeakMap<TLSSocket, string | undefined>();
 
 /** The common name of the certificate that the client of a connection has proven to own; undefined without one. */
-export function certificateName(socket: Duplex): string | undefined {
+export function certificateName(socket: object): string | undefined {
   if (!(socket instanceof TLSSocket)) return undefined;
   if (!names.has(socket)) names.set(socket, readName(socket));
   return names.get(socket);

@@ -16,29 +16,25 @@ export class AuthApi {
 
   /** @param isUserToken whether a token belongs to a user; undefined without access control */
   constructor(
-    private readonly backend: Pick<ServiceBackend, 'identity' | 'versions'>,
+    backend: Pick<ServiceBackend, 'identity' | 'view'>,
     private readonly isUserToken: ((name: string, token: string) => boolean) | undefined,
   ) {
     this.#headers = new Headers(backend);
   }
 
   status(): AuthStatusResponse {
-    return { header: this.#header, enabled: this.isUserToken !== undefined, authRevision: 0n };
+    return { header: this.#headers.current, enabled: this.isUserToken !== undefined, authRevision: 0n };
   }
 
   /** The password of a user is its token. Clients send it with each call from then on. */
   authenticate({ name, password }: AuthenticateRequest): AuthenticateResponse {
     if (this.isUserToken === undefined) throw authErrors.notEnabled();
     if (!this.isUserToken(name, password)) throw authErrors.wrongPassword();
-    return { header: this.#header, token: password };
+    return { header: this.#headers.current, token: password };
   }
 
   /** Answers every other method. */
   refuse(): never {
     throw notOffered('users and roles are in the access file of the replicas; see docs/security.md');
-  }
-
-  get #header() {
-    return this.#headers.at(this.backend.versions?.revision ?? 0);
   }
 }

@@ -10,7 +10,8 @@ import type { VoterChange } from '../../replica/membership/operations.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { PeerStatus, VotersStatus } from '../../replica/status.js';
-import { memberErrors, notOffered, toEtcdError } from './errors.js';
+import type { Caller } from '../caller.js';
+import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
 export type UrlScheme = 'http' | 'https';
@@ -35,18 +36,14 @@ export class ClusterApi {
   readonly #headers: Headers;
 
   constructor(
-    private readonly backend: Pick<ServiceBackend, 'identity' | 'versions' | 'status' | 'memberOperations'>,
+    private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'status' | 'memberOperations'>,
     private readonly schemes: UrlSchemes,
   ) {
     this.#headers = new Headers(backend);
   }
 
-  /** @param readBarrier resolves when this replica has applied every change that has ended */
-  async memberList(
-    { linearizable }: MemberListRequest,
-    readBarrier: () => Promise<unknown>,
-  ): Promise<Answer> {
-    if (linearizable) await readBarrier();
+  async memberList({ linearizable }: MemberListRequest, caller: Caller): Promise<Answer> {
+    if (linearizable) await caller.barrier();
     return this.#answer();
   }
 
@@ -56,7 +53,7 @@ export class ClusterApi {
     signal: CancelSignal,
   ): Promise<Answer & { readonly member: Member | undefined }> {
     const announced = { id: undefined, address: this.#unusedAddress(peerURLs), becomesVoter: !isLearner };
-    const id = await this.#run((operations) => operations.announce(announced, signal));
+    const id = await this.#operations.announce(announced, signal);
     const answer = this.#answer();
     const added = memberNumber(this.backend.identity.clusterId, id);
     return { ...answer, member: answer.members.find(({ ID }) => ID === added) };
@@ -65,7 +62,7 @@ export class ClusterApi {
   async memberUpdate({ ID, peerURLs }: MemberUpdateRequest, signal: CancelSignal): Promise<Answer> {
     const address = this.#unusedAddress(peerURLs, ID);
     const { id } = this.#find(ID);
-    await this.#run((operations) => operations.announce({ id, address, becomesVoter: false }, signal));
+    await this.#operations.announce({ id, address, becomesVoter: false }, signal);
     return this.#answer();
   }
 
@@ -81,22 +78,18 @@ export class ClusterApi {
 
   /** The members that this replica knows. */
   #answer(): Answer {
-    return { header: this.#headers.at(this.backend.versions?.revision ?? 0), members: this.#members() };
+    return { header: this.#headers.current, members: this.#members() };
   }
 
   async #change(change: VoterChange, signal: CancelSignal): Promise<Answer> {
-    await this.#run((operations) => operations.change(change, signal));
+    await this.#operations.change(change, signal);
     return this.#answer();
   }
 
-  async #run<Result>(
-    operation: (operations: NonNullable<ServiceBackend['memberOperations']>) => Promise<Result>,
-  ): Promise<Result> {
+  get #operations(): NonNullable<ServiceBackend['memberOperations']> {
     const { memberOperations } = this.backend;
     if (memberOperations === undefined) throw notOffered('the view service names the servers');
-    return await operation(memberOperations).catch((error: unknown) => {
-      throw toEtcdError(error);
-    });
+    return memberOperations;
   }
 
   /** @throws CallError if a member other than `owner` has the address */

@@ -1,4 +1,5 @@
 import type { StoreRefusal } from '../../state/mvcc/transaction.js';
+import { StoreRefused } from '../../state/read-view.js';
 import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
 
 const invalid = (message: string): CallError =>
@@ -103,6 +104,7 @@ const notExecuted = 'there is no connection available';
 
 /** Translates an error of the replica into what clients of etcd expect. Code and reason stay, except where these clients need others. */
 export function toEtcdError(error: unknown): unknown {
+  if (error instanceof StoreRefused) return refusalError(error.refusal);
   if (!(error instanceof CallError)) return error;
   const translated = (details: Partial<CallErrorDetails>) =>
     new CallError({

@@ -28,11 +28,17 @@ export class Headers {
   #ids = { clusterId: 0n, memberId: 0n };
   #encodedIds = new Uint8Array();
 
-  constructor(private readonly backend: Pick<ServiceBackend, 'identity'>) {}
+  constructor(private readonly backend: Pick<ServiceBackend, 'identity' | 'view'>) {}
 
   at(revision: number): ResponseHeader {
     const round = this.#currentRound();
     return { ...this.#ids, revision: BigInt(revision), raftTerm: BigInt(round) };
+  }
+
+  /** The header with the revision of the local state, which is 0 without a versioned store. */
+  get current(): ResponseHeader {
+    const view = this.backend.view();
+    return this.at(view.isAvailable ? view.revision : 0);
   }
 
   /** The bytes of `at(revision)`. */

@@ -1,32 +1,25 @@
-import type {
-  CompactionRequest,
-  CompactionResponse,
-  DeleteRangeRequest,
-  PutRequest,
-  RangeRequest,
-  TxnRequest,
-} from '../../../gen/etcdserverpb/rpc.js';
-import type { Result } from '../../state/operation.js';
-import type { ReceivedRequest, WriteRequest } from '../../state/codec/wire.js';
-import { usedHistoryLimitBytes } from '../../state/limits.js';
-import type { KeyRange } from '../../state/mvcc/key-range.js';
-import type { StoreOperation } from '../../state/mvcc/operation.js';
-import type { VersionedStore } from '../../state/mvcc/store.js';
 import {
-  replyOf,
-  revisionRefusal,
-  transact,
-  type Outcome,
-  type Transaction,
-  type TransactionOperation,
-  type TransactionReply,
-} from '../../state/mvcc/transaction.js';
-import type { Version } from '../../state/mvcc/version.js';
+  PutRequest,
+  type CompactionRequest,
+  type CompactionResponse,
+  type DeleteRangeRequest,
+  type RangeRequest,
+  type TxnRequest,
+} from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { WriteRequest } from '../../state/codec/wire.js';
+import type {
+  Outcome,
+  Transaction,
+  TransactionOperation,
+  TransactionReply,
+} from '../../state/mvcc/transaction.js';
 import type { Clock } from '../../runtime/clock.js';
-import { outcomeUnknown, refusalError, requestErrors } from './errors.js';
+import type { Version } from '../../state/mvcc/version.js';
+import type { Caller } from '../caller.js';
+import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
-import { checkRange, checkStreamedRange, rangeOf, Selection, visitRange } from './range.js';
+import { checkRange, checkStreamedRange, rangeOf, Selection } from './range.js';
 import {
   encodeKey,
   encodePut,
@@ -52,31 +45,7 @@ import {
   transactionOf,
 } from './transaction-wire.js';
 
-/** Executes the requests of one call, with the rights of its client. @throws CallError */
-export type Execute = (request: ReceivedRequest) => Promise<Result>;
-
-export type EtcdBackend = Pick<ServiceBackend, 'identity' | 'versions'>;
-
-/** @throws CallError as long as the cluster has no versioned store */
-export function storeOf({ versions }: Pick<ServiceBackend, 'versions'>): VersionedStore {
-  if (versions === undefined) throw refusalError('not-available');
-  return versions;
-}
-
-/** Runs an operation. @throws CallError, also if the store refuses it */
-export async function run(
-  operation: StoreOperation,
-  reveals: readonly KeyRange[],
-  execute: Execute,
-): Promise<Outcome> {
-  return outcomeOf(await execute({ kind: 'run', operation, reveals }));
-}
-
-function outcomeOf(result: Result): Outcome {
-  if (result.kind !== 'stored') throw new Error(`an operation was answered with ${result.kind}`);
-  if (typeof result.outcome === 'string') throw refusalError(result.outcome);
-  return result.outcome;
-}
+export type EtcdBackend = Pick<ServiceBackend, 'identity' | 'view'>;
 
 /** The service `etcdserverpb.KV`, without its transport. */
 export class KeyValueApi {
@@ -90,123 +59,109 @@ export class KeyValueApi {
   }
 
   /** Returns an encoded RangeResponse, because a long one would block the event loop and need much memory. */
-  async range(request: RangeRequest, execute: Execute): Promise<EncodedReply> {
+  async range(request: RangeRequest, caller: Caller): Promise<EncodedReply> {
     checkRange(request);
-    return encodeRange(await this.#read(request, execute), this.clock);
+    return encodeRange(await this.#read(request, caller), this.clock);
   }
 
   /** As `range`, for a request that has only a key. */
-  async get(key: string, execute: Execute): Promise<Uint8Array> {
-    await execute({ kind: 'read', ranges: [{ key, end: undefined }], isSerializable: false });
-    const store = this.#store;
-    return encodeKey(this.#headers.encodedAt(store.revision), store.get(key));
+  async get(key: string, caller: Caller): Promise<Uint8Array> {
+    const view = await caller.read([{ key, end: undefined }], false);
+    return encodeKey(this.#headers.encodedAt(view.revision), view.get(key));
   }
 
   /** Returns encoded messages RangeStreamResponse. */
-  async *rangeStream(request: RangeRequest, execute: Execute): AsyncGenerator<Buffer> {
+  async *rangeStream(request: RangeRequest, caller: Caller): AsyncGenerator<Buffer> {
     checkStreamedRange(request);
-    yield* encodeRangeStream(await this.#read(request, execute));
+    yield* encodeRangeStream(await this.#read(request, caller));
   }
 
-  async #read(request: RangeRequest, execute: Execute): Promise<RangeReply> {
+  async #read(request: RangeRequest, caller: Caller): Promise<RangeReply> {
     const range = rangeOf(request);
-    await execute({ kind: 'read', ranges: [range], isSerializable: request.serializable });
-    const store = this.#store;
-    const { revision } = store;
-    const at = requestedRevision(request) ?? revision;
-    const refusal = revisionRefusal(store, at);
-    if (refusal !== undefined) throw refusalError(refusal);
+    const view = await caller.read([range], request.serializable);
     const selection = new Selection(request);
-    await visitRange(store, range, at, this.clock, (version) => selection.add(version));
-    return { ...selection.finish(), header: this.#headers.encodedAt(revision) };
-  }
-
-  /** Returns an encoded PutResponse. */
-  async put(request: PutRequest, execute: Execute): Promise<Uint8Array> {
-    checkPut(request);
-    const reveals = request.prevKv ? [rangeOf({ key: request.key, rangeEnd: noBytes })] : [];
-    const transaction = single(putOf(request));
-    const outcome = await run({ kind: 'transaction', transaction }, reveals, execute);
-    const header = this.#headers.encodedAt(outcome.revision);
-    if (!request.prevKv) return encodePut(header);
-    return encodePutReply(header, this.#replaced(transaction, outcome));
+    await view.scan(range, (version) => selection.add(version), requestedRevision(request));
+    return { ...selection.finish(), header: this.#headers.encodedAt(view.revision) };
   }
 
   /**
-   * Whether `putWritten` can be used. The first write has to be a transaction, because it lengthens the history (see
-   * `usedHistoryLimitBytes`).
+   * Returns an encoded PutResponse. The log has two encodings of a put. The short one repeats the bytes of a request that has only a
+   * key and a value; every other put is a transaction. So is a put with a request id, whose retry needs the recorded revision, and the
+   * first put of a store, because only a transaction lengthens the history (see `usedHistoryLimitBytes`).
    */
-  get acceptsWrites(): boolean {
-    const { versions } = this.backend;
-    return versions !== undefined && versions.limits.historyBytes >= usedHistoryLimitBytes;
+  put(request: PutRequest | WriteRequest, caller: Caller): Promise<Uint8Array> {
+    if (!('write' in request)) return this.#putAsTransaction(request, caller);
+    const view = this.backend.view();
+    return caller.requestId === undefined && view.isAvailable && !view.hasShortHistory
+      ? this.#putShort(request, caller)
+      : this.#putAsTransaction(PutRequest.decode(request.write.fields), caller);
   }
 
-  /** As `put`, for a request that has only key and value, whose bytes are also those of the log entry. */
-  async putWritten(request: WriteRequest, execute: Execute): Promise<Uint8Array> {
-    const result = await execute(request);
-    if (result.kind !== 'put') throw new Error(`a put was answered with ${result.kind}`);
+  async #putShort({ write }: WriteRequest, caller: Caller): Promise<Uint8Array> {
+    const result = await caller.write(write, undefined);
+    if (result.kind !== 'put') throw new Error(`a put returned ${result.kind}`);
     // The write was applied with a snapshot.
     if (result.revision === undefined) throw outcomeUnknown();
     return encodePut(this.#headers.encodedAt(result.revision));
   }
 
+  async #putAsTransaction(request: PutRequest, caller: Caller): Promise<Uint8Array> {
+    checkPut(request);
+    const reveals = request.prevKv ? [rangeOf({ key: request.key, rangeEnd: noBytes })] : [];
+    const transaction = single(putOf(request));
+    const outcome = await caller.run({ kind: 'transaction', transaction }, reveals);
+    const header = this.#headers.encodedAt(outcome.revision);
+    if (!request.prevKv) return encodePut(header);
+    return encodePutReply(header, this.#replaced(transaction, outcome));
+  }
+
   /** Returns an encoded DeleteRangeResponse. */
-  async deleteRange(request: DeleteRangeRequest, execute: Execute): Promise<Uint8Array> {
+  async deleteRange(request: DeleteRangeRequest, caller: Caller): Promise<Uint8Array> {
     if (request.key.length === 0) throw requestErrors.emptyKey();
     const range = rangeOf(request);
     const transaction = single({ kind: 'delete', range });
     const reveals = request.prevKv ? [range] : [];
-    const outcome = await run({ kind: 'transaction', transaction }, reveals, execute);
+    const outcome = await caller.run({ kind: 'transaction', transaction }, reveals);
     const header = this.#headers.encodedAt(outcome.revision);
     const before = request.prevKv ? this.#replaced(transaction, outcome) : [];
     return encodeDeletionReply(header, outcome.changes, before);
   }
 
   /** Returns an encoded TxnResponse. */
-  async txn(request: TxnRequest, execute: Execute): Promise<Uint8Array> {
+  async txn(request: TxnRequest, caller: Caller): Promise<Uint8Array> {
     checkOperations(request);
-    return this.transact(transactionOf(request), execute, request);
+    return this.transact(transactionOf(request), caller, request);
   }
 
   /**
    * As `txn`, for operations that are checked.
    * @param request has the options of the operations. Default: none has any
    */
-  async transact(transaction: Transaction, execute: Execute, request?: TxnRequest): Promise<Uint8Array> {
+  async transact(transaction: Transaction, caller: Caller, request?: TxnRequest): Promise<Uint8Array> {
     checkDuplicates(transaction);
     const reveals = request === undefined ? [] : revealedKeys(request);
     const outcome = isReadOnly(transaction)
-      ? await this.#evaluate(transaction, request !== undefined && isSerializable(request), execute)
-      : outcomeOf(await execute({ kind: 'run', operation: { kind: 'transaction', transaction }, reveals }));
+      ? await this.#evaluate(transaction, request !== undefined && isSerializable(request), caller)
+      : await caller.run({ kind: 'transaction', transaction }, reveals);
     const header = this.#headers.encodedAt(outcome.revision);
     const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
     return ofPuts ?? encodeTransactionReply(request, header, this.#replyOf(transaction, outcome));
   }
 
-  async compact({ revision }: CompactionRequest, execute: Execute): Promise<CompactionResponse> {
+  async compact({ revision }: CompactionRequest, caller: Caller): Promise<CompactionResponse> {
     const operation = { kind: 'compact', revision: Math.max(0, nearestExact(revision)) } as const;
-    const outcome = await run(operation, [], execute);
+    const outcome = await caller.run(operation);
     return { header: this.#headers.at(outcome.revision) };
   }
 
-  get #store(): VersionedStore {
-    return storeOf(this.backend);
-  }
-
   /** Evaluates a transaction without changes on the local state. */
-  async #evaluate(transaction: Transaction, isSerializable: boolean, execute: Execute): Promise<Outcome> {
+  async #evaluate(transaction: Transaction, isSerializable: boolean, caller: Caller): Promise<Outcome> {
     const { compares, success, failure } = transaction;
     const reads = [...success, ...failure].flatMap((operation) =>
       operation.kind === 'read' ? [operation.range] : [],
     );
-    await execute({
-      kind: 'read',
-      ranges: [...compares.map(({ range }) => range), ...reads],
-      isSerializable,
-    });
-    const outcome = transact(this.#store, transaction);
-    if (typeof outcome === 'string') throw refusalError(outcome);
-    return outcome;
+    const view = await caller.read([...compares.map(({ range }) => range), ...reads], isSerializable);
+    return view.evaluate(transaction);
   }
 
   /** What the only operation of a transaction replaced or deleted. */
@@ -215,7 +170,7 @@ export class KeyValueApi {
   }
 
   #replyOf(transaction: Transaction, outcome: Outcome): TransactionReply {
-    const reply = replyOf(this.#store, transaction, outcome);
+    const reply = this.backend.view().replyOf(transaction, outcome);
     // The transaction has run, but what it read was compacted before this replica could answer.
     if (reply === undefined) throw outcomeUnknown();
     return reply;

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import { noLeader } from './errors.js';
 
 /** Running streams end after this many election timeouts without a leader, because reconnecting is expensive. */
-const toleratedTimeouts = 3;
+const defaultToleratedTimeouts = 3;
 
 /** Fails the calls of clients that would rather use another replica than one without a leader. */
 export class LeaderRequirement {
@@ -15,6 +15,7 @@ export class LeaderRequirement {
   constructor(
     private readonly backend: Pick<ServiceBackend, 'hasLeader' | 'electionTimeoutMs'>,
     private readonly clock: Clock,
+    private readonly toleratedTimeouts = defaultToleratedTimeouts,
   ) {}
 
   /** @throws CallError if there is no leader */
@@ -38,7 +39,7 @@ export class LeaderRequirement {
   #startTimer(): Timer {
     return this.clock.timer(this.backend.electionTimeoutMs, () => {
       this.#timeouts = this.backend.hasLeader ? 0 : this.#timeouts + 1;
-      if (this.#timeouts >= toleratedTimeouts) for (const end of this.#streams) end();
+      if (this.#timeouts >= this.toleratedTimeouts) for (const end of this.#streams) end();
       this.#timer = this.#streams.size === 0 ? undefined : this.#startTimer();
     });
   }

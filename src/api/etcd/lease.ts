@@ -10,16 +10,16 @@ import type {
   LeaseTimeToLiveResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { VersionedStore } from '../../state/mvcc/store.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import { CallError } from '../../rpc/call-error.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { hash64Bytes, Hasher } from '../../runtime/hash.js';
 import type { Random } from '../../runtime/random.js';
+import { StoreRefused } from '../../state/read-view.js';
+import type { Caller } from '../caller.js';
 import { refusalError, requestErrors } from './errors.js';
 import { Headers } from './header.js';
-import { run, storeOf, type EtcdBackend, type Execute } from './kv.js';
+import type { EtcdBackend } from './kv.js';
 
 /** As in etcd. */
 const ttlLimitSeconds = 9_000_000_000n;
@@ -30,7 +30,7 @@ const max = (one: bigint, other: bigint): bigint => (one > other ? one : other);
 const leaseNumber = (digits: string): bigint => max(1n, BigInt.asUintN(63, BigInt(`0x${digits}`)));
 
 /** The lease for a request that names none. Different requests have different leases. */
-export const leaseIdOf = (requestId: string): bigint =>
+const leaseIdOf = (requestId: string): bigint =>
   leaseNumber(Buffer.from(hash64Bytes(new Hasher().text(requestId).finish())).toString('hex'));
 
 /** The service `etcdserverpb.Lease`, without its transport. */
@@ -44,52 +44,54 @@ export class LeaseApi {
     this.#headers = new Headers(backend);
   }
 
-  async grant({ TTL, ID }: LeaseGrantRequest, execute: Execute): Promise<LeaseGrantResponse> {
+  async grant({ TTL, ID }: LeaseGrantRequest, caller: Caller): Promise<LeaseGrantResponse> {
     if (TTL > ttlLimitSeconds) throw requestErrors.ttlTooLarge();
     // A shorter lease would hardly survive a change of the leader.
     const minimum = BigInt(Math.ceil((1.5 * this.backend.electionTimeoutMs) / 1000));
     const ttl = max(TTL, minimum);
-    const id = ID === 0n ? leaseNumber(this.random.hex(16)) : ID;
+    const { requestId } = caller;
+    // A retry of the call must grant the same lease.
+    const id = ID || (requestId === undefined ? leaseNumber(this.random.hex(16)) : leaseIdOf(requestId));
     const operation = { kind: 'grant-lease', id: String(id), ttlSeconds: Number(ttl) } as const;
     try {
-      const { revision } = await run(operation, [], execute);
+      const { revision } = await caller.run(operation);
       return { header: this.#headers.at(revision), ID: id, TTL: ttl, error: '' };
     } catch (error) {
-      const isTaken = error instanceof CallError && error.reason === 'LEASE_EXISTS';
-      if (isTaken && ID === 0n) return this.grant({ TTL, ID }, execute);
+      const isTaken = error instanceof StoreRefused && error.refusal === 'lease-exists';
+      if (isTaken && ID === 0n && requestId === undefined) return this.grant({ TTL, ID }, caller);
       throw error;
     }
   }
 
-  async revoke({ ID }: LeaseRevokeRequest, execute: Execute): Promise<LeaseRevokeResponse> {
+  async revoke({ ID }: LeaseRevokeRequest, caller: Caller): Promise<LeaseRevokeResponse> {
     if (ID === 0n) throw refusalError('lease-not-found');
     // The rights of the client depend on the keys that the lease has now.
-    await this.#read([], execute);
-    const { revision } = await run({ kind: 'revoke-lease', id: String(ID) }, [], execute);
+    await caller.read([], false);
+    const { revision } = await caller.run({ kind: 'revoke-lease', id: String(ID) });
     return { header: this.#headers.at(revision) };
   }
 
   /** Renews a lease. A TTL of 0 in the response means that there is none. */
-  async keepAlive({ ID }: LeaseKeepAliveRequest, execute: Execute): Promise<LeaseKeepAliveResponse> {
+  async keepAlive({ ID }: LeaseKeepAliveRequest, caller: Caller): Promise<LeaseKeepAliveResponse> {
     const id = String(ID);
-    if (ID !== 0n) await execute({ kind: 'renew-lease', id });
+    if (ID !== 0n) await caller.renewLease(id);
     // The lease may have ended since the renewal.
-    const { revision, leases } = storeOf(this.backend);
+    const { revision, leases } = this.backend.view();
     return { header: this.#headers.at(revision), ID, TTL: BigInt(leases.get(id)?.ttlSeconds ?? 0) };
   }
 
   async timeToLive(
     { ID, keys: hasKeys }: LeaseTimeToLiveRequest,
-    execute: Execute,
+    caller: Caller,
   ): Promise<LeaseTimeToLiveResponse> {
     const id = String(ID);
-    const { revision, leases } = await this.#read([], execute);
+    const { revision, leases } = await caller.read([], false);
     const header = this.#headers.at(revision);
     const lease = leases.get(id);
     if (lease === undefined) return { header, ID, TTL: -1n, grantedTTL: 0n, keys: [] };
     const remainingMs = this.backend.leaseRemainingMs(id) ?? 0;
     const keys = hasKeys ? [...leases.keys(id)].sort() : [];
-    if (hasKeys) await this.#read(keys.map(oneKey), execute, true);
+    if (hasKeys) caller.checkRead(keys.map(oneKey));
     return {
       header,
       ID,
@@ -99,18 +101,11 @@ export class LeaseApi {
     };
   }
 
-  async leases(execute: Execute): Promise<LeaseLeasesResponse> {
-    const { leases } = await this.#read([], execute);
-    await this.#read(rangesOf(leases.allKeys()), execute, true);
-    const store = storeOf(this.backend);
-    const ids = Array.from(store.leases.view().entries(), ({ id }) => ({ ID: BigInt(id) }));
-    return { header: this.#headers.at(store.revision), leases: ids };
-  }
-
-  /** Returns the store after checking that the client may read these ranges. */
-  async #read(ranges: Iterable<KeyRange>, execute: Execute, isSerializable = false): Promise<VersionedStore> {
-    await execute({ kind: 'read', ranges, isSerializable });
-    return storeOf(this.backend);
+  async leases(caller: Caller): Promise<LeaseLeasesResponse> {
+    const { revision, leases } = await caller.read([], false);
+    caller.checkRead(rangesOf(leases.allKeys()));
+    const ids = Array.from(leases.view().entries(), ({ id }) => ({ ID: BigInt(id) }));
+    return { header: this.#headers.at(revision), leases: ids };
   }
 }
 
@@ -124,7 +119,7 @@ export class KeepAliveStream {
 
   constructor(
     private readonly api: LeaseApi,
-    private readonly execute: Execute,
+    private readonly caller: Caller,
     private readonly send: SendReply<LeaseKeepAliveResponse>,
   ) {}
 
@@ -137,7 +132,7 @@ export class KeepAliveStream {
   receive(request: LeaseKeepAliveRequest): Promise<void> {
     if (this.#open >= streamLimitRequests) throw requestErrors.tooManyRequests();
     this.#open += 1;
-    const response = this.api.keepAlive(request, this.execute);
+    const response = this.api.keepAlive(request, this.caller);
     this.#answered = Promise.all([response, this.#answered]).then(([reply]) =>
       this.send(reply, () => {
         this.#open -= 1;

@@ -1,13 +1,11 @@
 import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { PutOperation, Transaction, TransactionOperation } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
-import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
-import type { KeyChanges } from './key-changes.js';
-import { run, storeOf, type Execute } from './kv.js';
-import { visitRange } from './range.js';
+import { Caller, type CalledReplica } from '../caller.js';
+import type { WatchFeed } from './watch-feed.js';
 
 export interface LockClaim {
   readonly name: string;
@@ -73,25 +71,25 @@ export class LockQueue {
   readonly #callers = new Map<string, Callers>();
 
   constructor(
-    private readonly backend: Pick<ServiceBackend, 'execute' | 'versions'>,
-    private readonly changes: KeyChanges,
+    private readonly backend: CalledReplica,
+    private readonly feed: WatchFeed,
     private readonly clock: Clock,
   ) {}
 
   /**
    * Waits for a lock. A caller who gives up leaves no key behind.
-   * @param execute must go on after the caller has given up, because the key could else appear later
+   * @param caller must continue after the client has given up, because the key could else appear later
    * @param signal aborts when the caller gives up
    * @throws CallError
    */
-  async acquire(claim: LockClaim, execute: Execute, signal: CancelSignal): Promise<AcquiredLock> {
+  async acquire(claim: LockClaim, caller: Caller, signal: CancelSignal): Promise<AcquiredLock> {
     const key = `${claim.name}/${claim.lease.toString(16)}`;
     const callers = this.#callers.get(key) ?? { count: 0, unused: undefined, removal: undefined };
     this.#callers.set(key, callers);
     callers.count += 1;
     try {
       await callers.removal;
-      const lock = await this.#acquire(key, claim, callers, execute, signal);
+      const lock = await this.#acquire(key, claim, callers, caller, signal);
       callers.unused = undefined;
       return lock;
     } finally {
@@ -104,10 +102,10 @@ export class LockQueue {
     key: string,
     claim: LockClaim,
     callers: Callers,
-    execute: Execute,
+    caller: Caller,
     signal: CancelSignal,
   ): Promise<AcquiredLock> {
-    const { own, isNew, claimedRevision } = await this.#claim(key, claim, execute, signal);
+    const { own, isNew, claimedRevision } = await this.#claim(key, claim, caller, signal);
     if (isNew) callers.unused = own;
     let before = await this.#before(claim.name, own);
     if (before !== undefined) {
@@ -115,15 +113,15 @@ export class LockQueue {
       while (before !== undefined) {
         while (this.#exists(before)) {
           this.#checkClaim(own, signal);
-          await this.changes.next([oneKey(before.key), oneKey(key)], signal);
+          await this.feed.nextChange([oneKey(before.key), oneKey(key)], signal);
         }
         before = await this.#before(claim.name, own);
       }
       // This replica can be behind the others, where the lease may have ended.
-      await execute({ kind: 'read', ranges: [oneKey(key)], isSerializable: false });
+      await caller.read([oneKey(key)], false);
     }
     this.#checkClaim(own, signal);
-    return { ...own, claimedRevision, revision: storeOf(this.backend).revision };
+    return { ...own, claimedRevision, revision: this.backend.view().revision };
   }
 
   /** @throws CallError if the caller has given up, or the key is gone */
@@ -133,26 +131,24 @@ export class LockQueue {
   }
 
   /** Creates the key, unless the lease has claimed the lock before. */
-  async #claim(key: string, { name, lease, value }: LockClaim, execute: Execute, signal: CancelSignal) {
+  async #claim(key: string, { name, lease, value }: LockClaim, caller: Caller, signal: CancelSignal) {
     const transaction: Transaction = {
       compares: [{ range: oneKey(key), relation: 'equal', target: 'create', operand: 0 }],
       success: [putClaim(key, value ?? '', lease)],
       failure: [],
     };
     while (!signal.aborted) {
-      const { revision, changes } = await run(
-        { kind: 'transaction', transaction },
-        [keysOfLock(name)],
-        execute,
-      );
+      const { revision, changes } = await caller.run({ kind: 'transaction', transaction }, [
+        keysOfLock(name),
+      ]);
       if (changes > 0)
         return { own: { key, createRevision: revision }, isNew: true, claimedRevision: revision };
-      const present = storeOf(this.backend).get(key);
+      const present = this.backend.view().get(key);
       if (present === undefined) continue;
       const own: ClaimKey = { key, createRevision: present.createRevision };
       if (value !== undefined && present.value !== value) {
         const change = whileClaimed(own, putClaim(key, value, lease));
-        await run({ kind: 'transaction', transaction: change }, [], execute);
+        await caller.run({ kind: 'transaction', transaction: change });
       }
       return { own, isNew: false, claimedRevision: revision };
     }
@@ -160,14 +156,13 @@ export class LockQueue {
   }
 
   #exists({ key, createRevision }: ClaimKey): boolean {
-    return storeOf(this.backend).get(key)?.createRevision === createRevision;
+    return this.backend.view().get(key)?.createRevision === createRevision;
   }
 
   /** The last claim before another one. Further ones cannot appear. */
   async #before(name: string, { createRevision }: ClaimKey): Promise<Version | undefined> {
-    const store = storeOf(this.backend);
     const last: { version?: Version } = {};
-    await visitRange(store, keysOfLock(name), store.revision, this.clock, (version) => {
+    await this.backend.view().scan(keysOfLock(name), (version) => {
       const isBefore = version.createRevision < createRevision;
       if (isBefore && version.createRevision > (last.version?.createRevision ?? 0)) last.version = version;
     });
@@ -188,10 +183,10 @@ export class LockQueue {
   /** If this fails, the key stays until its lease ends. */
   async #remove(claim: ClaimKey): Promise<void> {
     const transaction = whileClaimed(claim, { kind: 'delete', range: oneKey(claim.key) });
-    const execute: Execute = (request) => this.backend.execute(request, new Cancellation());
+    const caller = Caller.internal(this.backend);
     for (let attempt = 1; attempt <= removalAttempts; attempt += 1) {
       try {
-        await run({ kind: 'transaction', transaction }, [], execute);
+        await caller.run({ kind: 'transaction', transaction });
         return;
       } catch {
         if (attempt < removalAttempts) await this.clock.sleep(removalPauseMs);

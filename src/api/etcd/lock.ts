@@ -7,9 +7,10 @@ import type {
 import { oneKey } from '../../state/mvcc/key-range.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Caller } from '../caller.js';
 import { requestErrors } from './errors.js';
 import { Headers } from './header.js';
-import { run, type EtcdBackend, type Execute } from './kv.js';
+import type { EtcdBackend } from './kv.js';
 import type { LeaseApi } from './lease.js';
 import type { LockQueue } from './lock-queue.js';
 
@@ -17,8 +18,8 @@ import type { LockQueue } from './lock-queue.js';
 const defaultTtlSeconds = 60n;
 
 /** Returns the lease that a client names, or a new one. */
-export const leaseOrNew = async (lease: bigint, leases: LeaseApi, execute: Execute): Promise<bigint> =>
-  lease === 0n ? (await leases.grant({ TTL: defaultTtlSeconds, ID: 0n }, execute)).ID : lease;
+export const leaseOrNew = async (lease: bigint, leases: LeaseApi, caller: Caller): Promise<bigint> =>
+  lease === 0n ? (await leases.grant({ TTL: defaultTtlSeconds, ID: 0n }, caller)).ID : lease;
 
 /** The service `v3lockpb.Lock`, without its transport. */
 export class LockApi {
@@ -33,18 +34,18 @@ export class LockApi {
   }
 
   /** See `LockQueue.acquire`. */
-  async lock(request: LockRequest, execute: Execute, signal: CancelSignal): Promise<LockResponse> {
-    const lease = await leaseOrNew(request.lease, this.leases, execute);
+  async lock(request: LockRequest, caller: Caller, signal: CancelSignal): Promise<LockResponse> {
+    const lease = await leaseOrNew(request.lease, this.leases, caller);
     const claim = { name: toBinaryString(request.name), lease, value: undefined };
-    const { key, revision } = await this.queue.acquire(claim, execute, signal);
+    const { key, revision } = await this.queue.acquire(claim, caller, signal);
     return { header: this.#headers.at(revision), key: fromBinaryString(key) };
   }
 
-  async unlock({ key }: UnlockRequest, execute: Execute): Promise<UnlockResponse> {
+  async unlock({ key }: UnlockRequest, caller: Caller): Promise<UnlockResponse> {
     if (key.length === 0) throw requestErrors.emptyKey();
     const deletion = { kind: 'delete', range: oneKey(toBinaryString(key)) } as const;
     const transaction = { compares: [], success: [deletion], failure: [] };
-    const { revision } = await run({ kind: 'transaction', transaction }, [], execute);
+    const { revision } = await caller.run({ kind: 'transaction', transaction });
     return { header: this.#headers.at(revision) };
   }
 }

@@ -15,14 +15,11 @@ import {
   type MoveLeaderResponse,
   type StatusResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
-import { revisionRefusal } from '../../state/mvcc/transaction.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
-import type { Clock } from '../../runtime/clock.js';
-import { Hasher, HashSum } from '../../runtime/hash.js';
-import { memberErrors, notOffered, refusalError } from './errors.js';
+import { Hasher } from '../../runtime/hash.js';
+import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
-import { TimeSlices } from './time-slices.js';
 
 /**
  * The version of etcd whose API this is. Clients compare it with the versions that have the features they need; the version of Synod
@@ -54,19 +51,17 @@ const indexOf = (slot: number | undefined): bigint => BigInt((slot ?? -1) + 1);
 export class MaintenanceApi {
   readonly #headers: Headers;
 
-  constructor(
-    private readonly backend: Pick<ServiceBackend, 'identity' | 'versions' | 'status'>,
-    private readonly clock: Clock,
-  ) {
+  constructor(private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'status'>) {
     this.#headers = new Headers(backend);
   }
 
   /** Answers from local state alone. */
   status(): StatusResponse {
     const status = this.backend.status();
-    const header = this.#header;
+    const header = this.#headers.current;
     const leader = leaderOf(status);
-    const size = dataBytes(status, this.backend.versions?.historyBytes ?? 0);
+    const view = this.backend.view();
+    const size = dataBytes(status, view.isAvailable ? view.historyBytes : 0);
     return {
       header,
       version: apiVersion,
@@ -90,7 +85,7 @@ export class MaintenanceApi {
   /** An alarm ends by itself when its cause does, so there is nothing to deactivate. */
   alarm({ action }: AlarmRequest): AlarmResponse {
     if (action === AlarmAction.ACTIVATE) throw notOffered('Synod raises alarms by itself');
-    return { header: this.#header, alarms: action === AlarmAction.GET ? this.#alarms() : [] };
+    return { header: this.#headers.current, alarms: action === AlarmAction.GET ? this.#alarms() : [] };
   }
 
   /** Synod frees space by itself. */
@@ -105,17 +100,11 @@ export class MaintenanceApi {
 
   /** Costs little for recent revisions. Equal on all replicas with the same revision and compaction. */
   async hashKv({ revision }: HashKVRequest): Promise<HashKVResponse> {
-    const { versions } = this.backend;
-    if (versions === undefined) throw refusalError('not-available');
-    const at = revision > 0n ? Number(revision) : versions.revision;
-    const refusal = revisionRefusal(versions, at);
-    if (refusal !== undefined) throw refusalError(refusal);
-    const { compactRevision } = versions;
-    const header = this.#header;
-    const { kept, others } = versions.contentAt(at);
-    const sum = new HashSum();
-    sum.add(kept);
-    await new TimeSlices(this.clock).forEach(others, (hash) => sum.subtract(hash));
+    const view = this.backend.view();
+    const at = revision > 0n ? Number(revision) : view.revision;
+    const { compactRevision } = view;
+    const header = this.#headers.current;
+    const sum = await view.hash(at);
     const { first } = new Hasher().hash64(sum).number(compactRevision).number(at).finish();
     return {
       header,
@@ -139,17 +128,13 @@ export class MaintenanceApi {
       throw notOffered(
         'the API of Synod has one version; docs/design.md describes how replicas are upgraded',
       );
-    return { header: this.#header, version: apiVersion };
-  }
-
-  get #header() {
-    return this.#headers.at(this.backend.versions?.revision ?? 0);
+    return { header: this.#headers.current, version: apiVersion };
   }
 
   /** A replica knows its own disk only. */
   #alarms(): AlarmMember[] {
     const { storage } = this.backend.status();
     if (storage?.hasSpace !== false) return [];
-    return [{ memberID: this.#header.memberId, alarm: AlarmType.NOSPACE }];
+    return [{ memberID: this.#headers.current.memberId, alarm: AlarmType.NOSPACE }];
   }
 }

@@ -2,7 +2,7 @@ import type { Version } from '../../state/mvcc/version.js';
 import type { Clock } from '../../runtime/clock.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Selected } from './range.js';
-import { TimeSlices } from './time-slices.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
 
 export const rangeTags = tagsOf('etcdserverpb.RangeResponse', { header: 1, kvs: 2, more: 3, count: 4 });
 export const putTags = tagsOf('etcdserverpb.PutResponse', { header: 1, prevKv: 2 });

@@ -5,12 +5,9 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { VersionedStore } from '../../state/mvcc/store.js';
 import type { Version } from '../../state/mvcc/version.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
-import type { Clock } from '../../runtime/clock.js';
 import { requestErrors } from './errors.js';
-import { TimeSlices } from './time-slices.js';
 
 /** Converts the fields `key` and `range_end` of a valid request. */
 export const rangeOf = ({
@@ -147,23 +144,4 @@ export function select(request: RangeRequest, versions: Iterable<Version>): Sele
   const selection = new Selection(request);
   for (const version of versions) selection.add(version);
   return selection.finish();
-}
-
-/** Visits the versions of a range at a revision, in order of their keys. A long range does not block the event loop. */
-export async function visitRange(
-  store: VersionedStore,
-  range: KeyRange,
-  revision: number,
-  clock: Clock,
-  visit: (version: Version) => void,
-): Promise<void> {
-  const slices = new TimeSlices(clock);
-  for (const version of store.range(range, { revision })) {
-    visit(version);
-    if (!slices.isOver()) continue;
-    // The store changes before the next slice begins.
-    const read = store.frozenRange();
-    await slices.forEach(read({ key: `${version.key}\0`, end: range.end }, { revision }), visit);
-    return;
-  }
 }

@@ -1,10 +1,11 @@
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
-import type { VersionedStore } from '../../state/mvcc/store.js';
+import type { ReadView } from '../../state/read-view.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { RangeIndex } from './range-index.js';
-import { TimeSlices } from './time-slices.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
 import { eventBytes } from './watch-wire.js';
 
 /** Receives the changes of a range of keys, in order and each once. */
@@ -34,10 +35,10 @@ const batchLimitRevisions = 1000;
 const batchLimitBytes = 1024 * 1024;
 
 /** If a transaction put a key and then deleted it, the event of the deletion has the version before the transaction, as in etcd. */
-function watchedEvent(store: VersionedStore, event: StoreEvent): StoreEvent {
+function watchedEvent(store: ReadView, event: StoreEvent): StoreEvent {
   const { change, before } = event;
   if (before?.modRevision !== change.modRevision) return event;
-  return { change, before: store.get(change.key, { revision: change.modRevision - 1 }) };
+  return { change, before: store.versionBefore(change) };
 }
 
 /** Reads the history once for all of its watchers. */
@@ -69,7 +70,7 @@ class HistoryReader {
   }
 
   /** Reads on for a slice of time. Returns whether the watchers have received everything. */
-  advance(store: VersionedStore, slices: TimeSlices): boolean {
+  advance(store: ReadView, slices: TimeSlices): boolean {
     if (this.#revision < store.historyRevision) this.#skipCompacted(store);
     for (const stored of store.changes(this.#revision, this.#skipped)) {
       const event = watchedEvent(store, stored);
@@ -90,7 +91,7 @@ class HistoryReader {
     return true;
   }
 
-  #skipCompacted({ historyRevision, compactRevision }: VersionedStore): void {
+  #skipCompacted({ historyRevision, compactRevision }: ReadView): void {
     for (const watcher of this.watchers) {
       if (watcher.next >= historyRevision) continue;
       this.delete(watcher);
@@ -142,7 +143,7 @@ export class WatchFeed {
   #timer: Timer | undefined;
 
   constructor(
-    private readonly backend: Pick<ServiceBackend, 'versions' | 'stateChanged'>,
+    private readonly backend: Pick<ServiceBackend, 'view' | 'stateChanged'>,
     private readonly clock: Clock,
   ) {
     backend.stateChanged.add(() => {
@@ -152,7 +153,7 @@ export class WatchFeed {
 
   /** Feeds a watcher from its revision `next` on, which can be in the future. */
   add(watcher: Watcher): void {
-    const revision = this.backend.versions?.revision ?? 0;
+    const revision = this.backend.view().revision;
     if (watcher.next > revision) {
       if (this.#live.watchers.size === 0) this.#live.begin(revision + 1);
       this.#live.add(watcher);
@@ -168,25 +169,47 @@ export class WatchFeed {
     this.#waiting.delete(watcher);
   }
 
+  /** Resolves when a key in one of the ranges may have changed after this call, or when the signal aborts. */
+  nextChange(ranges: readonly KeyRange[], signal: CancelSignal): Promise<void> {
+    if (signal.aborted) return Promise.resolve();
+    const next = this.backend.view().revision + 1;
+    return new Promise((resolve) => {
+      const wake = (): true => {
+        for (const watcher of watchers) this.delete(watcher);
+        signal.removeEventListener('abort', wake);
+        resolve();
+        return true;
+      };
+      const watchers = ranges.map((range): Watcher => ({
+        range,
+        next,
+        accepts: () => true,
+        receive: wake,
+        onCompacted: wake,
+      }));
+      for (const watcher of watchers) this.add(watcher);
+      signal.addEventListener('abort', wake);
+    });
+  }
+
   /** The present revision, if all these watchers have received everything up to it. */
   progressOf(watchers: Iterable<Watcher>): number | undefined {
-    const { versions } = this.backend;
-    if (versions === undefined || this.#live.watchers.size === 0) return undefined;
-    if (!this.#live.advance(versions, new TimeSlices(this.clock))) return undefined;
+    const view = this.backend.view();
+    if (this.#live.watchers.size === 0) return undefined;
+    if (!this.#live.advance(view, new TimeSlices(this.clock))) return undefined;
     for (const watcher of watchers) if (!this.#live.watchers.has(watcher)) return undefined;
-    return versions.revision;
+    return view.revision;
   }
 
   #schedule(): void {
     this.#timer ??= this.clock.timer(0, () => {
       this.#timer = undefined;
-      const { versions } = this.backend;
-      if (versions !== undefined && !this.#advance(versions)) this.#schedule();
+      if (!this.#advance(this.backend.view())) this.#schedule();
     });
   }
 
   /** Returns whether all watchers have received everything. */
-  #advance(store: VersionedStore): boolean {
+  #advance(store: ReadView): boolean {
     const slices = new TimeSlices(this.clock);
     if (this.#live.watchers.size > 0 && !this.#live.advance(store, slices)) return false;
     if (this.#past.watchers.size === 0) this.#beginPast();

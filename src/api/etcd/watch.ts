@@ -3,29 +3,21 @@ import {
   type WatchCreateRequest,
   type WatchRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import { usedHistoryLimitBytes } from '../../state/limits.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { VersionedStore } from '../../state/mvcc/store.js';
 import { isTombstone } from '../../state/mvcc/version.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
+import type { Caller } from '../caller.js';
 import { refusalError, toEtcdError } from './errors.js';
 import { Headers } from './header.js';
-import type { Execute } from './kv.js';
 import { rangeOf } from './range.js';
 import { WatchFeed, type Watcher } from './watch-feed.js';
 import { eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
 
-/** What a stream uses of its transport. */
-export interface WatchTransport {
-  readonly send: SendReply<WatchReply>;
-  readonly execute: Execute;
-  /** Throws a `CallError` unless the client may read a range now. */
-  readonly checkRead: (range: KeyRange) => void;
-}
+type WatchingCaller = Pick<Caller, 'run' | 'checkRead'>;
 
 export interface WatchSettings {
   /** A watch that asked for progress receives it this often while it has no events. */
@@ -48,7 +40,7 @@ export class WatchApi {
   count = 0;
 
   constructor(
-    private readonly backend: Pick<ServiceBackend, 'identity' | 'versions' | 'stateChanged'>,
+    readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'stateChanged'>,
     readonly clock: Clock,
     readonly settings = defaultWatchSettings,
   ) {
@@ -56,22 +48,16 @@ export class WatchApi {
     this.feed = new WatchFeed(backend, clock);
   }
 
-  /** @throws CallError as long as the cluster has no versioned store */
-  get store(): VersionedStore {
-    const { versions } = this.backend;
-    if (versions === undefined) throw refusalError('not-available');
-    return versions;
-  }
-
-  /** Opens a stream, which can have any number of watches. @throws CallError */
-  open(transport: WatchTransport): WatchStream {
+  /** Opens a stream, which can have any number of watches. @throws CallError as long as the cluster has no versioned store */
+  open(send: SendReply<WatchReply>, caller: WatchingCaller): WatchStream {
+    const view = this.backend.view();
+    if (!view.isAvailable) throw refusalError('not-available');
     // The history is short until a client writes to the versioned store.
-    if (this.store.limits.historyBytes < usedHistoryLimitBytes) {
+    if (view.hasShortHistory) {
       const transaction = { compares: [], success: [], failure: [] };
-      const operation = { kind: 'transaction', transaction } as const;
-      transport.execute({ kind: 'run', operation, reveals: [] }).catch(() => undefined);
+      caller.run({ kind: 'transaction', transaction }).catch(() => undefined);
     }
-    return new WatchStream(this, transport);
+    return new WatchStream(this, send, caller);
   }
 }
 
@@ -102,7 +88,8 @@ export class WatchStream {
 
   constructor(
     private readonly api: WatchApi,
-    private readonly transport: WatchTransport,
+    private readonly send: SendReply<WatchReply>,
+    private readonly caller: WatchingCaller,
   ) {}
 
   receive({ requestUnion }: WatchRequest): void {
@@ -115,7 +102,7 @@ export class WatchStream {
         const watch = this.#watches.get(watchId);
         if (watch !== undefined) this.#cancel(watch, {});
         else if (this.#compactedIds.delete(watchId))
-          this.#send(this.api.store.revision, { watchId, canceled: true });
+          this.#send(this.api.backend.view().revision, { watchId, canceled: true });
         return;
       }
       case 'progressRequest':
@@ -139,7 +126,7 @@ export class WatchStream {
   }
 
   #create(request: WatchCreateRequest): void {
-    const { revision, compactRevision } = this.api.store;
+    const { revision, compactRevision } = this.api.backend.view();
     const { key, rangeEnd, ...options } = request;
     const range = rangeOf({ key: key.length === 0 ? smallestKey : key, rangeEnd });
     const cancelReason = this.#refusalOf(request, range);
@@ -183,7 +170,7 @@ export class WatchStream {
   /** Returns why the client may not read a range. */
   #denialOf(range: KeyRange): string | undefined {
     try {
-      this.transport.checkRead(range);
+      this.caller.checkRead([range]);
       return undefined;
     } catch (error) {
       return errorMessage(toEtcdError(error));
@@ -205,7 +192,7 @@ export class WatchStream {
     this.#held.delete(watch);
     if (this.#watches.delete(watch.id)) this.api.count -= 1;
     if (why.compactRevision !== undefined) this.#compactedIds.add(watch.id);
-    const revision = why.compactRevision === undefined ? this.api.store.revision : 0;
+    const revision = why.compactRevision === undefined ? this.api.backend.view().revision : 0;
     this.#send(revision, { watchId: watch.id, canceled: true, ...why });
   }
 
@@ -234,7 +221,7 @@ export class WatchStream {
   #send(revision: number, reply: WatchReply): void {
     const bytes = (reply.events ?? []).reduce((sum, event) => sum + eventBytes(event), replyOverheadBytes);
     this.#unsentBytes += bytes;
-    this.transport.send({ header: this.api.headers.at(revision), ...reply }, () => {
+    this.send({ header: this.api.headers.at(revision), ...reply }, () => {
       this.#unsentBytes -= bytes;
       if (this.#held.size > 0 && this.#unsentBytes <= this.api.settings.unsentLimitBytes / 2) this.#resume();
     });

@@ -8,9 +8,10 @@ import type { ReplicaTls } from '../tls.js';
 import type { CallCounters, MethodCounters } from './call-counters.js';
 import { counter, gauge, histogram, type Family } from './families.js';
 import type { LogTimes } from './log-times.js';
+import type { ReadView } from '../../state/read-view.js';
 
 export interface MetricSources {
-  readonly replica: Pick<ServiceBackend, 'status' | 'versions'>;
+  readonly replica: Pick<ServiceBackend, 'status' | 'view'>;
   readonly calls: CallCounters;
   readonly times: LogTimes;
   readonly watches: number | undefined;
@@ -23,11 +24,12 @@ export async function metricsPage(
   sources: MetricSources,
 ): Promise<{ readonly type: string; readonly text: string }> {
   const status = sources.replica.status();
+  const view = sources.replica.view();
   const families = [
     ...callMetrics(sources.calls),
     ...logMetrics(status, sources.times),
     ...clusterMetrics(status),
-    ...stateMetrics(status, sources),
+    ...stateMetrics(status, view.isAvailable ? view : undefined, sources.watches),
     ...diskMetrics(status, sources),
     certificateMetric(sources),
     ...processMetrics(status),
@@ -142,7 +144,11 @@ function clusterMetrics({
   ];
 }
 
-const stateMetrics = (status: ReplicaStatus, { replica: { versions }, watches }: MetricSources): Family[] => [
+const stateMetrics = (
+  status: ReplicaStatus,
+  versions: ReadView | undefined,
+  watches: MetricSources['watches'],
+): Family[] => [
   gauge('synod_keys', 'Number of keys.', status.keyCount),
   gauge('synod_revision', 'Revision of the store.', versions?.revision),
   gauge('synod_history_bytes', 'Size of the earlier versions of keys.', versions?.historyBytes),

@@ -1,9 +1,8 @@
 import { statfs } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CallObserver } from '../../grpc-server/call.js';
-import { isHttpUrl } from '../../rpc/address.js';
 import { silentLogger, type Logger } from '../../runtime/logger.js';
-import { OptionsError } from '../members.js';
+import type { Given } from '../members.js';
 import { defaultTraceRatio } from '../defaults.js';
 import { CallCounters } from './call-counters.js';
 import { LogTimes } from './log-times.js';
@@ -35,14 +34,7 @@ export class Monitoring {
   /** One request at a time: each would block a thread while the disk hangs. */
   #diskSpace: Promise<MetricSources['disk']> | undefined;
 
-  /** @throws OptionsError */
-  constructor(private readonly options: MonitoringOptions) {
-    if (options.tracing === undefined) return;
-    const { endpoint, ratio = defaultTraceRatio } = options.tracing;
-    if (!isHttpUrl(endpoint))
-      throw new OptionsError('the endpoint for traces must be a URL with http or https');
-    if (!(ratio >= 0 && ratio <= 1)) throw new OptionsError('the ratio of traces must be from 0 to 1');
-  }
+  constructor(private readonly options: Given<MonitoringOptions>) {}
 
   /** Receives the named points of the storage, and passes them on to the option `trace`. */
   readonly onStorageEvent = (event: string): void => {

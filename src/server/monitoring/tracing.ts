@@ -12,15 +12,14 @@ import {
 } from '@opentelemetry/api';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CallObserver, RequestMetadata } from '../../grpc-server/call.js';
-import type { Result } from '../../state/operation.js';
-import type { ReceivedRequest } from '../../state/codec/wire.js';
+import type { MethodContext } from '../../api/method.js';
+import type { Frontend, Origin } from '../../replica/service-backend.js';
 import { toCallError } from '../../rpc/call-error.js';
 import type { CallContext } from '../../rpc/handlers.js';
-import { requestedCluster } from '../../rpc/status.js';
+import { requestedCluster } from '../../rpc/metadata.js';
 import { parseTraceparent, traceparentKey } from '../../rpc/traceparent.js';
 import type { Logger } from '../../runtime/logger.js';
 import { version } from '../defaults.js';
-import type { ExecuteFor } from '../services/execute.js';
 import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 import { operationNames } from './call-counters.js';
 import { TracedSignal, type CommandTimes, type Interval } from './log-times.js';
@@ -42,6 +41,30 @@ const serverErrors: readonly number[] = [
   status.DATA_LOSS,
 ];
 
+/** A request to the replica, which `send` makes. */
+interface TracedRequest<Response> {
+  readonly kind: string;
+  readonly origin: Origin;
+  readonly send: (origin: Origin) => Promise<Response>;
+}
+
+type Follow = <Response>(request: TracedRequest<Response>) => Promise<Response>;
+
+const followed =
+  (follow: Follow) =>
+  (frontend: Frontend): Frontend => ({
+    propose: (proposal, origin) =>
+      follow({
+        kind: proposal.kind === 'write' ? proposal.write.kind : proposal.kind,
+        origin,
+        send: (traced) => frontend.propose(proposal, traced),
+      }),
+    read: (isSerializable, origin) =>
+      follow({ kind: 'read', origin, send: (traced) => frontend.read(isSerializable, traced) }),
+    get: (operation, origin) =>
+      follow({ kind: 'get', origin, send: (traced) => frontend.get(operation, traced) }),
+  });
+
 /** The spans of one call. They contain neither keys nor values. */
 class CallTrace {
   /** Converts readings of `performance.now` to Unix time. One offset for all spans keeps them nested. */
@@ -59,19 +82,16 @@ class CallTrace {
     this.#span = tracer.startSpan(path.slice(1), { kind: SpanKind.SERVER, attributes, startTime }, parent);
   }
 
-  async execute(
-    executeFor: ExecuteFor<ReceivedRequest>,
-    { call, signal }: CallContext,
-    request: ReceivedRequest,
-  ): Promise<Result> {
+  async follow<Response>(request: TracedRequest<Response>): Promise<Response> {
+    const { origin, kind, send } = request;
     const startMs = performance.now();
     try {
-      return await executeFor({ call, signal: new TracedSignal(signal, (times) => this.#addCommand(times)) })(
-        request,
-      );
+      return await send({
+        ...origin,
+        signal: new TracedSignal(origin.signal, (times) => this.#addCommand(times)),
+      });
     } finally {
-      const isRead = request.kind === 'read' || operationOf(request) === 'get';
-      if (isRead) this.#add('read', { startMs, endMs: performance.now() });
+      if (kind === 'read' || kind === 'get') this.#add('read', { startMs, endMs: performance.now() });
     }
   }
 
@@ -96,10 +116,7 @@ class CallTrace {
   }
 }
 
-function operationOf(request: ReceivedRequest): keyof typeof operationNames | undefined {
-  if (request.kind === 'write') return request.write.kind;
-  return request.kind === 'operation' ? request.operation.kind : undefined;
-}
+const isOperation = (kind: string): kind is keyof typeof operationNames => kind in operationNames;
 
 /** Traces calls with OpenTelemetry. Samples before the SDK is involved, so that other calls cost almost nothing. */
 export class Tracing {
@@ -134,17 +151,12 @@ export class Tracing {
   }
 
   /** Follows the requests of sampled calls through the log. Each operation of a Pipeline stream counts as a call. */
-  follow(executeFor: ExecuteFor<ReceivedRequest>): ExecuteFor<ReceivedRequest> {
-    return (context) => {
-      const { call } = context;
-      if ('path' in call && call.path === pipelineMethod.path)
-        return this.#followPipeline(executeFor, context);
-      const traced = this.#calls.get(call);
-      return traced === undefined
-        ? executeFor(context)
-        : (request) => traced.execute(executeFor, context, request);
-    };
-  }
+  readonly interceptFor = (call: CallContext['call']): MethodContext['intercept'] => {
+    if (call.path === pipelineMethod.path)
+      return followed((request) => this.#followOperation(call.metadata, request));
+    const traced = this.#calls.get(call);
+    return traced && followed((request) => traced.follow(request));
+  };
 
   /** Sends the spans that wait. */
   async close(): Promise<void> {
@@ -154,20 +166,17 @@ export class Tracing {
     ]);
   }
 
-  #followPipeline(executeFor: ExecuteFor<ReceivedRequest>, context: CallContext) {
-    const execute = executeFor(context);
-    return (request: ReceivedRequest): Promise<Result> => {
-      const parent = this.#sample(context.call.metadata);
-      const kind = operationOf(request);
-      if (parent === undefined || kind === undefined) return execute(request);
-      const traced = new CallTrace(this.#tracer, `${pipelineMethod.path}.${operationNames[kind]}`, parent);
-      const result = traced.execute(executeFor, context, request);
-      result.then(
-        () => traced.end(status.OK),
-        (error: unknown) => traced.end(status[toCallError(error).code]),
-      );
-      return result;
-    };
+  #followOperation<Response>(metadata: RequestMetadata, request: TracedRequest<Response>): Promise<Response> {
+    const parent = this.#sample(metadata);
+    const { kind, origin, send } = request;
+    if (parent === undefined || !isOperation(kind)) return send(origin);
+    const traced = new CallTrace(this.#tracer, `${pipelineMethod.path}.${operationNames[kind]}`, parent);
+    const response = traced.follow(request);
+    response.then(
+      () => traced.end(status.OK),
+      (error: unknown) => traced.end(status[toCallError(error).code]),
+    );
+    return response;
   }
 
   /** Returns the parent for the span of a call; undefined if the call is not traced. */

@@ -3,6 +3,7 @@ import { statfs } from 'node:fs/promises';
 import type { RequestListener } from 'node:http';
 import type { Activity, GetStatusRequest, GetStatusResponse } from '../../../gen/synod/inspect/v1/inspect.js';
 import type { AccessControl } from '../../api/access/access-control.js';
+import type { MethodTable } from '../../api/table.js';
 import { ActivityRecord, currentSecond } from '../../page/activity.js';
 import { EventLog, healthFact, leaderFacts, memberFacts, type Fact } from '../../page/events.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
@@ -11,7 +12,7 @@ import type { Server } from '../../rpc/server.js';
 import { peerAddressBeside } from '../addresses.js';
 import { version } from '../defaults.js';
 import type { CallCounters } from '../monitoring/call-counters.js';
-import { serveInspect, statusToWire } from '../inspect.js';
+import { statusToWire } from '../inspect.js';
 
 /** What the page of a replica needs beyond the server for clients. */
 export interface PageSetting {
@@ -27,6 +28,7 @@ export interface PageOptions extends PageSetting {
   readonly server: Server;
   readonly replica: ServiceBackend;
   readonly access: AccessControl | undefined;
+  readonly table: MethodTable;
   readonly calls: CallCounters;
 }
 
@@ -113,15 +115,26 @@ const peerAddressesOf = ({ peerAddress, peers, view }: ReplicaStatus): string[] 
     .map((address) => peerAddressBeside(address) ?? address),
 ];
 
-/** Serves the status to clients and peers. Returns the handler of the page, whose code is loaded at the first request. */
-export function serveStatusAndPage(options: PageOptions): RequestListener {
-  const { server, peerServer, replica, access, channelTo } = options;
+/** Returns the handlers of the status and of the page, whose code is loaded at the first request. */
+export function statusAndPage(options: PageOptions): {
+  readonly status: (request: GetStatusRequest) => GetStatusResponse;
+  readonly page: RequestListener;
+} {
   const recorder = new Recorder(options);
+  const { replica } = options;
   const ownStatus = ({ activityFromSecond: from }: GetStatusRequest): GetStatusResponse => ({
     ...statusToWire(replica.status(), version),
     activity: from === undefined ? undefined : recorder.activity(from),
   });
-  for (const listener of [server, peerServer]) serveInspect(listener, ownStatus);
+  return { status: ownStatus, page: pageOf(options, ownStatus, recorder.log) };
+}
+
+function pageOf(
+  options: PageOptions,
+  ownStatus: (request: GetStatusRequest) => GetStatusResponse,
+  log: EventLog,
+): RequestListener {
+  const { replica, access, table, channelTo } = options;
   if (options.isOff)
     return (_request, response) =>
       response
@@ -135,7 +148,8 @@ export function serveStatusAndPage(options: PageOptions): RequestListener {
         access,
         channelTo,
         ownStatus,
-        log: recorder.log,
+        table,
+        log,
         addresses: () => peerAddressesOf(replica.status()),
       }),
     );

@@ -1,105 +1,72 @@
+import { KVServiceService as keyValues } from '../../../gen/synod/kv/v1/kv.js';
+import type { MethodContext } from '../../api/method.js';
+import type { MethodTable } from '../../api/table.js';
 import type { ReplicaConnection } from '../../client/endpoint-selector.js';
-import { Pipeline, type OpenPipeline } from '../../client/pipeline.js';
-import type { Request, Result } from '../../state/operation.js';
-import type { OperationFrame, ResultFrame } from '../../state/pipeline-frame.js';
-import { PipelineServer } from '../../api/kv/pipeline.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
-import type { Duplex, DuplexEvents } from '../../rpc/call.js';
-import { Cancellation } from '../../runtime/cancellation.js';
-import { remoteCall, type MethodEnds } from '../network/calls.js';
-import { remoteDuplex } from '../network/streams.js';
-import { simulatedStore, type StoreServer } from './store-service.js';
+import { pipelineMethod } from '../../client/pipeline-service.js';
+import { Pipeline } from '../../client/pipeline.js';
+import { clientId, type Request, type Result } from '../../state/operation.js';
+import { ApiTransport, headersOf, type ClientEnds } from './api-transport.js';
+import { etcdConnection, executeWithEtcd } from './etcd-connection.js';
 
-interface ClientRequest {
-  readonly request: Request;
-  readonly clusterId: string | undefined;
+/** Executes a request with the unary method of `KVService`. */
+async function execute(table: MethodTable, request: Request, context: MethodContext): Promise<Result> {
+  if (request.kind === 'open-session') {
+    const opened = await table.call(keyValues.openSession, {}, context);
+    return { kind: 'session-opened', clientId: clientId(opened.clientId) };
+  }
+  if (request.kind === 'close-session') {
+    await table.call(keyValues.closeSession, request, context);
+    return { kind: 'session-closed' };
+  }
+  const { operation, session } = request;
+  const { kind } = operation;
+  if (kind === 'get') return { kind, ...(await table.call(keyValues.get, operation, context)) };
+  const write = { ...operation, session };
+  if (kind === 'put-hash') return { kind, ...(await table.call(keyValues.putHash, write, context)) };
+  await table.call(keyValues[kind], write, context);
+  return { kind };
 }
 
-interface ServerReply {
-  readonly result: Result;
-  readonly leader: string | undefined;
-}
-
-export interface ClientConnectionOptions extends MethodEnds {
-  /** The server that receives a request. */
-  readonly server: () => Pick<ServiceBackend, 'execute' | 'leaderAddress'>;
-  /** Its versioned store; undefined if the engine has none. */
-  readonly store?: () => StoreServer;
-}
-
-/** Connection of a client in another language, which makes unary calls. */
-export function clientConnection(options: ClientConnectionOptions): ReplicaConnection {
-  const { server, store, ...ends } = options;
-  const call = remoteCall<ClientRequest, ServerReply>({
-    ...ends,
-    name: 'execute',
-    handle: async ({ request, clusterId }, signal) => {
-      const backend = server();
-      const result = await backend.execute(request, signal, clusterId);
-      return { result, leader: backend.leaderAddress };
-    },
-    mayDuplicate: false,
+function connection(ends: ClientEnds, prefersEtcd: boolean): ReplicaConnection {
+  const transport = new ApiTransport(ends);
+  const call = transport.remote('execute', async (request: Request, context) => {
+    const { table, replica } = ends.api();
+    const usesEtcd = prefersEtcd && replica.view().isAvailable;
+    const result = await ((usesEtcd && executeWithEtcd(table, request, context)) ||
+      execute(table, request, context));
+    return { result, leader: replica.leaderAddress };
   });
   return {
     address: ends.to,
-    execute: async (request, callOptions) => {
-      const { result, leader } = await call({ request, clusterId: callOptions.clusterId }, callOptions);
-      if (leader !== undefined) callOptions.onLeader?.(leader);
+    execute: async (request, options) => {
+      const { result, leader } = await call(request, options);
+      if (leader !== undefined) options.onLeader?.(leader);
       return result;
     },
-    ...(store && { store: simulatedStore(ends, store) }),
+    ...(ends.hasEtcd && { store: etcdConnection(transport) }),
     close: () => undefined,
   };
 }
 
-/** Connection of a clerk, which sends its operations over Pipeline streams. */
-export function clerkConnection(options: ClientConnectionOptions): ReplicaConnection {
-  const unary = clientConnection(options);
-  const pipeline = new Pipeline(openPipeline(options), options.caller.clock);
+/** The connection of a client in another language, which makes unary calls. */
+export const clientConnection = (ends: ClientEnds): ReplicaConnection => connection(ends, false);
+
+/** As `clientConnection`, for a client that puts and gets through the etcd API wherever it is offered. */
+export const etcdClientConnection = (ends: ClientEnds): ReplicaConnection => connection(ends, true);
+
+/** The connection of a clerk, which sends its operations over Pipeline streams. */
+export function clerkConnection(ends: ClientEnds): ReplicaConnection {
+  const unary = clientConnection(ends);
+  const transport = new ApiTransport(ends);
+  const pipeline = new Pipeline(
+    (clusterId) => transport.duplex(pipelineMethod, headersOf({ clusterId })),
+    ends.caller.clock,
+  );
   return {
     ...unary,
-    execute: (request, callOptions) =>
+    execute: (request, options) =>
       request.kind === 'operation'
-        ? pipeline.execute(request.operation, request.session, callOptions)
-        : unary.execute(request, callOptions),
-  };
-}
-
-type Frame = OperationFrame | ResultFrame;
-
-const openPipeline =
-  ({ server, ...ends }: ClientConnectionOptions): OpenPipeline =>
-  (clusterId) =>
-  (events) =>
-    remoteDuplex<Frame>({
-      ...ends,
-      name: 'pipeline',
-      accept: (stream) => acceptPipeline(stream, server(), clusterId),
-      loss: 'stream',
-    })({
-      onMessage: (frame) => {
-        if ('results' in frame) events.onMessage(frame);
-      },
-      onEnd: events.onEnd,
-    });
-
-/** Serves a stream as `server/services/pipeline.ts` does. */
-function acceptPipeline(
-  stream: Duplex<Frame>,
-  backend: Pick<ServiceBackend, 'execute' | 'leaderAddress'>,
-  clusterId: string | undefined,
-): DuplexEvents<Frame> {
-  const ended = new Cancellation();
-  const server = new PipelineServer({
-    execute: (request) => backend.execute(request, ended, clusterId),
-    send: (frame) => stream.send(frame),
-    leader: () => backend.leaderAddress,
-    members: () => 0,
-  });
-  return {
-    onMessage: (frame) => {
-      if ('operations' in frame) server.receive(frame);
-    },
-    onEnd: () => ended.abort(),
+        ? pipeline.execute(request.operation, request.session, options)
+        : unary.execute(request, options),
   };
 }

@@ -3,7 +3,7 @@ import type { AnyEngineName } from '../../replica/engine.js';
 import type { Machine } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Period } from '../periods.js';
-import type { ClientConnectionOptions } from './client-connection.js';
+import type { ClientEnds } from './api-transport.js';
 
 /** Limits of what an engine tolerates, for engines that do not tolerate every fault. */
 export interface FaultModel {
@@ -54,7 +54,7 @@ export interface SimulatedCluster {
    */
   clerk(host: string, process: SimulatedProcess, first: number): BaseClerk;
   /** Where connections from this process to all servers begin and end, starting with the server at index `first`. */
-  clientEnds(host: string, process: SimulatedProcess, first: number): readonly ClientConnectionOptions[];
+  clientEnds(host: string, process: SimulatedProcess, first: number): readonly ClientEnds[];
   /** More than one after a restore. */
   readonly periods: readonly Period[];
   /** Whether every server serves requests, so that faults may begin. */

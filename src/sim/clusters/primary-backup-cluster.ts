@@ -15,7 +15,8 @@ import type { Simulation } from '../core/simulation.js';
 import { ApplyOrder } from '../monitors/apply-order.js';
 import type { Period } from '../periods.js';
 import { PrimaryBackupMonitor } from '../monitors/primary-backup.js';
-import { clerkConnection, type ClientConnectionOptions } from './client-connection.js';
+import type { ClientEnds } from './api-transport.js';
+import { clerkConnection } from './client-connection.js';
 import type { FaultModel, SimulatedCluster } from './cluster.js';
 import { PrimaryBackupHost, type Caller } from './primary-backup-host.js';
 import { pingIntervalMs, SimulatedViewService } from './view-service.js';
@@ -97,7 +98,7 @@ export class PrimaryBackupCluster implements SimulatedCluster, FaultModel {
     process.after(0, () => {
       const host = this.#hostOf(machine);
       const server = this.#newServer(host, process);
-      host.onStarted(server, process);
+      host.onStarted(server, process, this.#simulation.randomFor(`API of ${process.name}`));
       server.start();
     });
   }
@@ -124,7 +125,7 @@ export class PrimaryBackupCluster implements SimulatedCluster, FaultModel {
     });
   }
 
-  clientEnds(host: string, process: SimulatedProcess, first: number): ClientConnectionOptions[] {
+  clientEnds(host: string, process: SimulatedProcess, first: number): ClientEnds[] {
     const caller: Caller = { network: this.#simulation.network, from: host, caller: process };
     return this.#hosts.map((_, index) => this.#host(first + index).clientEnds(caller));
   }

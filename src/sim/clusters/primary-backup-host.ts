@@ -6,11 +6,14 @@ import type { SimulatedProcess } from '../core/process.js';
 import type { PrimaryBackupMonitor, ServerObservation } from '../monitors/primary-backup.js';
 import { remoteCall, remoteStream } from '../network/calls.js';
 import type { Network } from '../network/network.js';
-import type { ClientConnectionOptions } from './client-connection.js';
+import type { ClientEnds } from './api-transport.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Random } from '../../runtime/random.js';
+import { SimulatedApi } from './api.js';
 
 interface Running {
   readonly server: PrimaryBackupServer;
+  readonly api: SimulatedApi;
   readonly process: SimulatedProcess;
 }
 
@@ -46,8 +49,8 @@ export class PrimaryBackupHost {
     return this.#started?.server;
   }
 
-  onStarted(server: PrimaryBackupServer, process: SimulatedProcess): void {
-    this.#started = { server, process };
+  onStarted(server: PrimaryBackupServer, process: SimulatedProcess, random: Random): void {
+    this.#started = { server, process, api: new SimulatedApi(server, false, process.clock, random) };
   }
 
   /** The server has executed commands or confirmed reads as the primary. */
@@ -92,8 +95,8 @@ export class PrimaryBackupHost {
   }
 
   /** Connection from a client, for `clientConnection` or `clerkConnection`. */
-  clientEnds(caller: Caller): ClientConnectionOptions {
-    return { ...this.#endpoints(caller), server: () => this.#runningServer().server };
+  clientEnds(caller: Caller): ClientEnds {
+    return { ...this.#endpoints(caller), api: () => this.#runningServer().api, hasEtcd: false };
   }
 
   get #running(): Running | undefined {

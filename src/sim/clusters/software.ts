@@ -1,4 +1,4 @@
-import { stateVersions } from '../../state/limits.js';
+import { stateVersions } from '../../state/versions.js';
 import type { Machine } from '../core/machine.js';
 
 /** The release on a machine, and whether it is started with `--hold-state-version`. */

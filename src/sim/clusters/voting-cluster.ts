@@ -1,7 +1,8 @@
 import { BaseClerk } from '../../client/base-clerk.js';
 import { inOneCluster } from '../../client/cluster-binding.js';
 import { RoundRobinSelector } from '../../client/round-robin-selector.js';
-import { stateVersions, type SessionParameters } from '../../state/limits.js';
+import type { SessionParameters } from '../../state/limits.js';
+import { stateVersions } from '../../state/versions.js';
 import { openDataDirectory, type DataDirectory } from '../../replica/directory/data-directory.js';
 import type { EngineName } from '../../replica/engine.js';
 import { RemovedFromCluster } from '../../replica/membership/admission.js';
@@ -19,7 +20,8 @@ import type { Simulation } from '../core/simulation.js';
 import type { Impostor } from '../faults/impostor.js';
 import { checkDurableDone, checkRefusals } from '../monitors/peers.js';
 import type { Period } from '../periods.js';
-import { clerkConnection, type ClientConnectionOptions } from './client-connection.js';
+import type { ClientEnds } from './api-transport.js';
+import { clerkConnection } from './client-connection.js';
 import type { Operator, SimulatedCluster } from './cluster.js';
 import { MemberChanges } from './member-changes.js';
 import { restoreBackup, saveBackup, type RestoredBackup } from './restore.js';
@@ -28,7 +30,7 @@ import { Replacement } from './replacement.js';
 import { isExcused, isFinal } from './server-errors.js';
 import type { OpenTransport, SimulatedReplica } from './simulated-engine.js';
 import { InstalledSoftware } from './software.js';
-import { StoreServer } from './store-service.js';
+import { SimulatedApi } from './api.js';
 import { differenceBetween, hostLogger, replicaOf, runningAt, staysDown, type Host } from './voting-host.js';
 import { VotingPeriod } from './voting-period.js';
 
@@ -50,7 +52,7 @@ export interface VotingClusterOptions {
 }
 
 /** Small enough for compactions of the history within a run. */
-const historyLimits = { historyBytes: 12_000, chunkBytes: 500 };
+const history = { historyLimits: { historyBytes: 8000, chunkBytes: 500 }, usedHistoryLimitBytes: 12_000 };
 
 /** Short enough for several changes within a run. */
 const changeDistanceSlots = 20;
@@ -124,8 +126,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
         (running) => {
           if (process.state === 'ended') return;
           const random = this.#simulation.randomFor(`store of ${process.name}`);
-          const store = new StoreServer(running.replica, process.clock, random);
-          host.running = { ...running, process, store };
+          const api = new SimulatedApi(running.replica, true, process.clock, random);
+          host.running = { ...running, process, api };
           // Without its directory, a replica begins with a state that the cluster never had.
           // The learner in its place can be the first to apply a change.
           if (!machine.injectedFaults.has('lost-directory') || host.joined !== undefined)
@@ -196,7 +198,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const directories = this.#hosts.map(({ machine }, index) =>
       this.#directoryOptions({ id: replicaId(index + 1), machine, joined: undefined }, this.#nextClusterId),
     );
-    const stateOptions = { ...this.#options, historyLimits, changeDistanceSlots, members: this.#members };
+    const stateOptions = { ...this.#options, ...history, changeDistanceSlots, members: this.#members };
     void restoreBackup(this.#simulation, backup, stateOptions, directories).then((restored) =>
       this.#replaceCluster(restored),
     );
@@ -240,7 +242,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     });
   }
 
-  clientEnds(clientHost: string, process: SimulatedProcess, first: number): ClientConnectionOptions[] {
+  clientEnds(clientHost: string, process: SimulatedProcess, first: number): ClientEnds[] {
     const hosts = this.#hosts.map((_, index) => this.#host(first + index));
     return hosts.map((host) => ({
       network: this.#simulation.network,
@@ -248,8 +250,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
       to: host.machine.host,
       caller: process,
       callee: () => replicaOf(host)?.process,
-      server: () => runningAt(host).replica,
-      store: () => runningAt(host).store,
+      api: () => runningAt(host).api,
+      hasEtcd: true,
     }));
   }
 
@@ -336,7 +338,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       sessionParameters: this.#options.sessionParameters,
       ...this.software.on(host.machine),
       chunkLimitFragments: this.software.chunkLimitFragments,
-      historyLimits,
+      ...history,
       changeDistanceSlots,
       directory,
       rebuild: false,

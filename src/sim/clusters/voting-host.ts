@@ -6,11 +6,11 @@ import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import type { VotingMonitor } from '../monitors/monitor.js';
 import type { SimulatedReplica } from './simulated-engine.js';
-import type { StoreServer } from './store-service.js';
+import type { SimulatedApi } from './api.js';
 
 export interface RunningReplica extends SimulatedReplica {
   readonly process: SimulatedProcess;
-  readonly store: StoreServer;
+  readonly api: SimulatedApi;
 }
 
 /** A machine of this cluster, and its replica once that is open. */

@@ -21,7 +21,7 @@ const restartLimitMs = 2000;
 /** Polling interval of faults that wait for the fault model. */
 const retryIntervalMs = 50;
 /** Names of the messages that answer clients. */
-const clientReplyNames = ['execute reply', 'pipeline back'];
+const clientReplyNames = ['execute reply', 'Pipeline back'];
 /** Maximum wait for a crash moment. */
 const crashMomentLimitMs = 1000;
 /** Extra duration of a sync during which the server crashes, so that others proceed without it. */

@@ -3,6 +3,7 @@ import { Entry, type Change } from '../../client/store.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { withPrefix } from '../../state/mvcc/key-range.js';
 import { isTombstone, type Version } from '../../state/mvcc/version.js';
+import type { ReadView } from '../../state/read-view.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 
@@ -49,14 +50,14 @@ export class StoreChanges {
   }
 
   /** Must be called with each replica when it starts. */
-  follow(replica: Pick<ServiceBackend, 'versions' | 'stateChanged'>): void {
-    const observe = () => this.#observe(replica);
+  follow(replica: Pick<ServiceBackend, 'view' | 'stateChanged'>): void {
+    const observe = () => this.#observe(replica.view());
     replica.stateChanged.add(observe);
     observe();
   }
 
-  #observe({ versions }: Pick<ServiceBackend, 'versions'>): void {
-    if (versions === undefined) return;
+  #observe(versions: ReadView): void {
+    if (!versions.isAvailable) return;
     if (this.#first === undefined) {
       this.#first = this.#revision = versions.revision;
       for (const { key } of versions.range(withPrefix(leasedPrefix))) this.#leasedKeys.add(key);

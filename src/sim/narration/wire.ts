@@ -111,10 +111,10 @@ export function messageNotes(
           (message as { result: Result }).result,
         ),
       ];
-    case 'pipeline':
-      return clients.operations(`${from} ${to}`, message as OperationFrame);
-    case 'pipeline back':
-      return clients.results(`${to} ${from}`, message as ResultFrame);
+    case 'Pipeline':
+      return clients.operations(`${from} ${to}`, (message as { request: OperationFrame }).request);
+    case 'Pipeline back':
+      return clients.results(`${to} ${from}`, (message as { response: ResultFrame }).response);
     default:
       return [methodNote(name)];
   }

@@ -34,7 +34,6 @@ const kindToWire = (result: Result): CommandResult['kind'] => {
     case 'refused':
       return { $case: 'refused', value: result };
     case 'version-raised':
-    case 'readable':
     case 'stored':
     case 'leases-renewed':
     case 'lease-expired':

@@ -73,9 +73,6 @@ function writeTransaction(writer: Writer, { compares, success, failure }: Transa
 
 export const encodeTransaction = Writer.encoder(writeTransaction);
 
-/** Returns the encoded size of a transaction. */
-export const transactionBytes = Writer.sizer(writeTransaction);
-
 const readRange = (reader: Reader): KeyRange => ({
   key: reader.binaryString(rangeTags.key) ?? '',
   end: reader.binaryString(rangeTags.end),

@@ -14,7 +14,6 @@ import {
   type Request,
   type Result,
   type Session,
-  type StoreRequest,
   type WriteOperation,
 } from '../operation.js';
 
@@ -43,14 +42,10 @@ export interface WriteRequest {
   readonly kind: 'write';
   readonly write: EncodedWrite;
   readonly session: Session | undefined;
-  readonly requestId?: string;
 }
 
 /** A request to KVService as a replica receives it. */
 export type KeyValueRequest = Request | WriteRequest;
-
-/** A request as a replica receives it. */
-export type ReceivedRequest = KeyValueRequest | StoreRequest;
 
 const writeTags = tagsOf(
   ['synod.kv.v1.PutRequest', 'synod.kv.v1.AppendRequest', 'synod.kv.v1.PutHashRequest'],

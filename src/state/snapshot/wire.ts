@@ -210,8 +210,9 @@ function contentFromWire(kind: ChunkMessage['kind']): ChunkContent {
 }
 
 export const encodeChunk = (content: ChunkContent): Uint8Array =>
-  (content.kind === 'newest' || content.kind === 'superseded' ? encodeVersions(content) : undefined) ??
-  encodeGenerically(content);
+  content.kind === 'newest' || content.kind === 'superseded'
+    ? encodeVersions(content)
+    : encodeGenerically(content);
 
 export const encodeGenerically = (content: ChunkContent): Uint8Array =>
   ChunkMessage.encode({ kind: contentToWire(content) }).finish();

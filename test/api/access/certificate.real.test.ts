@@ -7,6 +7,10 @@ import { createServer, type Server } from 'node:tls';
 import { AccessControl } from '../../../src/api/access/access-control.js';
 import { AccessFile } from '../../../src/api/access/access-file.js';
 import { parsePolicy } from '../../../src/api/access/policy-document.js';
+import { unary } from '../../../src/api/method.js';
+import type { MethodHandler } from '../../../src/grpc-server/call.js';
+import type { Server as RpcServer } from '../../../src/rpc/server.js';
+import { mount } from '../../../src/server/services/mount.js';
 import { GrpcServer } from '../../../src/grpc-server/server.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { unaryCall } from '../../../src/rpc/channel.js';
@@ -32,8 +36,15 @@ describe('the certificate of a client', () => {
     file = new AccessFile('access.json', fileWith('localhost'), silentLogger);
     grpc = new GrpcServer({ receiveLimitBytes: 1000, maxConcurrentStreams: 10 });
     const reply = Buffer.from('welcome');
-    const { guard } = new AccessControl(file);
-    grpc.add(path, guard(path, { request: 'single', handle: (_message, call) => call.reply(reply) }));
+    const server = {
+      add: (method: string, handler: MethodHandler) => grpc.add(method, handler),
+    } as RpcServer;
+    const welcome = unary(
+      { ...rawMethod(path), readKnown: (bytes) => bytes },
+      { permission: 'user' },
+      () => reply,
+    );
+    mount(server, [welcome], { access: new AccessControl(file) });
     const options = {
       ...trusted,
       ca: trusted.cert,

@@ -6,8 +6,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { hashToken } from '../../../src/api/access/policy.js';
 import { parsePolicy } from '../../../src/api/access/policy-document.js';
-import { permits } from '../../../src/api/access/requirements.js';
+import { Rights } from '../../../src/api/access/rights.js';
 import { thrown } from '../../support/rejection.js';
+import { encodeWrite } from '../../../src/state/codec/encoded-write.js';
 
 const hashOf = (token: string): string => Buffer.from(hashToken(token)).toString('hex');
 
@@ -29,9 +30,17 @@ const kinds = ['get', 'put', 'append', 'put-hash'] as const;
 const allowed = (name: string, key: string): readonly string[] => {
   const user = parsePolicy(JSON.stringify(valid)).userNamed(name);
   if (user === undefined) throw new Error(`no user ${name}`);
-  return kinds.filter((kind) =>
-    permits(user, { kind: 'operation', operation: { kind, key, value: '' }, session: undefined }, () => []),
-  );
+  const rights = new Rights(() => user);
+  return kinds.filter((kind) => {
+    try {
+      if (kind === 'get') rights.checkGet(key);
+      else rights.checkWrite(encodeWrite({ kind, key, value: '' }));
+      return true;
+    } catch (error) {
+      expect(error).to.include({ code: 'PERMISSION_DENIED' });
+      return false;
+    }
+  });
 };
 
 describe('an access file', () => {

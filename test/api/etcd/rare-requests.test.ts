@@ -7,8 +7,9 @@ import {
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
-import { KeyValueApi, type Execute } from '../../../src/api/etcd/kv.js';
-import { run } from '../../../src/state/mvcc/operation.js';
+import type { Caller } from '../../../src/api/caller.js';
+import { KeyValueApi } from '../../../src/api/etcd/kv.js';
+import { run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { errorMessage } from '../../../src/runtime/errors.js';
 import { nested, put, puts, range, reads, removes, txn } from './etcd-client.js';
 import { WatchedStore } from './watched-store.js';
@@ -23,16 +24,14 @@ describe('the KV service', () => {
   let store: WatchedStore;
   let api: KeyValueApi;
 
-  const execute: Execute = (request) => {
-    const { versions } = store;
-    const unchanged = { revision: versions.revision, changes: 0, succeeded: [] };
-    const outcome = request.kind === 'run' ? run(versions, request.operation) : unchanged;
-    return Promise.resolve({ kind: 'stored', outcome });
-  };
+  const caller = {
+    read: () => Promise.resolve(store.view()),
+    run: (operation: StoreOperation) => Promise.resolve(run(store.versions, operation)),
+  } as unknown as Caller;
 
   /** Returns the keys that the last operation has read. */
   async function lastRead(request: TxnRequest): Promise<string[]> {
-    const { response } = TxnResponse.decode(await api.txn(request, execute)).responses.at(-1)!;
+    const { response } = TxnResponse.decode(await api.txn(request, caller)).responses.at(-1)!;
     return show(response?.$case === 'responseRange' ? response.value.kvs : undefined);
   }
 
@@ -40,8 +39,8 @@ describe('the KV service', () => {
     store = new WatchedStore();
     api = new KeyValueApi(store, store.clock);
     store.run({ kind: 'grant-lease', id: '7', ttlSeconds: 60 });
-    await api.put(put('a', '2', { lease: 7n }), execute);
-    await api.put(put('b', '1'), execute);
+    await api.put(put('a', '2', { lease: 7n }), caller);
+    await api.put(put('b', '1'), caller);
   });
 
   it('returns leases with keys_only if it sorts by value, and only then', async () => {
@@ -50,7 +49,7 @@ describe('the KV service', () => {
       [SortTarget.MOD, ['a= version 1 lease 0', 'b= version 1 lease 0']],
     ] as const) {
       const options = { keysOnly: true, sortTarget };
-      const { parts } = await api.range(range('a', 'z', options), execute);
+      const { parts } = await api.range(range('a', 'z', options), caller);
       expect(show(RangeResponse.decode(Buffer.concat([...parts])).kvs)).to.deep.equal(expected);
       expect(await lastRead(txn([], [reads('a', 'z', options)]))).to.deep.equal(expected);
     }
@@ -58,7 +57,7 @@ describe('the KV service', () => {
 
   it('streams a range that has a sort target but no sort order', async () => {
     const kvs: KeyValue[] = [];
-    for await (const message of api.rangeStream(range('a', 'z', { sortTarget: SortTarget.VALUE }), execute))
+    for await (const message of api.rangeStream(range('a', 'z', { sortTarget: SortTarget.VALUE }), caller))
       kvs.push(...RangeStreamResponse.decode(message).rangeResponse!.kvs);
     expect(show(kvs)).to.deep.equal(['b=1 version 1 lease 0', 'a=2 version 1 lease 7']);
   });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { WatchCreateRequest_FilterType as FilterType } from '../../../gen/etcdserverpb/rpc.js';
-import { permissionDenied } from '../../../src/api/access/access-control.js';
+import { permissionDenied } from '../../../src/api/access/rights.js';
 import { transactionOf } from '../../../src/api/etcd/transaction-wire.js';
 import { defaultWatchSettings } from '../../../src/api/etcd/watch.js';
 import { oneKey, withPrefix } from '../../../src/state/mvcc/key-range.js';
@@ -275,5 +275,33 @@ describe('a watch', () => {
       store.clock.advance(progressIntervalMs);
       expect(store.clock.waiting).to.equal(0);
     });
+  });
+});
+
+describe('a wait for the next change', () => {
+  it('ends with a later change of its keys, with a lost history, or when it is cancelled', async () => {
+    const store = new WatchedStore();
+    store.put(['a', '1']);
+    const cancel = new AbortController();
+    const woken: string[] = [];
+    const wait = (key: string, signal = new AbortController().signal) =>
+      void store.feed.nextChange([{ key, end: undefined }], signal).then(() => woken.push(key));
+    const settled = async () => {
+      store.settle();
+      await new Promise(setImmediate);
+      return woken.splice(0);
+    };
+    wait('a');
+    wait('b');
+    wait('c', cancel.signal);
+    store.put(['other', '1']);
+    expect(await settled()).to.deep.equal([]);
+    store.delete('a');
+    expect(await settled()).to.deep.equal(['a']);
+    cancel.abort();
+    expect(await settled()).to.deep.equal(['c']);
+    for (let count = 0; count < 50; count += 1) store.put(['other', 'x'.repeat(1000)]);
+    store.compact(store.versions.revision);
+    expect(await settled()).to.deep.equal(['b']);
   });
 });

@@ -5,6 +5,7 @@ import { defaultWatchSettings, WatchApi, type WatchStream } from '../../../src/a
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { emptyStore } from '../../../src/state/mvcc/store.js';
+import { ReadView } from '../../../src/state/read-view.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';
 import { fromBinaryString, toBinaryString } from '../../../src/runtime/bytes.js';
 import { Listeners } from '../../../src/runtime/events.js';
@@ -16,10 +17,19 @@ export class WatchedStore {
   readonly identity = { clusterId: 'c', replica: 1, round: 1 };
   readonly stateChanged = new Listeners<[]>();
   versions = emptyStore({ historyBytes: 1e9, chunkBytes: 1000 });
+  readonly hasShortHistory = false;
   readonly #api;
 
   constructor(settings = defaultWatchSettings) {
     this.#api = new WatchApi(this, this.clock, settings);
+  }
+
+  view(): ReadView {
+    return new ReadView(this, this.clock);
+  }
+
+  get feed() {
+    return this.#api.feed;
   }
 
   open(): WatchingClient {
@@ -71,11 +81,10 @@ export class WatchingClient {
   denial: ((range: KeyRange) => Error | undefined) | undefined;
 
   constructor(api: WatchApi) {
-    this.#stream = api.open({
-      send: (reply, onSent) => this.#untaken.push({ reply, onSent }),
-      execute: () => Promise.reject(new Error('not expected')),
-      checkRead: (range) => {
-        const error = this.denial?.(range);
+    this.#stream = api.open((reply, onSent) => this.#untaken.push({ reply, onSent }), {
+      run: () => Promise.reject(new Error('not expected')),
+      checkRead: ([range]) => {
+        const error = this.denial?.(range!);
         if (error !== undefined) throw error;
       },
     });

@@ -6,6 +6,7 @@ import { clientId } from '../../../src/state/operation.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { rejection } from '../../support/rejection.js';
 import { InMemoryCluster } from './in-memory-cluster.js';
+import { execute as executeAt } from '../../support/execute.js';
 
 const never = () => new AbortController().signal;
 const put = (value: string): Request => ({
@@ -36,7 +37,7 @@ describe('requests at a server that is not the primary', () => {
     return call;
   };
   const execute = (index: number, request: Request): Promise<Result> =>
-    cluster.server(cluster.addresses[index]!).execute(request, never());
+    executeAt(cluster.server(cluster.addresses[index]!), request, never());
 
   it('are executed by the primary', async () => {
     for (const server of [0, 1, 2]) {

@@ -15,6 +15,8 @@ import { CallError } from '../../../src/rpc/call-error.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { FakeClock } from '../../support/fake-clock.js';
+import { execute } from '../../support/execute.js';
+import type { Request } from '../../../src/state/operation.js';
 
 /** The name of the view service in `disconnect`. */
 export const viewService = 'views';
@@ -93,8 +95,7 @@ export class InMemoryCluster {
       address,
       execute: this.#call('clerk', address, () => {
         const { server } = this.#process(address);
-        return (request: Parameters<PrimaryBackupServer['execute']>[0], signal: AbortSignal) =>
-          server.execute(request, signal);
+        return (request: Request, signal: AbortSignal) => execute(server, request, signal);
       }),
       close: () => undefined,
     }));

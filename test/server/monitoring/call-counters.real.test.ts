@@ -1,15 +1,15 @@
 import { expect } from 'chai';
 import { Clerk } from '../../../src/client/clerk.js';
 import { CallCounters } from '../../../src/server/monitoring/call-counters.js';
-import { serveKeyValue } from '../../../src/server/services/kv.js';
-import { clientId, type Result } from '../../../src/state/operation.js';
-import type { KeyValueRequest } from '../../../src/state/codec/wire.js';
+import { clientId, type Request, type Result } from '../../../src/state/operation.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';
 import { serve } from '../../support/served.js';
+import { serveFakeStore } from '../../support/execute.js';
 
 /** Never answers a read. */
-function execute({ kind }: KeyValueRequest): Promise<Result> {
-  if (kind === 'operation') return new Promise(() => undefined);
+function execute(request: Request): Promise<Result> {
+  const { kind } = request;
+  if (kind === 'operation' && request.operation.kind === 'get') return new Promise(() => undefined);
   return Promise.resolve(
     kind === 'open-session' ? { kind: 'session-opened', clientId: clientId(1) } : { kind: 'put' },
   );
@@ -20,7 +20,7 @@ describe('the counters of calls', () => {
     const calls = new CallCounters();
     const served = await serve((server) => {
       server.observeCalls((path) => calls.add(path));
-      serveKeyValue(server, () => execute, { operations: calls.addPipeline('/kv/Pipeline') });
+      serveFakeStore(server, execute, calls.addPipeline('/kv/Pipeline'));
     });
     const client = new RawClient(served.address);
     const clerk = new Clerk({ endpoints: [served.address] });

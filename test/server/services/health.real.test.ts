@@ -6,7 +6,7 @@ import {
 import { parseAddress } from '../../../src/rpc/address.js';
 import { toCallError } from '../../../src/rpc/call-error.js';
 import { openChannel, streamCall, unaryCall } from '../../../src/rpc/channel.js';
-import { Health, watchHealth } from '../../../src/server/services/health.js';
+import { watchHealth } from '../../../src/server/services/health.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import { startLocalCluster } from '../../support/local-cluster.js';
 import { untilTrue } from '../../support/peer-streams.js';
@@ -14,6 +14,8 @@ import { callOptions } from '../../support/raw-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { serve, type Served } from '../../support/served.js';
 import { until } from '../../support/until.js';
+import { Health } from '../../../src/api/admin/health.js';
+import { mount } from '../../../src/server/services/mount.js';
 
 /** The status of a service, or the code of the error. */
 const healthOf = async (endpoint: string, service: string): Promise<string> => {
@@ -77,7 +79,7 @@ describe('health', () => {
     let served: Served;
 
     beforeEach(async () => {
-      served = await serve((server) => (health = new Health(server)));
+      served = await serve((server) => mount(server, (health = new Health()).methods, { access: undefined }));
       health.setStatus('a', 'SERVING');
     });
     afterEach(() => served.close());

@@ -12,6 +12,7 @@ import { startLocalCluster, type LocalCluster } from '../../support/local-cluste
 import { writeUsers } from '../../support/page-users.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
+import { MethodTable } from '../../../src/api/table.js';
 
 describe('the calls of the live page', () => {
   let directory: TemporaryDirectory;
@@ -74,7 +75,11 @@ describe('the calls of the live page', () => {
   });
 
   it('refuse writes from other machines if there are no users', async () => {
-    const calls = new StoreCalls({ serving: true } as ServiceBackend, undefined);
+    const calls = new StoreCalls(
+      { serving: true } as ServiceBackend,
+      undefined,
+      new MethodTable([], undefined),
+    );
     const remote = new IncomingMessage(
       Object.defineProperty(new Socket(), 'remoteAddress', { value: '192.0.2.1' }),
     );

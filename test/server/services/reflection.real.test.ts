@@ -17,11 +17,21 @@ import { servePaxosPeer } from '../../../src/engines/paxos/service.js';
 import { realClock } from '../../../src/nodejs/clock.js';
 import { headerToWire } from '../../../src/replicated-log/wire.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { loadDescriptors, serveReflection } from '../../../src/server/services/reflection.js';
+import { loadDescriptors } from '../../../src/server/services/operator-services.js';
 import { memoryJournal } from '../../../src/storage/journal.js';
 import { headerOf, registryOf } from '../../support/registries.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { serve, type Served } from '../../support/served.js';
+import { reflectionMethods } from '../../../src/api/admin/reflection.js';
+import type { Server } from '../../../src/rpc/server.js';
+import { mount } from '../../../src/server/services/mount.js';
+
+const serveReflection = (server: Server, services: readonly string[], descriptors: Uint8Array) =>
+  mount(
+    server,
+    reflectionMethods(() => services, descriptors),
+    { access: undefined },
+  );
 
 const paxosService = 'synod.paxos.v1.PaxosPeerService';
 const offeredServices = [paxosService, 'grpc.reflection.v1.ServerReflection'];

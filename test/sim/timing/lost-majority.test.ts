@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { watchHealth, type ServingStatus } from '../../../src/server/services/health.js';
+import type { ServingStatus } from '../../../src/api/admin/health.js';
+import { watchHealth } from '../../../src/server/services/health.js';
 import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { reliable } from '../bare-simulation.js';

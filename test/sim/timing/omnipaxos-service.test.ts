@@ -4,6 +4,7 @@ import { CallError } from '../../../src/rpc/call-error.js';
 import { rejection } from '../../support/rejection.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
+import { execute } from '../../support/execute.js';
 
 /** As in the clusters of the simulator. */
 const electionTimeoutMs = 100;
@@ -31,9 +32,7 @@ async function start(replicaCount: number, clusterSeed: number): Promise<Simulat
 
 /** Sends every kind of request to these replicas, and expects that all fail in time. Returns the reasons. */
 async function refusals(cluster: SimulatedCluster, ids: readonly number[]): Promise<string[]> {
-  const calls = ids.flatMap((id) =>
-    everyRequest.map((request) => cluster.replica(id).execute(request, new AbortController().signal)),
-  );
+  const calls = ids.flatMap((id) => everyRequest.map((request) => execute(cluster.replica(id), request)));
   const errors = Promise.all(calls.map((call) => rejection(call, CallError)));
   return (await cluster.run(errors, refusalTimeouts * electionTimeoutMs)).map(({ reason }) => reason);
 }

@@ -4,6 +4,7 @@ import { valueOf } from '../../support/paxos-values.js';
 import { agreeToAll, decidedText, peerWorld } from '../../support/peer-world.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
+import { execute } from '../../support/execute.js';
 
 /** The timeout of a call to a peer in the clusters of the simulator. */
 const roundTimeoutMs = 1000;
@@ -22,20 +23,18 @@ const start = (replicaCount: number, clusterSeed: number): Promise<SimulatedClus
   });
 
 const put = (cluster: SimulatedCluster, id: number, value: string): Promise<unknown> =>
-  cluster
-    .replica(id)
-    .execute(
-      { kind: 'operation', operation: { kind: 'put', key: 'k', value }, session: undefined },
-      new AbortController().signal,
-    );
+  execute(cluster.replica(id), {
+    kind: 'operation',
+    operation: { kind: 'put', key: 'k', value },
+    session: undefined,
+  });
 
 const get = (cluster: SimulatedCluster, id: number): Promise<unknown> =>
-  cluster
-    .replica(id)
-    .execute(
-      { kind: 'operation', operation: { kind: 'get', key: 'k' }, session: undefined },
-      new AbortController().signal,
-    );
+  execute(cluster.replica(id), {
+    kind: 'operation',
+    operation: { kind: 'get', key: 'k' },
+    session: undefined,
+  });
 
 describe(`The timing of Paxos under partitions (seed ${seed})`, () => {
   it('decides without a timer while calls to a deaf peer hang', async () => {

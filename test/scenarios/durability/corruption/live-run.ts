@@ -15,6 +15,7 @@ import {
   until,
   victim,
 } from './simulated-cluster.js';
+import { execute } from '../../../support/execute.js';
 
 /** Outcome for a replica on a damaged directory with two live peers. */
 export type LiveOutcome =
@@ -99,12 +100,11 @@ export abstract class LiveRun {
     await until(cluster, () => isStopped(cluster, victim) || this.#hasCaughtUp());
     if (isStopped(cluster, victim)) throw new Error(`stopped: ${cluster.machine(victim).retiredReason}`);
     for (const [key, expected] of [...stored.entries, ['since', value] as const]) {
-      const result = await cluster
-        .replica(victim)
-        .execute(
-          { kind: 'operation', operation: { kind: 'get', key }, session: undefined },
-          new AbortController().signal,
-        );
+      const result = await execute(cluster.replica(victim), {
+        kind: 'operation',
+        operation: { kind: 'get', key },
+        session: undefined,
+      });
       const found = result.kind === 'get' ? result.value : result.kind;
       if (found !== expected) throw new Contradiction(`${key} reads "${found}" instead of "${expected}"`);
     }

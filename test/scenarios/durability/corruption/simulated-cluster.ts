@@ -9,6 +9,7 @@ import { replicaId, type ReplicaId } from '../../../../src/replicated-log/ids.js
 import type { SimulatedDisk } from '../../../../src/sim/disk/disk.js';
 import { SimulatedCluster } from '../../../support/simulated-cluster.js';
 import { simulatedDiskOf, type Image } from './image-disk.js';
+import { execute } from '../../../support/execute.js';
 
 /** The replica with the damaged directory, and its two peers. */
 export const victim = replicaId(1);
@@ -81,9 +82,7 @@ export async function put(
   value: string,
 ): Promise<void> {
   const operation = { kind: 'put', key, value } as const;
-  await cluster
-    .replica(id)
-    .execute({ kind: 'operation', operation, session: undefined }, new AbortController().signal);
+  await execute(cluster.replica(id), { kind: 'operation', operation, session: undefined });
 }
 
 export const appliedAt = (cluster: SimulatedCluster, id: ReplicaId): number =>

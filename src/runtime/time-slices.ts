@@ -1,4 +1,4 @@
-import type { Clock } from '../../runtime/clock.js';
+import type { Clock } from './clock.js';
 
 /** Longest time that a long list blocks the event loop. */
 const sliceMs = 5;

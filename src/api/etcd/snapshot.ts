@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { SnapshotResponse } from '../../../gen/etcdserverpb/rpc.js';
-import { apiVersion } from '../../api/etcd/maintenance.js';
+import { apiVersion } from './maintenance.js';
 import type { TransferChunk } from '../../replica/snapshots/transfer.js';
 import { SnapshotEncoder } from '../../storage/snapshots/encoder.js';
 import { hashPadding } from '../../storage/snapshots/format.js';

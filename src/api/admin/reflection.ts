@@ -8,42 +8,43 @@ import {
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { status } from '@grpc/grpc-js';
-import { readFile } from 'node:fs/promises';
 import {
   ServerReflectionService as definition,
   type ServerReflectionRequest,
   type ServerReflectionResponse,
 } from '../../../gen/grpc/reflection/v1/reflection.js';
 import { ServerReflectionService as alphaDefinition } from '../../../gen/grpc/reflection/v1alpha/reflection.js';
-import { serveStream } from '../../rpc/handlers.js';
-import type { Server } from '../../rpc/server.js';
+import { duplex, type Method } from '../method.js';
 
 type Answer = NonNullable<ServerReflectionResponse['messageResponse']>;
 
-/** Reads the compiled descriptors of proto/, which the build writes next to the compiled code. */
-export const loadDescriptors = (): Promise<Uint8Array> =>
-  readFile(new URL('../../../descriptors.binpb', import.meta.url));
-
 /**
- * Serves `grpc.reflection.v1.ServerReflection` and `v1alpha`, which some tools still try first.
- * @param services full names of the services to list
+ * The methods of `grpc.reflection.v1.ServerReflection` and `v1alpha`, which some tools still try first.
+ * @param services returns the full names of the services to list
  * @param descriptors a FileDescriptorSet with all imports. Decoded for the first request, because few replicas get one
  */
-export function serveReflection(server: Server, services: readonly string[], descriptors: Uint8Array): void {
+export function reflectionMethods(services: () => readonly string[], descriptors: Uint8Array): Method[] {
   let described: DescribedFiles | undefined;
-  const listed = services.map((name) => ({ name }));
   // Both versions have the same messages.
-  for (const { serverReflectionInfo } of [definition, alphaDefinition]) {
-    serveStream<ServerReflectionRequest, ServerReflectionResponse>(server, serverReflectionInfo, (send) => ({
-      onMessage: (request) =>
-        send({
-          validHost: request.host,
-          originalRequest: request,
-          messageResponse: answerTo(request, (described ??= new DescribedFiles(descriptors)), listed),
-        }),
-      onHalfClose: () => Promise.resolve(),
-    }));
-  }
+  return [definition, alphaDefinition].map(({ serverReflectionInfo }) =>
+    duplex<ServerReflectionRequest, ServerReflectionResponse>(
+      serverReflectionInfo,
+      { permission: 'user' },
+      (send) => ({
+        onMessage: (request) =>
+          send({
+            validHost: request.host,
+            originalRequest: request,
+            messageResponse: answerTo(
+              request,
+              (described ??= new DescribedFiles(descriptors)),
+              services().map((name) => ({ name })),
+            ),
+          }),
+        onHalfClose: () => Promise.resolve(),
+      }),
+    ),
+  );
 }
 
 /** Returns errors as responses, so that the stream stays open. */

@@ -1,0 +1,125 @@
+import { CallError } from '../../rpc/call-error.js';
+import { keyOf, type EncodedWrite } from '../../state/codec/encoded-write.js';
+import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
+import type { StoreOperation } from '../../state/mvcc/operation.js';
+import type { Transaction } from '../../state/mvcc/transaction.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
+import { toBinaryString } from '../../runtime/bytes.js';
+import type { KeySet } from './key-set.js';
+import type { User } from './policy.js';
+
+/** The keys that a request reads and writes. */
+interface Use {
+  readonly reads: Iterable<KeyRange>;
+  readonly writes: Iterable<KeyRange>;
+}
+
+/** Returns the keys of a lease, which end with it. */
+export type KeysOfLease = (id: LeaseId) => Iterable<string>;
+
+/** All branches count, whichever is taken. */
+function useOfTransaction({ compares, success, failure }: Transaction, keysOf: KeysOfLease): Use {
+  const uses = [...success, ...failure].map((operation): Use => {
+    switch (operation.kind) {
+      case 'put': {
+        const { key, lease } = operation;
+        // A lease shares its end with all of its keys.
+        const leased = lease === undefined ? [] : Array.from(keysOf(lease), oneKey);
+        return { reads: [], writes: [oneKey(key), ...leased] };
+      }
+      case 'delete':
+        return { reads: [], writes: [operation.range] };
+      case 'read':
+        return { reads: [operation.range], writes: [] };
+      case 'transaction':
+        return useOfTransaction(operation.transaction, keysOf);
+    }
+  });
+  return {
+    reads: [...compares.map(({ range }) => range), ...uses.flatMap(({ reads }) => [...reads])],
+    writes: uses.flatMap(({ writes }) => [...writes]),
+  };
+}
+
+function isCovered(set: KeySet, ranges: Iterable<KeyRange>): boolean {
+  for (const range of ranges) if (!set.covers(range)) return false;
+  return true;
+}
+
+const covers = (user: User, { reads, writes }: Use): boolean =>
+  isCovered(user.read, reads) && isCovered(user.write, writes);
+
+/** Who uses a lease can delete all of its keys, or keep them. */
+const permitsLease = (user: User, id: LeaseId, keysOf: KeysOfLease): boolean =>
+  !user.write.isEmpty && isCovered(user.write, Array.from(keysOf(id), oneKey));
+
+export const permissionDenied = ({ name }: Pick<User, 'name'>, action: string): CallError =>
+  new CallError({
+    code: 'PERMISSION_DENIED',
+    reason: 'ACCESS_DENIED',
+    message: `user ${JSON.stringify(name)} may not ${action}`,
+  });
+
+/** The checks for the requests of one client. Each throws a `CallError`, which contains no key, unless the request is permitted. */
+export class Rights {
+  /** @param user returns the client's user with its current rights, or throws if the client is not authenticated */
+  constructor(private readonly user: () => User) {}
+
+  checkMethod(path: string, permission: 'user' | 'admin'): void {
+    const user = this.user();
+    if (permission === 'admin' && !user.isAdmin) throw permissionDenied(user, `call ${path}`);
+  }
+
+  checkGet(key: string): void {
+    const user = this.user();
+    // Clerks ask for the empty key, which does not exist, to learn the cluster of a replica.
+    if (key !== '' && !user.read.covers(oneKey(toBinaryString(Buffer.from(key)))))
+      throw permissionDenied(user, 'get this key');
+  }
+
+  checkWrite(write: EncodedWrite): void {
+    const user = this.user();
+    const range = oneKey(toBinaryString(keyOf(write)));
+    // PutHash returns the previous value, so it reads too.
+    if (!covers(user, { reads: write.kind === 'put-hash' ? [range] : [], writes: [range] }))
+      throw permissionDenied(user, `${write.kind} this key`);
+  }
+
+  /** For requests that belong to no key. */
+  checkAnyWrite(): void {
+    const user = this.user();
+    if (user.write.isEmpty) throw permissionDenied(user, 'write');
+  }
+
+  checkRead(ranges: Iterable<KeyRange>): void {
+    const user = this.user();
+    // Some requests read no key, but the leases or the revision of the store.
+    if ((user.read.isEmpty && user.write.isEmpty) || !isCovered(user.read, ranges))
+      throw permissionDenied(user, 'read these keys');
+  }
+
+  /** @param reveals the keys whose previous values the response will contain */
+  checkOperation(operation: StoreOperation, reveals: readonly KeyRange[], keysOf: KeysOfLease): void {
+    const user = this.user();
+    if (!isCovered(user.read, reveals) || !permitsOperation(user, operation, keysOf))
+      throw permissionDenied(user, operation.kind === 'transaction' ? 'use these keys' : 'write');
+  }
+
+  checkLease(id: LeaseId, keysOf: KeysOfLease): void {
+    const user = this.user();
+    if (!permitsLease(user, id, keysOf)) throw permissionDenied(user, 'use this lease');
+  }
+}
+
+function permitsOperation(user: User, operation: StoreOperation, keysOf: KeysOfLease): boolean {
+  switch (operation.kind) {
+    case 'transaction':
+      return covers(user, useOfTransaction(operation.transaction, keysOf));
+    case 'revoke-lease':
+      return permitsLease(user, operation.id, keysOf);
+    // They belong to no key.
+    case 'grant-lease':
+    case 'compact':
+      return !user.write.isEmpty;
+  }
+}

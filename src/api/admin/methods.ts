@@ -1,0 +1,50 @@
+import {
+  InspectServiceService as inspection,
+  type GetStatusRequest,
+  type GetStatusResponse,
+} from '../../../gen/synod/inspect/v1/inspect.js';
+import { MembersServiceService as members } from '../../../gen/synod/members/v1/members.js';
+import { SnapshotServiceService as snapshots } from '../../../gen/synod/snapshot/v1/snapshot.js';
+import { logCallError } from '../../replica/call-errors.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
+import { chunkToWire } from '../../replicated-log/wire.js';
+import { CallError } from '../../rpc/call-error.js';
+import { parseField } from '../../rpc/decoding.js';
+import { responseStream, unary, type Method, type Traits } from '../method.js';
+
+const forAdmins: Traits = { permission: 'admin', toError: logCallError };
+
+const checkedIds = (ids: readonly number[]): ReplicaId[] =>
+  parseField(() => [...new Set(ids)].map(replicaId));
+
+/** The methods of `SnapshotService` and `MembersService`. */
+export function adminMethods(replica: Pick<ServiceBackend, 'save' | 'memberOperations'>): Method[] {
+  const operations = (): NonNullable<ServiceBackend['memberOperations']> => {
+    if (replica.memberOperations !== undefined) return replica.memberOperations;
+    throw new CallError({
+      code: 'UNIMPLEMENTED',
+      reason: 'NOT_AVAILABLE',
+      message:
+        'the view service takes servers in and out by itself: start a server with `synod serve --view-service`',
+    });
+  };
+  return [
+    responseStream(snapshots.save, forAdmins, async function* (_request, { signal }) {
+      for await (const { through, chunk } of replica.save(signal))
+        yield { through, chunk: chunkToWire(chunk) };
+    }),
+    unary(members.change, forAdmins, async ({ add, remove }, { signal }) => {
+      const epoch = await operations().change({ add: checkedIds(add), remove: checkedIds(remove) }, signal);
+      return { epoch: epoch.number, firstSlot: epoch.firstSlot, voters: [...epoch.voters] };
+    }),
+    unary(members.setPolicy, forAdmins, async ({ replaceAfterMs }, { signal }) => {
+      await operations().setPolicy(replaceAfterMs, signal);
+      return {};
+    }),
+  ];
+}
+
+/** The method of `InspectService`. Any user may call it, because the status contains no keys and no values. */
+export const statusMethod = (status: (request: GetStatusRequest) => GetStatusResponse): Method =>
+  unary(inspection.getStatus, { permission: 'user' }, status);

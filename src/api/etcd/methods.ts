@@ -1,0 +1,178 @@
+import {
+  KVService as keyValues,
+  LeaseService as leaseService,
+  WatchService as watchService,
+} from '../../../gen/etcdserverpb/rpc.js';
+import { ElectionService as electionService } from '../../../gen/v3electionpb/v3election.js';
+import { LockService as lockService } from '../../../gen/v3lockpb/v3lock.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { Random } from '../../runtime/random.js';
+import type { AccessControl } from '../access/access-control.js';
+import { Caller } from '../caller.js';
+import { duplex, responseStream, unary, type Method, type MethodContext, type Traits } from '../method.js';
+import type { UrlSchemes } from './cluster.js';
+import { ElectionApi } from './election.js';
+import { toEtcdError, toLockError } from './errors.js';
+import { KeyValueApi } from './kv.js';
+import { LeaderRequirement } from './leader-requirement.js';
+import { KeepAliveStream, LeaseApi } from './lease.js';
+import { LockQueue } from './lock-queue.js';
+import { LockApi } from './lock.js';
+import { operatorMethods } from './operator-methods.js';
+import type { EncodedReply } from './range-encoding.js';
+import { readKeyRequest, readPutRequest } from './short-requests.js';
+import { readTransactionRequest } from './transaction-request.js';
+import type { WatchFeed } from './watch-feed.js';
+import { encodeWatchReply } from './watch-wire.js';
+import { WatchApi, type WatchSettings } from './watch.js';
+
+export interface EtcdSettings {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly schemes: UrlSchemes;
+  /** Default: the settings of etcd. */
+  readonly watches?: WatchSettings;
+  /** The number of election timeouts without a leader after which watches end. Default: as in etcd. */
+  readonly toleratedTimeouts?: number;
+}
+
+/** What the methods of all services share. */
+interface Setting {
+  readonly replica: ServiceBackend;
+  readonly traits: Traits;
+  readonly callerOf: (context: MethodContext, writes: Parameters<typeof Caller.of>[3]) => Caller;
+}
+
+/** The largest message that etcd accepts by default. */
+const receiveLimitBytes = 2 * 1024 * 1024;
+
+const requiresLeader = ({ metadata }: MethodContext): boolean => metadata.get('hasleader') === 'true';
+
+/** The methods of the etcd API, and its watches for their number. */
+export function etcdMethods(
+  replica: ServiceBackend,
+  access: AccessControl | undefined,
+  { clock, random, schemes, ...settings }: EtcdSettings,
+): { readonly methods: Method[]; readonly watches: Pick<WatchApi, 'count'> } {
+  const leader = new LeaderRequirement(replica, clock, settings.toleratedTimeouts);
+  const check = (context: MethodContext): void => {
+    if (requiresLeader(context)) leader.check();
+  };
+  const traits = { receiveLimitBytes, toError: toEtcdError };
+  const setting: Setting = {
+    replica,
+    traits: { ...traits, permission: 'keys', check },
+    callerOf: (context, writes) => Caller.of(replica, access, context, writes),
+  };
+  const watches = new WatchApi(replica, clock, settings.watches);
+  const leases = new LeaseApi(replica, random);
+  const methods = [
+    ...keyMethods(setting, clock),
+    watchMethod(setting, watches, leader),
+    ...leaseMethods(setting, leases),
+    ...lockMethods(setting, leases, watches.feed, clock),
+    ...operatorMethods(replica, access, schemes, traits),
+  ];
+  return { methods, watches };
+}
+
+/** A response up to this length is sent in one piece, which is faster. */
+const shortResponseBytes = 16 * 1024;
+
+const joinedIfShort = (response: EncodedReply | Uint8Array): EncodedReply | Uint8Array =>
+  response instanceof Uint8Array || response.length > shortResponseBytes
+    ? response
+    : Buffer.concat([...response.parts], response.length);
+
+/** For handlers that return encoded responses. */
+const encoded = { responseSerialize: (response: Uint8Array): Uint8Array => response };
+
+function keyMethods({ replica, traits, callerOf }: Setting, clock: Clock): Method[] {
+  const kv = new KeyValueApi(replica, clock);
+  return [
+    unary(
+      { ...keyValues.range, readKnown: readKeyRequest, responseSerialize: joinedIfShort },
+      traits,
+      (request, context): Promise<EncodedReply | Uint8Array> => {
+        const caller = callerOf(context, 'one');
+        return 'onlyKey' in request ? kv.get(request.onlyKey, caller) : kv.range(request, caller);
+      },
+    ),
+    responseStream({ ...keyValues.rangeStream, ...encoded }, traits, (request, context) =>
+      kv.rangeStream(request, callerOf(context, 'many')),
+    ),
+    unary({ ...keyValues.put, ...encoded, readKnown: readPutRequest }, traits, (request, context) =>
+      kv.put(request, callerOf(context, 'one')),
+    ),
+    unary({ ...keyValues.deleteRange, ...encoded }, traits, (request, context) =>
+      kv.deleteRange(request, callerOf(context, 'one')),
+    ),
+    unary({ ...keyValues.txn, ...encoded, readKnown: readTransactionRequest }, traits, (request, context) => {
+      const caller = callerOf(context, 'one');
+      return 'compares' in request ? kv.transact(request, caller) : kv.txn(request, caller);
+    }),
+    unary(keyValues.compact, traits, (request, context) => kv.compact(request, callerOf(context, 'one'))),
+  ];
+}
+
+const watchMethod = ({ traits, callerOf }: Setting, watches: WatchApi, leader: LeaderRequirement): Method =>
+  duplex({ ...watchService.watch, responseSerialize: encodeWatchReply }, traits, (send, context) => {
+    if (requiresLeader(context)) leader.follow(context.signal, context.end);
+    const stream = watches.open(send, callerOf(context, 'many'));
+    context.signal.addEventListener('abort', () => stream.close());
+    return {
+      onMessage: (request) => stream.receive(request),
+      // A client that has sent all of its requests still receives events.
+      onHalfClose: () => new Promise(() => undefined),
+    };
+  });
+
+const leaseMethods = ({ traits, callerOf }: Setting, leases: LeaseApi): Method[] => [
+  unary(leaseService.leaseGrant, traits, (request, context) =>
+    leases.grant(request, callerOf(context, 'one')),
+  ),
+  unary(leaseService.leaseRevoke, traits, (request, context) =>
+    leases.revoke(request, callerOf(context, 'one')),
+  ),
+  unary(leaseService.leaseTimeToLive, traits, (request, context) =>
+    leases.timeToLive(request, callerOf(context, 'one')),
+  ),
+  unary(leaseService.leaseLeases, traits, (_request, context) => leases.leases(callerOf(context, 'one'))),
+  duplex(leaseService.leaseKeepAlive, traits, (send, context) => {
+    const stream = new KeepAliveStream(leases, callerOf(context, 'many'), send);
+    return {
+      onMessage: (request) => {
+        stream.receive(request).catch((error: unknown) => context.end(toEtcdError(error)));
+      },
+      onHalfClose: () => stream.answered,
+    };
+  }),
+];
+
+function lockMethods(setting: Setting, leases: LeaseApi, feed: WatchFeed, clock: Clock): Method[] {
+  const { replica, callerOf } = setting;
+  const traits = { ...setting.traits, toError: toLockError };
+  const queue = new LockQueue(replica, feed, clock);
+  const locks = new LockApi(replica, queue, leases);
+  const elections = new ElectionApi(replica, queue, feed, leases);
+  // A write that was abandoned could create the key of a claim after its removal.
+  const caller = (context: MethodContext): Caller => callerOf(context, 'uncancelled');
+  return [
+    unary(lockService.lock, traits, (request, context) =>
+      locks.lock(request, caller(context), context.signal),
+    ),
+    unary(lockService.unlock, traits, (request, context) => locks.unlock(request, caller(context))),
+    unary(electionService.campaign, traits, (request, context) =>
+      elections.campaign(request, caller(context), context.signal),
+    ),
+    unary(electionService.proclaim, traits, (request, context) =>
+      elections.proclaim(request, caller(context)),
+    ),
+    unary(electionService.resign, traits, (request, context) => elections.resign(request, caller(context))),
+    unary(electionService.leader, traits, (request, context) => elections.leader(request, caller(context))),
+    responseStream(electionService.observe, traits, (request, context) =>
+      elections.observe(request, callerOf(context, 'many'), context.signal),
+    ),
+  ];
+}

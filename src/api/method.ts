@@ -1,0 +1,141 @@
+import type { MessageInParts, RequestMetadata } from '../grpc-server/call.js';
+import type { Frontend } from '../replica/service-backend.js';
+import { checkedDecoder } from '../rpc/decoding.js';
+import type { SendReply, StreamHandler } from '../rpc/handlers.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
+
+/** What a method knows of its call, whichever transport has received it. */
+export interface MethodContext {
+  readonly metadata: RequestMetadata;
+  /** Identifies the client, for its certificate and so that clients take turns under load. */
+  readonly connection: object;
+  /** Aborts when the client cancels or disconnects, or the deadline expires. */
+  readonly signal: CancelSignal;
+  /** Wraps the requests that the call makes to the replica, for tracing. */
+  readonly intercept?: ((frontend: Frontend) => Frontend) | undefined;
+}
+
+export interface StreamContext extends MethodContext {
+  /** Ends the stream after the responses that were already sent. */
+  readonly end: (error?: unknown) => void;
+}
+
+/** Encodes a response. The transport calls it when the client can receive the bytes, so a slow client holds no copy of its values. */
+export type Encode<Bytes = Uint8Array> = () => Bytes;
+
+/**
+ * What a client needs if access control is enabled:
+ * - `none`: not even credentials
+ * - `user`: the credentials of any user
+ * - `admin`: the role `root`
+ * - `keys`: rights to the keys of each request, which `Caller` checks
+ */
+export type Permission = 'none' | 'user' | 'admin' | 'keys';
+
+/** What several methods have in common. */
+export interface Traits {
+  readonly permission: Permission;
+  /** Default: the limit of the server. */
+  readonly receiveLimitBytes?: number;
+  /** Whether each unary response names the leader, if that is another replica. */
+  readonly namesLeader?: boolean;
+  /** Runs before the handler of a unary method or a response stream. What it throws is not translated. */
+  readonly check?: (context: MethodContext) => void;
+  /** Translates what the handler of a unary method or a response stream throws. */
+  readonly toError?: (error: unknown) => unknown;
+}
+
+/** One method of the API, from the bytes of its requests to those of its responses. Its errors are `CallError`. */
+export type Method = Traits & { readonly path: string } & (
+    | {
+        readonly kind: 'unary';
+        readonly handle: (
+          request: Buffer,
+          context: MethodContext,
+        ) => Promise<Encode<Uint8Array | MessageInParts>>;
+      }
+    | {
+        readonly kind: 'response-stream';
+        readonly handle: (request: Buffer, context: MethodContext) => AsyncIterable<Uint8Array>;
+      }
+    | {
+        readonly kind: 'duplex';
+        readonly open: (send: SendReply<Encode>, context: StreamContext) => StreamHandler<Buffer>;
+      }
+  );
+
+/** A generated method definition, whose codecs can be replaced by faster ones. */
+interface Definition<Request, Known, Response, Bytes = Uint8Array> {
+  readonly path: string;
+  readonly requestDeserialize: (bytes: Buffer) => Request;
+  /** Decodes the usual requests. Returns undefined for all others, which the generated decoder then accepts or rejects. */
+  readonly readKnown?: (bytes: Buffer) => Known | undefined;
+  readonly responseSerialize: (response: Response) => Bytes;
+}
+
+function decoderOf<Request, Known>(
+  definition: Pick<Definition<Request, Known, never>, 'requestDeserialize' | 'readKnown'>,
+): (bytes: Buffer) => Request | Known {
+  const { readKnown } = definition;
+  const decode = checkedDecoder(definition);
+  return readKnown === undefined ? decode : (bytes) => readKnown(bytes) ?? decode(bytes);
+}
+
+export function unary<Request, Response, Known = never>(
+  definition: Definition<Request, Known, Response, Uint8Array | MessageInParts>,
+  traits: Traits,
+  handler: (request: Request | Known, context: MethodContext) => Response | Promise<Response>,
+): Method {
+  const { path, responseSerialize } = definition;
+  const { check, toError } = traits;
+  const decode = decoderOf(definition);
+  const handle = async (bytes: Buffer, context: MethodContext) => {
+    const request = decode(bytes);
+    check?.(context);
+    try {
+      const response = await handler(request, context);
+      return () => responseSerialize(response);
+    } catch (error) {
+      throw toError?.(error) ?? error;
+    }
+  };
+  return { ...traits, path, kind: 'unary', handle };
+}
+
+/** The transport asks for the next response when the client has received the previous one. */
+export function responseStream<Request, Response>(
+  definition: Definition<Request, never, Response>,
+  traits: Traits,
+  handler: (request: Request, context: MethodContext) => AsyncIterable<Response>,
+): Method {
+  const { path, responseSerialize } = definition;
+  const { check, toError } = traits;
+  const decode = checkedDecoder(definition);
+  async function* handle(bytes: Buffer, context: MethodContext): AsyncGenerator<Uint8Array> {
+    const request = decode(bytes);
+    check?.(context);
+    try {
+      for await (const response of handler(request, context)) yield responseSerialize(response);
+    } catch (error) {
+      throw toError?.(error) ?? error;
+    }
+  }
+  return { ...traits, path, kind: 'response-stream', handle };
+}
+
+/** `open` is called once for each stream. An error that it throws ends the stream. */
+export function duplex<Request, Response, Known = never>(
+  definition: Definition<Request, Known, Response>,
+  traits: Traits,
+  open: (send: SendReply<Response>, context: StreamContext) => StreamHandler<Request | Known>,
+): Method {
+  const { path, responseSerialize } = definition;
+  const decode = decoderOf(definition);
+  return {
+    ...{ ...traits, path, kind: 'duplex' },
+    open: (send, context) => {
+      const handler = open((response, onSent) => send(() => responseSerialize(response), onSent), context);
+      return { ...handler, onMessage: (bytes) => handler.onMessage(decode(bytes)) };
+    },
+  };
+}

@@ -1,0 +1,85 @@
+import { CallError } from '../rpc/call-error.js';
+import type { StreamHandler } from '../rpc/handlers.js';
+import type { AccessControl } from './access/access-control.js';
+import type { Method, MethodContext, StreamContext } from './method.js';
+
+/** What a client uses of a generated method definition. */
+export interface Stub<Request, Response> {
+  readonly path: string;
+  readonly requestSerialize: (request: Request) => Buffer;
+  readonly responseDeserialize: (bytes: Buffer) => Response;
+}
+
+/**
+ * Methods by their paths, each behind the check of its permission. The gRPC server mounts a table; the simulator and the page call one
+ * with the bytes that a gRPC client would send.
+ */
+export class MethodTable {
+  readonly #methods = new Map<string, Method>();
+
+  /** @param access undefined if every client may call every method */
+  constructor(methods: readonly Method[], access: AccessControl | undefined) {
+    for (const method of methods) {
+      if (this.#methods.has(method.path)) throw new Error(`${method.path} is defined twice`);
+      this.#methods.set(method.path, access === undefined ? method : guarded(method, access));
+    }
+  }
+
+  get methods(): Iterable<Method> {
+    return this.#methods.values();
+  }
+
+  has(path: string): boolean {
+    return this.#methods.has(path);
+  }
+
+  /** Calls a unary method. @throws CallError */
+  async call<Request, Response>(
+    { path, requestSerialize, responseDeserialize }: Stub<Request, Response>,
+    request: Request,
+    context: MethodContext,
+  ): Promise<Response> {
+    const method = this.#methods.get(path);
+    if (method?.kind !== 'unary') throw unknownMethod(path);
+    const response = (await method.handle(requestSerialize(request), context))();
+    return responseDeserialize(
+      Buffer.concat(response instanceof Uint8Array ? [response] : [...response.parts]),
+    );
+  }
+
+  /** Opens a stream of a bidirectional method. @throws CallError */
+  open<Request, Response>(
+    { path, requestSerialize, responseDeserialize }: Stub<Request, Response>,
+    send: (response: Response, onSent?: () => void) => void,
+    context: StreamContext,
+  ): StreamHandler<Request> {
+    const method = this.#methods.get(path);
+    if (method?.kind !== 'duplex') throw unknownMethod(path);
+    const handler = method.open(
+      (encode, onSent) => send(responseDeserialize(Buffer.from(encode())), onSent),
+      context,
+    );
+    return { ...handler, onMessage: (request) => handler.onMessage(requestSerialize(request)) };
+  }
+}
+
+const unknownMethod = (path: string): CallError =>
+  new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message: `unknown method ${path}` });
+
+/** Rejects a client without the permission before its request is decoded. */
+function guarded(method: Method, access: AccessControl): Method {
+  const { path, permission } = method;
+  if (permission === 'none' || permission === 'keys') return method;
+  const admitted = <Context extends MethodContext>(context: Context): Context => {
+    access.rightsOf(context).checkMethod(path, permission);
+    return context;
+  };
+  switch (method.kind) {
+    case 'unary':
+      return { ...method, handle: async (request, context) => method.handle(request, admitted(context)) };
+    case 'response-stream':
+      return { ...method, handle: (request, context) => method.handle(request, admitted(context)) };
+    case 'duplex':
+      return { ...method, open: (send, context) => method.open(send, admitted(context)) };
+  }
+}

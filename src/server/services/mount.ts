@@ -1,0 +1,62 @@
+import type { AccessControl } from '../../api/access/access-control.js';
+import type { Encode, Method, MethodContext } from '../../api/method.js';
+import { MethodTable } from '../../api/table.js';
+import {
+  mountReplyStream,
+  mountStream,
+  mountUnary,
+  type CallContext,
+  type HandlerHooks,
+} from '../../rpc/handlers.js';
+import type { Server } from '../../rpc/server.js';
+import type { MessageInParts } from '../../grpc-server/call.js';
+
+export interface MountOptions extends Omit<HandlerHooks, 'receiveLimitBytes'> {
+  /** Undefined if every client may call every method. */
+  readonly access: AccessControl | undefined;
+  /** Returns `MethodContext.intercept` for a call. */
+  readonly interceptFor?: ((call: CallContext['call']) => MethodContext['intercept']) | undefined;
+}
+
+const encoded = <Bytes>(encode: Encode<Bytes>): Bytes => encode();
+
+/** Serves methods over gRPC, and returns their table. */
+export function mount(server: Server, methods: readonly Method[], options: MountOptions): MethodTable {
+  const { access, interceptFor, leader, ...reports } = options;
+  const contextOf = ({ call, signal }: CallContext): MethodContext => ({
+    metadata: call.metadata,
+    connection: call.socket,
+    signal,
+    intercept: interceptFor?.(call),
+  });
+  const table = new MethodTable(methods, access);
+  for (const method of table.methods) {
+    const { path, receiveLimitBytes, namesLeader } = method;
+    const hooks = { ...reports, receiveLimitBytes, leader: namesLeader === true ? leader : undefined };
+    if (method.kind === 'unary')
+      mountUnary<Encode<Uint8Array | MessageInParts>>(
+        server,
+        path,
+        encoded,
+        (request, call) => method.handle(request, contextOf(call)),
+        hooks,
+      );
+    else if (method.kind === 'response-stream')
+      mountReplyStream(
+        server,
+        path,
+        (bytes: Uint8Array) => bytes,
+        (request, call) => method.handle(request, contextOf(call)),
+        hooks,
+      );
+    else
+      mountStream<Encode>(
+        server,
+        path,
+        encoded,
+        (send, call) => method.open(send, { ...contextOf(call), end: call.end }),
+        hooks,
+      );
+  }
+  return table;
+}

@@ -1,0 +1,58 @@
+import { AccessControl } from '../../api/access/access-control.js';
+import { KeySet } from '../../api/access/key-set.js';
+import { hashToken, Policy, type User } from '../../api/access/policy.js';
+import { storeMethods } from '../../api/store-methods.js';
+import { MethodTable } from '../../api/table.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { Random } from '../../runtime/random.js';
+import { withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
+
+/** The users of a simulated cluster. The token of each is its name. */
+export type SimulatedUser = 'application' | 'guest';
+
+/** The guest may read the keys with this prefix, and nothing else. */
+export const publicPrefix = 'public/';
+
+const user = (name: SimulatedUser, read: KeyRange[], write: KeyRange[], isAdmin: boolean): User => ({
+  ...{ name, isAdmin, tokenHashes: [hashToken(name)] },
+  ...{ read: new KeySet(read), write: new KeySet(write) },
+});
+
+const policy = new Policy([
+  user('application', [withPrefix('')], [withPrefix('')], true),
+  user('guest', [withPrefix(publicPrefix)], [], false),
+]);
+
+const access = new AccessControl({ policy, watch: () => undefined, close: () => undefined });
+
+/** Small enough for slow clients, and for reports of progress between two changes. */
+const watches = { progressIntervalMs: 1000, unsentLimitBytes: 600 };
+/** Streams remain at a replica without a leader for longer than in reality, so that some of them see it install a snapshot. */
+const toleratedTimeouts = 60;
+
+/** Share of watch responses that the transport does not accept at once, and the longest time until it does. */
+const slowResponses = { share: 0.2, limitMs: 50 } as const;
+
+/** The API of a simulated server: the methods that a real one mounts, with access control. */
+export class SimulatedApi {
+  readonly table: MethodTable;
+
+  constructor(
+    readonly replica: ServiceBackend,
+    hasEtcd: boolean,
+    private readonly clock: Clock,
+    private readonly random: Random,
+  ) {
+    const schemes = { clients: 'http', peers: 'http' } as const;
+    const etcd = hasEtcd ? { clock, random, schemes, watches, toleratedTimeouts } : undefined;
+    this.table = new MethodTable(storeMethods({ replica, access, etcd }).methods, access);
+  }
+
+  /** Calls `onSent` when the transport has accepted a response of a stream. */
+  accept(onSent: () => void): void {
+    const isSlow = this.random.between(0, 1) < slowResponses.share;
+    if (isSlow) this.clock.timer(this.random.between(0, slowResponses.limitMs), onSent);
+    else void Promise.resolve().then(onSent);
+  }
+}

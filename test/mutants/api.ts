@@ -1,0 +1,97 @@
+import type { Mutant } from './mutant.js';
+
+const engine = 'omnipaxos';
+
+/** Mutants of the table of methods: handlers, fast decoders and the access check. */
+export const apiMutants: readonly Mutant[] = [
+  {
+    name: 'put-acknowledged-before-it-is-applied',
+    rule: 'R7: the response to an etcd Put follows the apply of its short log entry',
+    engine,
+    edits: [
+      {
+        file: 'api/etcd/kv.js',
+        find: 'const result = await caller.write(write, undefined);',
+        replace: `caller.write(write, undefined).catch(() => undefined);
+        const result = { kind: 'put', revision: 1 };`,
+      },
+    ],
+  },
+  {
+    name: 'put-reports-an-earlier-revision',
+    rule: 'versioned store: the response to a Put has the revision of its change',
+    engine,
+    edits: [
+      {
+        file: 'api/etcd/kv.js',
+        find: 'return encodePut(header);',
+        replace: 'return encodePut(this.#headers.encodedAt(outcome.revision - 1));',
+      },
+    ],
+  },
+  {
+    name: 'delete-range-deletes-one-key',
+    rule: 'versioned store: DeleteRange deletes all keys of its range',
+    engine,
+    edits: [
+      {
+        file: 'api/etcd/kv.js',
+        find: "single({ kind: 'delete', range })",
+        replace: "single({ kind: 'delete', range: { key: range.key, end: undefined } })",
+      },
+    ],
+  },
+  {
+    name: 'fast-range-decoder-ignores-options',
+    rule: 'API: a fast decoder leaves a request with other fields to the generated one',
+    engine,
+    edits: [
+      { file: 'api/etcd/short-requests.js', find: 'reader.complete({ onlyKey })', replace: '{ onlyKey }' },
+    ],
+  },
+  {
+    name: 'fast-transaction-decoder-confuses-revisions',
+    rule: 'API: a fast decoder returns what the generated one would',
+    engine,
+    edits: [
+      {
+        file: 'api/etcd/transaction-request.js',
+        find: 'operand: reader.number(operandTags[target]) }',
+        replace:
+          "operand: reader.number(operandTags[target]), ...(target === 'mod' && { target: 'create' }) }",
+      },
+    ],
+  },
+  {
+    name: 'one-key-read-without-barrier',
+    rule: 'R7: the fast path of a Range for one key waits for a barrier',
+    engine,
+    edits: [
+      {
+        file: 'api/etcd/kv.js',
+        find: 'caller.read([{ key, end: undefined }], false)',
+        replace: 'caller.read([{ key, end: undefined }], true)',
+      },
+    ],
+  },
+  {
+    name: 'only-the-failure-branch-is-checked',
+    rule: 'access control: a transaction needs the rights for both of its branches',
+    engine,
+    edits: [{ file: 'api/access/rights.js', find: '[...success, ...failure].map(', replace: 'failure.map(' }],
+  },
+  {
+    name: 'reads-are-not-checked',
+    rule: 'access control: a read needs the right to all of its keys',
+    engine,
+    edits: [{ file: 'api/caller.js', find: 'this.rights?.checkRead(ranges);', replace: '' }],
+  },
+  {
+    name: 'any-user-is-an-administrator',
+    rule: 'access control: the table rejects a user without the permission of a method',
+    engine,
+    edits: [
+      { file: 'api/table.js', find: 'checkMethod(path, permission)', replace: "checkMethod(path, 'user')" },
+    ],
+  },
+];

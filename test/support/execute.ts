@@ -1,0 +1,48 @@
+import { PutRequest } from '../../gen/synod/kv/v1/kv.js';
+import { Caller, type CalledReplica } from '../../src/api/caller.js';
+import { execute as executeAs, keyValueMethods } from '../../src/api/kv/methods.js';
+import type { OperationObserver } from '../../src/api/kv/pipeline.js';
+import type { Frontend, Proposal } from '../../src/replica/service-backend.js';
+import { clusterKey, metadataOf } from '../../src/rpc/metadata.js';
+import type { Server } from '../../src/rpc/server.js';
+import type { CancelSignal } from '../../src/runtime/cancellation.js';
+import { mount } from '../../src/server/services/mount.js';
+import type { Request, Result, WriteOperation } from '../../src/state/operation.js';
+
+/** Executes a request of KVService at a replica, as a client with all rights. */
+export function execute(
+  replica: CalledReplica,
+  request: Request,
+  signal: CancelSignal = new AbortController().signal,
+  clusterId?: string,
+): Promise<Result> {
+  const context = { metadata: metadataOf({ [clusterKey]: clusterId }), connection: signal, signal };
+  return executeAs(Caller.of(replica, undefined, context, 'one'), request);
+}
+
+const unexpected = (): never => {
+  throw new Error('KVService does not use the versioned store');
+};
+
+function requestOf(proposal: Proposal): Request {
+  if (proposal.kind === 'renew-lease') return unexpected();
+  if (proposal.kind !== 'write') return proposal;
+  const { key, value } = PutRequest.decode(proposal.write.fields);
+  const kind = proposal.write.kind as WriteOperation['kind'];
+  return { kind: 'operation', operation: { kind, key, value }, session: proposal.session };
+}
+
+/** Serves KVService with a function in place of a replica. */
+export function serveFakeStore(
+  server: Server,
+  respond: (request: Request) => Promise<Result>,
+  observer?: OperationObserver,
+): void {
+  const frontend: Frontend = {
+    propose: (proposal) => respond(requestOf(proposal)),
+    get: (operation) => respond({ kind: 'operation', operation, session: undefined }),
+    read: unexpected,
+  };
+  const replica = { frontend, view: unexpected, leaderAddress: undefined, membersHash: 0 };
+  mount(server, keyValueMethods(replica, undefined, observer), { access: undefined });
+}
