@@ -104,7 +104,7 @@ describe('a configuration file', () => {
     ['a sequence for one value', 'data-dir: [a, b]', /data-dir: Expected a value/],
     ['a word for a switch', 'insecure: no', /insecure: Expected true or false/],
     ['settings that exclude each other', `${alone}join: a:1`, /--join.* cannot be used with .*--id/],
-    ['a setting of another engine', `${alone}ping-interval: 1s`, /cannot be used with the engine/],
+    ['a setting of another engine', `${alone}ping-interval: 1s`, /cannot be used with the omnipaxos engine/],
     ['an id that is no peer', 'id: 2\npeers: 1=127.0.0.1:7201', /own id 2/],
     ['an open port without TLS', `${alone}listen: 0.0.0.0:7101`, /not encrypted/],
     ['a missing access file', `${alone}access: missing.json`, /access file missing.json/],

@@ -143,6 +143,6 @@ describe('A replica that joins a cluster', () => {
     ]);
     expect((await runClient(['member', 'remove', '2', ...endpoints])).exitCode).to.equal(0);
     const { stdout } = await runClient(['member', 'list', ...endpoints]);
-    expect(stdout).to.match(/^1 +voter .* serves .*\nepoch 0; 1 voter: no failure is survived\n$/m);
+    expect(stdout).to.match(/^1 +voter .* serving .*\nepoch 0; 1 voter: tolerates no failure\n$/m);
   });
 });
