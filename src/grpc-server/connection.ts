@@ -189,7 +189,7 @@ export class Connection implements StreamHost {
 
   private checkUnsentBytes(): void {
     if (this.unsentBytes > this.maxUnsentBytes)
-      throw new ConnectionError(errorCode.enhanceYourCalm, 'the client does not take its replies');
+      throw new ConnectionError(errorCode.enhanceYourCalm, 'the client is not reading its responses');
   }
 
   private receiveFrame(
@@ -208,10 +208,10 @@ export class Connection implements StreamHost {
       this.areSettingsReceived = true;
     }
     if (this.headerBlocks.isOpen && type !== frameType.continuation)
-      throw protocolError('a header block is interrupted');
+      throw protocolError('interrupted header block');
     if (type === frameType.data) this.receiveData(flags, streamId, payload, start, end);
     else if (type === frameType.headers) {
-      if (streamId % 2 === 0) throw protocolError('HEADERS on a stream that no client opens');
+      if (streamId % 2 === 0) throw protocolError('HEADERS with an invalid client stream id');
       this.headerBlocks.receiveHeaders(flags, streamId, payload, start, end);
     } else {
       this.overhead.add();
@@ -254,8 +254,7 @@ export class Connection implements StreamHost {
   }
 
   private checkIsOpened(streamId: number): void {
-    if (streamId === 0 || streamId > this.lastStreamId)
-      throw protocolError('a frame for a stream that was not opened');
+    if (streamId === 0 || streamId > this.lastStreamId) throw protocolError('frame on an idle stream');
   }
 
   private receiveBlock(
@@ -313,7 +312,7 @@ export class Connection implements StreamHost {
     const isAck = (flags & frameFlag.ack) !== 0;
     const isForConnection =
       type === frameType.settings || type === frameType.ping || type === frameType.goaway;
-    if (isForConnection && streamId !== 0) throw protocolError('a frame of the connection on a stream');
+    if (isForConnection && streamId !== 0) throw protocolError('connection-level frame on a stream');
     if (type === frameType.settings) this.receiveSettings(isAck, payload);
     else if (type === frameType.ping) this.receivePing(isAck, payload);
     else if (type === frameType.priority) this.receivePriority(streamId, payload);
@@ -325,7 +324,7 @@ export class Connection implements StreamHost {
       if (stream === undefined) return;
       this.overhead.addReset();
       stream.closeByClient();
-    } else if (type === frameType.pushPromise) throw protocolError('a client pushes');
+    } else if (type === frameType.pushPromise) throw protocolError('PUSH_PROMISE from a client');
     // Other types are ignored. After GOAWAY, the client closes the connection when it has all replies.
   }
 
@@ -391,11 +390,11 @@ export class Connection implements StreamHost {
     const areHeadersComplete = this.areSettingsReceived && !this.headerBlocks.isOpen;
     const action = this.liveness.check(intervalMs, areHeadersComplete);
     if (action === 'ping') this.writer.frame(frameType.ping, 0, 0, keepAlivePing);
-    else if (action === 'dead') this.close(new Error('the client does not answer'));
+    else if (action === 'dead') this.close(new Error('the client is not responding'));
     else {
       this.failOnError(() => {
         if (action === 'slow-headers')
-          throw new ConnectionError(errorCode.enhanceYourCalm, 'the headers take too long');
+          throw new ConnectionError(errorCode.enhanceYourCalm, 'timed out waiting for headers');
         this.checkUnsentBytes();
       });
     }
@@ -457,6 +456,5 @@ function endRequest(stream: Stream): void {
 }
 
 function checkLength(payload: Buffer, length: number): void {
-  if (payload.length !== length)
-    throw new ConnectionError(errorCode.frameSizeError, 'a frame of an invalid length');
+  if (payload.length !== length) throw new ConnectionError(errorCode.frameSizeError, 'invalid frame length');
 }

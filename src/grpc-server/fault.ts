@@ -8,7 +8,10 @@ import type {
 } from './call.js';
 import { statusCode } from './status-code.js';
 
-const lost: CallStatus = { code: statusCode.unavailable, message: 'the call was lost by an injected fault' };
+const lost: CallStatus = {
+  code: statusCode.unavailable,
+  message: 'the request was dropped by an injected fault',
+};
 
 /** A handler that suffers the fault before or after the real one. */
 export const withFault = (handler: MethodHandler, fault: CallFault): MethodHandler =>

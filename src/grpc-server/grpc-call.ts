@@ -156,7 +156,7 @@ export class GrpcCall extends Stream implements ServerCall {
       return;
     }
     if (this.message !== undefined)
-      throw new CallError(statusCode.invalidArgument, 'the method takes one message');
+      throw new CallError(statusCode.invalidArgument, 'the method accepts only one request message');
     if (this.isRemoteEnded) {
       this.message = message;
       return;
@@ -177,7 +177,7 @@ export class GrpcCall extends Stream implements ServerCall {
     if (host.requestBytes > host.maxRequestBytes)
       throw new CallError(
         statusCode.resourceExhausted,
-        'the incomplete requests of the connection are too large',
+        'too much incomplete request data on this connection',
       );
   }
 
@@ -186,7 +186,7 @@ export class GrpcCall extends Stream implements ServerCall {
     const { handler } = this.head;
     try {
       if (this.reader?.isBetweenMessages === false)
-        throw new CallError(statusCode.invalidArgument, 'the request ends within a message');
+        throw new CallError(statusCode.invalidArgument, 'the request ended in the middle of a message');
       if (this.receiver !== undefined) this.receiver.onHalfClose();
       else if (handler.request === 'single') {
         const { message } = this;
@@ -212,7 +212,7 @@ export class GrpcCall extends Stream implements ServerCall {
   }
 
   override cancelByServer(): void {
-    this.cancel({ code: statusCode.unavailable, message: 'the server is closing' });
+    this.cancel({ code: statusCode.unavailable, message: 'the server is shutting down' });
   }
 
   /** Ends the call before its handler did. */
@@ -372,4 +372,4 @@ export class GrpcCall extends Stream implements ServerCall {
 }
 
 const expire = (call: GrpcCall): void =>
-  call.cancel({ code: statusCode.deadlineExceeded, message: 'the deadline passed' });
+  call.cancel({ code: statusCode.deadlineExceeded, message: 'deadline exceeded' });

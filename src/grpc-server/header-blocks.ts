@@ -38,7 +38,7 @@ export class HeaderBlocks {
     if ((flags & frameFlag.padded) !== 0) [from, to] = withoutPadding(payload, start, end);
     if ((flags & frameFlag.priority) !== 0) {
       if (to - from < priorityBytes)
-        throw new ConnectionError(errorCode.frameSizeError, 'HEADERS without their priority');
+        throw new ConnectionError(errorCode.frameSizeError, 'HEADERS too short for its priority fields');
       if ((readUint32(payload, from) & maxStreamId) === streamId)
         throw protocolError('a stream depends on itself');
       from += priorityBytes;

@@ -97,7 +97,7 @@ export class HeaderDecoder {
 
   private readByte(): number {
     const byte = this.offset < this.end ? this.block[this.offset] : undefined;
-    if (byte === undefined) throw invalid('it ends within a field');
+    if (byte === undefined) throw invalid('truncated field');
     this.offset += 1;
     return byte;
   }

@@ -105,6 +105,6 @@ export function decodeMessage(flag: number, message: Buffer, encoding: Encoding,
     return decompress(message, { maxOutputLength: limitBytes });
   } catch (error) {
     if (error instanceof RangeError) throw tooLarge('more after decompression', limitBytes);
-    throw new CallError(statusCode.invalidArgument, `the message is no valid ${encoding}`);
+    throw new CallError(statusCode.invalidArgument, `the message is not valid ${encoding}`);
   }
 }

@@ -99,7 +99,10 @@ export class SendQueue {
   extendWindow(bytes: number): void {
     this.window += bytes;
     if (this.window > maxWindowBytes)
-      throw new ConnectionError(errorCode.flowControlError, 'the window of the connection is too large');
+      throw new ConnectionError(
+        errorCode.flowControlError,
+        'the connection flow-control window is too large',
+      );
     this.run();
   }
 

@@ -14,7 +14,7 @@ export function encodeSettings(settings: readonly (readonly [id: number, value: 
 /** Checks the SETTINGS of a client. Returns its initial window if it sets one: all others concern what this server never sends. */
 export function readInitialWindow(payload: Buffer): number | undefined {
   if (payload.length % entryBytes !== 0)
-    throw new ConnectionError(errorCode.frameSizeError, 'SETTINGS of an invalid length');
+    throw new ConnectionError(errorCode.frameSizeError, 'SETTINGS with an invalid length');
   let initialWindow: number | undefined;
   for (let offset = 0; offset < payload.length; offset += entryBytes) {
     const value = readUint32(payload, offset + 2);
@@ -28,7 +28,7 @@ export function readInitialWindow(payload: Buffer): number | undefined {
       (id === setting.enablePush && value > 1) ||
       (id === setting.maxFrameSize && (value < 16_384 || value > 16_777_215));
     if (isInvalid)
-      throw new ConnectionError(errorCode.protocolError, `SETTINGS with an invalid value of ${id}`);
+      throw new ConnectionError(errorCode.protocolError, `SETTINGS with an invalid value for setting ${id}`);
   }
   return initialWindow;
 }

@@ -13,7 +13,7 @@ export class DirectoryInUse extends Error {
 
   constructor(readonly directory: string) {
     super(
-      `the data directory ${directory} is in use by another process. End that process first, or name another directory`,
+      `the data directory ${directory} is in use by another process. Stop that process first, or specify another directory`,
     );
     this.name = 'DirectoryInUse';
   }
@@ -74,8 +74,8 @@ const sharedFileSystems: ReadonlyMap<number, string> = new Map([
 const sharedDirectory = (directory: string, fileSystem: string): UnusableDirectory =>
   new UnusableDirectory(
     directory,
-    `is on a file system that other machines may use too (${fileSystem}), so it cannot be locked. Use a directory on a ` +
-      'local disk, in a container a volume on one. To move a replica, stop it and copy its whole directory',
+    `is on a file system that may be shared with other machines (${fileSystem}), so it cannot be locked. Use a directory on a ` +
+      'local disk (in a container, a volume on a local disk). To move a replica, stop it and copy its whole directory',
     undefined,
   );
 

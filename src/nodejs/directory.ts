@@ -20,16 +20,16 @@ export class UnusableDirectory extends Error {
 }
 
 function problemOf(error: unknown): string {
-  if (isDiskFull(error)) return 'has no space left. Make room on its disk or name another directory';
+  if (isDiskFull(error)) return 'has no space left. Free disk space or specify another directory';
   switch (codeOf(error)) {
     case 'EEXIST':
     case 'ENOTDIR':
-      return 'is a file, or lies beneath one. Name a directory';
+      return 'is not a directory, or one of its parents is not. Specify a directory';
     case 'EACCES':
     case 'EPERM':
-      return 'may not be read and written by this user. Change its owner or its mode, or name another directory';
+      return 'is not readable and writable by this user. Change its owner or permissions, or specify another directory';
     case 'EROFS':
-      return 'is on a file system that is mounted read-only. Name another directory';
+      return 'is on a read-only file system. Specify another directory';
     default:
       return `cannot be used: ${errorMessage(error)}`;
   }

@@ -62,7 +62,7 @@ export const sessionlessWriteError = (error: unknown): unknown =>
         code: 'DEADLINE_EXCEEDED',
         reason: 'OUTCOME_UNKNOWN',
         message:
-          'outcome unknown: the write was proposed but not seen decided. Without a session, a retry may execute it again',
+          'outcome unknown: the write was proposed but is not known to be decided. Without a session, a retry may execute it again',
       })
     : error;
 
@@ -75,14 +75,15 @@ export const notRemembered = (): CallError =>
   new CallError({
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
-    message: 'not executed: the cluster does not remember request ids, so a copy of the write would run',
+    message:
+      'not executed: the cluster does not record request ids, so a retry would execute the write again',
   });
 
 export const wrongCluster = (own: string, requested: string): CallError =>
   new CallError({
     code: 'FAILED_PRECONDITION',
     reason: 'WRONG_CLUSTER',
-    message: `this replica is of cluster ${own}, and the client uses cluster ${requested || '(none yet)'}`,
+    message: `this replica belongs to cluster ${own}, but the client uses cluster ${requested || '(none yet)'}`,
     clusterId: own,
   });
 

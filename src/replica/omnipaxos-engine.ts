@@ -70,7 +70,7 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     get unavailableReason() {
       return peer.core.log.isIntact
         ? ''
-        : 'its log is damaged: it does not vote until a leader has synchronized it';
+        : 'its log is damaged: it will not vote until a leader has synchronized it';
     },
     replay: () => log.replay(),
     start: () => peer.start(),

@@ -73,4 +73,4 @@ function open(options: EngineOptions<PaxosLink, RecoveredPaxos>): PaxosEngine {
 const abstentionReason = (range: SlotRange | undefined): string =>
   range === undefined
     ? ''
-    : `its log is damaged at slots ${range.first} to ${range.last}: it does not vote up to there until it has learned them`;
+    : `its log is damaged at slots ${range.first} to ${range.last}: it will not vote on these or earlier slots until it has recovered them`;

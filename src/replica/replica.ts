@@ -320,7 +320,7 @@ export class Replica<Opened extends Engine = Engine> {
    */
   readonly #suspend = (error: Error): void => {
     this.#isSuspended = true;
-    this.#settings.logger.error('replica-suspended', 'does not take part: votes may have been lost', {
+    this.#settings.logger.error('replica-suspended', 'not participating: votes may have been lost', {
       error: String(error),
     });
     void this.#snapshots.close();
@@ -354,7 +354,7 @@ export class Replica<Opened extends Engine = Engine> {
     const { directory } = this.#settings;
     if (this.#isSuspended) return this.#admission.unavailableReason;
     if (directory?.log.hasSpace === false)
-      return 'the disk is full: writes are refused until there is space again';
+      return 'the disk is full: writes are rejected until space is freed';
     if (this.#snapshots.isFetching)
       return 'needs log entries that its peers have compacted, and fetches a snapshot from them';
     return this.engine.unavailableReason || this.#admission.unavailableReason || this.#outage();
@@ -459,6 +459,6 @@ const registryOf = (options: ReplicaSettings, state: KeyValueStateMachine): Peer
     }),
     handshake: 'required',
     onRefusal: (message) =>
-      logger.warn('peer-message-refused', 'refused a message from a peer', { why: message }),
+      logger.warn('peer-message-refused', 'rejected a message from a peer', { why: message }),
   });
 };

@@ -145,13 +145,13 @@ export class RequestQueue {
 const cancelled = new CallError({
   code: 'UNAVAILABLE',
   reason: 'NOT_PROPOSED',
-  message: 'not executed: the request was cancelled while it waited',
+  message: 'not executed: the request was cancelled while queued',
 });
 
 /** Created once, because many calls get it when there is no time to spare. */
 const tooBusy = new CallError({
   code: 'RESOURCE_EXHAUSTED',
   reason: 'QUEUE_FULL',
-  message: 'not executed: too many requests wait at this replica; retry later',
+  message: 'not executed: too many requests are queued at this replica; retry later',
   retryAfterMs: waitLimitMs,
 });

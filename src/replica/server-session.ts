@@ -98,6 +98,6 @@ const tooManyWrites = (): CallError =>
   new CallError({
     code: 'RESOURCE_EXHAUSTED',
     reason: 'QUEUE_FULL',
-    message: 'too many writes without a session wait at this replica; retry, or open a session',
+    message: 'too many writes without a session are pending at this replica; retry, or open a session',
     retryAfterMs: 50,
   });

@@ -22,8 +22,7 @@ export type LogFailure =
 export const noSpace: LogFailure = {
   kind: 'refused',
   reason: 'no-space',
-  detail:
-    'the disk of this replica is full: it takes no writes until there is space again. Try another replica',
+  detail: 'the disk of this replica is full: writes are rejected until space is freed. Try another replica',
 };
 
 const describe = (failure: LogFailure): string => {
@@ -37,9 +36,9 @@ const describe = (failure: LogFailure): string => {
     case 'outcome-unknown':
       return failure.stage === 'leadership-lost'
         ? 'outcome unknown: this replica lost its leadership before the command was decided. A retry in the same session is safe'
-        : 'outcome unknown: the command was proposed but not seen decided';
+        : 'outcome unknown: the command was proposed but is not known to be decided';
     case 'closed':
-      return 'this replica is closing';
+      return 'this replica is shutting down';
   }
 };
 

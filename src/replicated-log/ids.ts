@@ -14,13 +14,13 @@ const isIncarnation = (value: string): value is Incarnation => value.length > 0 
 
 /** @throws RangeError if `value` is not a positive integer */
 export function replicaId(value: number): ReplicaId {
-  if (!isReplicaId(value)) throw new RangeError(`replica id ${value} is not a whole number from 1`);
+  if (!isReplicaId(value)) throw new RangeError(`replica id ${value} is not a positive integer`);
   return value;
 }
 
 /** @throws RangeError if `value` is empty or longer than 64 characters */
 export function incarnation(value: string): Incarnation {
-  if (!isIncarnation(value)) throw new RangeError(`incarnation "${value}" is not of 1 to 64 characters`);
+  if (!isIncarnation(value)) throw new RangeError(`incarnation "${value}" must have 1 to 64 characters`);
   return value;
 }
 

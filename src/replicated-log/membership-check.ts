@@ -17,16 +17,18 @@ export function memberCommandProblem(command: MemberCommand): string | undefined
       const { length } = command.address;
       return length > 0 && length <= addressLimit
         ? undefined
-        : `the address of a replica has ${length} characters; it has 1 to ${addressLimit}`;
+        : `a replica address has ${length} characters; it must have 1 to ${addressLimit}`;
     }
     case 'change-members': {
       const count = command.add.length + command.remove.length;
-      return count <= idLimit ? undefined : `a change names ${count} replicas; the limit is ${idLimit}`;
+      return count <= idLimit
+        ? undefined
+        : `a membership change lists ${count} replicas; the limit is ${idLimit}`;
     }
     case 'set-member-policy':
       return command.replaceAfterMs === 0 || command.replaceAfterMs >= shortestSilenceMs
         ? undefined
-        : `a voter can be replaced after a silence of ${shortestSilenceMs} ms at the earliest`;
+        : `a voter must be unreachable for at least ${shortestSilenceMs} ms before it can be replaced`;
     case 'settle-members':
       return undefined;
   }
@@ -43,7 +45,7 @@ export function membershipProblem({ epochs, replicas, nextId }: Membership): str
   if (epochs.length === 0 || epochs.length > 2) return `it has ${epochs.length} epochs`;
   const [first = 0, second = first + 1] = epochs.map(({ number }) => number);
   if (second !== first + 1 || !isAscending(epochs.map(({ firstSlot }) => firstSlot)))
-    return 'its epochs do not follow each other';
+    return 'its epochs are not consecutive';
   return epochs.every(({ voters }) => isAscending(voters) && voters.every((voter) => ids.includes(voter)))
     ? undefined
     : 'its voters are not ascending and among its replicas';

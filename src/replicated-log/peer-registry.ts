@@ -393,7 +393,7 @@ export class PeerRegistry {
   markRefusing(peer: ReplicaId, message: string): void {
     const record = this.#records.get(peer);
     if (record !== undefined) record.refusesCalls = true;
-    this.#reportRefusal(peer, `refused by replica ${peer}: ${message}`);
+    this.#reportRefusal(peer, `rejected by replica ${peer}: ${message}`);
   }
 
   /** Records that a peer answered a call of this replica. */
@@ -453,7 +453,7 @@ export class PeerRegistry {
     if (header.clusterId !== this.clusterId) {
       throw this.refuse(
         'wrong-cluster',
-        `replica ${from} is of cluster ${header.clusterId}; replica ${this.me} is of cluster ${this.clusterId}`,
+        `replica ${from} belongs to cluster ${header.clusterId}; replica ${this.me} belongs to cluster ${this.clusterId}`,
         from,
       );
     }

@@ -44,7 +44,7 @@ export class ProposalQueue<Result> {
       throw new LogError({ kind: 'refused', reason: 'command-too-large', detail });
     }
     if (this.#bytes + bytes > limits.queueBytes) {
-      const detail = `${this.#bytes} bytes wait to be proposed; the limit is ${limits.queueBytes}. Retry later`;
+      const detail = `${this.#bytes} bytes are waiting to be proposed; the limit is ${limits.queueBytes}. Retry later`;
       throw new LogError({ kind: 'refused', reason: 'queue-full', detail });
     }
     this.#queued.set(proposal, true);

@@ -110,6 +110,6 @@ export const chunkToWire = ({ number, content, crc, last }: SnapshotChunk): Chun
 
 /** @throws Error if the chunk is missing */
 export function chunkFromWire(message: ChunkMessage | undefined): SnapshotChunk {
-  if (message === undefined) throw new Error('the answer has no snapshot chunk');
+  if (message === undefined) throw new Error('the response has no snapshot chunk');
   return message;
 }

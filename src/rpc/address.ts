@@ -23,7 +23,7 @@ export function parseAddress(text: string): Address {
 
 const notAnAddress = (text: string): RangeError =>
   new RangeError(
-    `${JSON.stringify(text)} is not an address: write HOST:PORT, [V6]:PORT or unix:/PATH, with a port up to 65535`,
+    `${JSON.stringify(text)} is not an address: expected HOST:PORT, [V6]:PORT or unix:/PATH, with a port up to 65535`,
   );
 
 /** Longest path of a Unix socket. The operating system silently truncates longer ones. */

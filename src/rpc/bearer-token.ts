@@ -8,11 +8,9 @@ import { formatAddress, isLoopback, type Address } from './address.js';
 export function bearerToken(token: string, address: Address, isEncrypted: boolean): Interceptor {
   // The messages do not contain the token, because they are logged.
   if (!/^[\x21-\x7e]+$/.test(token))
-    throw new RangeError('a token has only visible ASCII characters, and at least one');
+    throw new RangeError('a token must consist of one or more visible ASCII characters');
   if (!isEncrypted && !isLoopback(address)) {
-    throw new RangeError(
-      `a token is not sent to ${formatAddress(address)}, because the connection is not encrypted`,
-    );
+    throw new RangeError(`cannot send a token to ${formatAddress(address)}: the connection is not encrypted`);
   }
   return (options, nextCall) =>
     new InterceptingCall(nextCall(options), {

@@ -36,5 +36,5 @@ export function openClientChannel(
 export function clientFiles({ ca, cert, key }: ClientTls): CredentialFiles {
   if (cert !== undefined && key !== undefined) return new CredentialFiles({ ca, identity: { cert, key } });
   if (cert === undefined && key === undefined) return new CredentialFiles({ ca });
-  throw new RangeError('a client certificate needs its key, and a key its certificate');
+  throw new RangeError('a client certificate and its key must be specified together');
 }

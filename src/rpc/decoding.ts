@@ -17,7 +17,7 @@ export const requestDecoder =
     // Decoders of ts-proto also accept a reader, which accepts a text decoder.
     const reader = new BinaryReader(bytes, (text) => strictUtf8.decode(text));
     const message = method.requestDeserialize(reader as unknown as Buffer);
-    if (reader.pos < reader.len) throw new Error('bytes follow the end of the message');
+    if (reader.pos < reader.len) throw new Error('trailing bytes after the message');
     return message;
   };
 
@@ -27,7 +27,7 @@ export class MalformedRequest extends CallError {
     super({
       code: 'INVALID_ARGUMENT',
       reason: 'BAD_REQUEST',
-      message: `the request does not decode: ${problem}`,
+      message: `cannot decode the request: ${problem}`,
     });
   }
 }

@@ -6,7 +6,7 @@ const callErrors: readonly (readonly [RegExp, string])[] = [
   [/EACCES|EPERM/, 'permission denied'],
   [/EHOSTUNREACH|ENETUNREACH/, 'no route to host'],
   [/ECONNRESET|EPIPE|Connection dropped/, 'connection reset'],
-  [/Deadline exceeded|DEADLINE_EXCEEDED|^no answer within/, 'no answer in time'],
+  [/Deadline exceeded|DEADLINE_EXCEEDED|^no response within/, 'no response in time'],
 ];
 
 /** Describes the error of a failed call in one line. */

@@ -149,7 +149,7 @@ function messageOf({ details }: ServiceError): string {
     /^No connection established\. Last error: (?:\w*Error: )?(.*)\. Resolution note: /s.exec(details) ?? [];
   // The message of grpc-js for a connection that ends before the first frame of the server.
   if (reason?.startsWith('Failed to connect'))
-    return 'the server did not answer on the new connection; it may hang, or require TLS';
+    return 'the server did not respond on the new connection; it may be hung or require TLS';
   return reason ?? details;
 }
 

@@ -69,10 +69,7 @@ export async function readChecksummedFile(disk: Disk, name: string): Promise<unk
 
 function decode(name: string, bytes: Uint8Array): unknown {
   if (bytes.length < checksumBytes) {
-    throw new StorageDamage(
-      name,
-      `${bytes.length} bytes are too few for a checksum, which has ${checksumBytes}`,
-    );
+    throw new StorageDamage(name, `${bytes.length} bytes are too few for a ${checksumBytes}-byte checksum`);
   }
   const document = bytes.subarray(0, bytes.length - checksumBytes);
   // Compares bytes, because decoding as UTF-8 can map different bytes to the same text.
@@ -87,6 +84,6 @@ function decode(name: string, bytes: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(document).toString());
   } catch (error) {
-    throw new StorageDamage(name, `the checksum is right but the content is not JSON (${String(error)})`);
+    throw new StorageDamage(name, `the checksum is valid but the content is not JSON (${String(error)})`);
   }
 }

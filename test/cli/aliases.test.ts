@@ -78,7 +78,7 @@ describe('The aliases viewd, pbd and pbc', () => {
     expect([port.exitCode, port.stderr]).to.deep.equal([
       64,
       "synod: option '--listen <address>' argument '127.0.0.1:71000' is invalid. \"127.0.0.1:71000\" is not an " +
-        'address: write HOST:PORT, [V6]:PORT or unix:/PATH, with a port up to 65535\n',
+        'address: expected HOST:PORT, [V6]:PORT or unix:/PATH, with a port up to 65535\n',
     ]);
     expect((await ranForm(pbdAlias, '', 'a:1')).stderr).to.match(/^synod: .*"" is not an address: .*\n$/);
     expect((await ranForm(pbdAlias, 'a:1', 'a:1')).stderr).to.match(

@@ -48,7 +48,7 @@ describe('The token of a command', () => {
     expect(await run('put', 'shop/2', 'v')).to.deep.equal({
       exitCode: 3,
       stdout: '',
-      stderr: 'synod: the token is not valid\n',
+      stderr: 'synod: invalid token\n',
     });
     expect(await run('put', 'shop/2', 'v', '--token-file', tokenFile)).to.deep.equal(nothingPrinted);
   });

@@ -73,7 +73,7 @@ describe('synod member salvage', () => {
   it('refuses directories of two clusters', async () => {
     const flags = [await survivor('paxos', 1, decided(0)), await survivor('paxos', 2, decided(0), 'two')];
     const { exitCode, stderr } = await salvage(...flags.flat());
-    expect(stderr).to.include('the directories belong to the clusters one and two');
+    expect(stderr).to.include('the directories belong to clusters one and two');
     expect(exitCode).to.equal(78);
   });
 });

@@ -103,7 +103,7 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   ['peers without this replica', [...serve, '2=a:1,3=b:1'], /the peers \(2, 3\) do not include .* own id 1/],
   ['a duplicate id', [...serve, '1=a:1,1=b:1'], /id 1 is listed twice/],
   ['a duplicate address', [...serve, '1=a:1,2=a:1'], /address a:1 is listed twice/],
-  ['a malformed address', [...serve, '1=a'], /"a" is not an address: write HOST:PORT/],
+  ['a malformed address', [...serve, '1=a'], /"a" is not an address: expected HOST:PORT/],
   ['a port above 65535', [...serve, '1=a:65536'], /not an address/],
   ['port 0 of a peer', [...serve, '1=a:0'], /needs a port from 1/],
   [
@@ -179,7 +179,11 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
     /ports up to 65636, because their peer ports are 100 higher; the highest port is 65535/,
   ],
   ['a client certificate without an authority', ['get', 'key', '--cert', 'c', '--key', 'k'], /require --ca/],
-  ['a client certificate without a key', ['get', 'key', '--ca', 'a', '--cert', 'c'], /needs its key/],
+  [
+    'a client certificate without a key',
+    ['get', 'key', '--ca', 'a', '--cert', 'c'],
+    /its key must be specified together/,
+  ],
   ['a certificate without a key', [...serveOne, '--tls-cert', 'c'], /requires --tls-cert and --tls-key/],
   [
     'TLS among replicas without an authority',
@@ -214,7 +218,7 @@ describe('A usage error', () => {
     const serve = ['serve', '--insecure', '--engine', 'primary-backup', '--address', address];
     const { exitCode, stderr } = await runCommandLine(serve);
     expect(exitCode).to.equal(64);
-    expect(stderr).to.match(/^synod: .* does not have 1 to 512 characters$/m);
+    expect(stderr).to.match(/^synod: .* must have 1 to 512 characters$/m);
   });
 
   for (const [flags, pattern] of votingOnly) {

@@ -70,7 +70,7 @@ describe('Commands with --view-service', () => {
     expect((await run('status')).stdout).to.equal(
       `view 3: primary ${primary}, backup ${gone} (without state)\n`,
     );
-    const trouble = `view 4 waits for its primary ${gone} to acknowledge it`;
+    const trouble = `view 4 is waiting for its primary ${gone} to acknowledge it`;
     view.setAnswer({
       view: { viewNumber: 4, primary: gone, backup: '' },
       trouble,
@@ -177,7 +177,7 @@ describe('Commands with --view-service', () => {
         ['--view-service', 'a:1', '--endpoints', 'a:2'],
         /'--view-service <address>' cannot be used with .*'--endpoints/,
       ],
-      [['--view-service', 'a'], /"a" is not an address: write HOST:PORT/],
+      [['--view-service', 'a'], /"a" is not an address: expected HOST:PORT/],
       [['--view-service', 'a:0'], /needs a port from 1/],
     ] as const;
     for (const command of [['get', 'k'], ['put', 'k', 'v'], ['status'], ['snapshot', 'save', 'f']]) {

@@ -32,7 +32,7 @@ export class FakeView implements ViewServiceConnection {
     await this.clock.sleep(timeoutMs, signal);
     throw callError({
       code: signal?.aborted ? 'CANCELLED' : 'DEADLINE_EXCEEDED',
-      message: 'the view service does not answer',
+      message: 'the view service is not responding',
     });
   }
 

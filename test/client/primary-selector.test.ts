@@ -235,7 +235,7 @@ describe('the error of a timed-out call with a view service', () => {
   });
 
   it('contains the reason of the view service and the refusal of the primary', async () => {
-    const trouble = 'view 3 waits for its primary a to acknowledge it';
+    const trouble = 'view 3 is waiting for its primary a to acknowledge it';
     fixture.view.answer = viewOf(3, 'a', trouble);
     fixture.a.answer = () => notPrimary;
     const error = await timedOut(300);

@@ -102,7 +102,7 @@ describe('a clerk that outlives its cluster', () => {
     await stop(red);
     const error = await rejection(clerk.get('k', { timeoutMs: 2000 }), ClerkError);
     expect(error.message).to.include(
-      `${blue.address}: this replica is of cluster blue, and the client uses cluster red`,
+      `${blue.address}: this replica belongs to cluster blue, but the client uses cluster red`,
     );
   });
 });

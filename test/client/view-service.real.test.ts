@@ -111,7 +111,7 @@ describe('a clerk with a view service over gRPC', () => {
   it('reports at the deadline why the view service cannot start the next view', async () => {
     const [port] = await freePorts(1);
     const gone = `127.0.0.1:${port}`;
-    const trouble = `view 3 waits for its primary ${gone} to acknowledge it`;
+    const trouble = `view 3 is waiting for its primary ${gone} to acknowledge it`;
     view.setAnswer({ view: { viewNumber: 3, primary: gone, backup: '' }, trouble });
     const error = await timedOut(() => clerk.put('k', 'v', { timeoutMs: hangLimitMs }));
     expect(error).to.include({ kind: 'timed-out', outcome: 'not-executed' });

@@ -242,7 +242,7 @@ describe('a client that abuses a connection', () => {
     );
     client.socket.pause();
     await flood(client, () => frame(frameType.ping, 0, 0, Buffer.alloc(8)), 100_000);
-    expect(errors).to.deep.equal(['the client does not take its replies']);
+    expect(errors).to.deep.equal(['the client is not reading its responses']);
     await until('the end of the connection', hangLimitMs, () => client.isClosed || undefined);
   });
 

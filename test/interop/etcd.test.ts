@@ -198,9 +198,9 @@ describe('clients of etcd', () => {
       });
 
       it('receive a clear text for what Synod does not offer', async () => {
-        await fails('user add root:x', /users and roles are in the access file/);
-        await fails('role add r', /users and roles are in the access file/);
-        await fails('auth enable', /users and roles are in the access file/);
+        await fails('user add root:x', /users and roles are managed in the access file/);
+        await fails('role add r', /users and roles are managed in the access file/);
+        await fails('auth enable', /users and roles are managed in the access file/);
         await fails('move-leader 1', /bad leader transferee/);
       });
     });

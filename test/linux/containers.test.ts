@@ -60,8 +60,8 @@ describe('a data directory on a volume of two containers', () => {
     const second = start('second');
     const [problem] = await Promise.all([text(second.stderr!), once(second, 'close')]);
     expect([problem, second.exitCode]).to.deep.equal([
-      `synod: the data directory ${join(directory.path, 'data')} is in use by another process. End that process first, ` +
-        'or name another directory\n',
+      `synod: the data directory ${join(directory.path, 'data')} is in use by another process. Stop that process first, ` +
+        'or specify another directory\n',
       78,
     ]);
     first.kill('SIGKILL');

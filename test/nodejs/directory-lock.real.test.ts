@@ -90,7 +90,7 @@ describe('lockDirectory', () => {
     const lock = await lockDirectory(directory);
     const { message } = await rejection(lockDirectory(directory), DirectoryInUse);
     expect(message).to.include(`the data directory ${directory} is in use by`);
-    expect(message).to.include('End that process first, or name another directory');
+    expect(message).to.include('Stop that process first, or specify another directory');
     await lock.release();
   });
 

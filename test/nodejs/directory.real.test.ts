@@ -41,7 +41,9 @@ const recovery: Readonly<Record<string, (parent: string) => Promise<void>>> = {
     await writeFile(file, '');
     for (const path of [file, join(file, 'data')]) {
       const { message } = await rejection(openDirectory(path), UnusableDirectory);
-      expect(message).to.equal(`the data directory ${path} is a file, or lies beneath one. Name a directory`);
+      expect(message).to.equal(
+        `the data directory ${path} is not a directory, or one of its parents is not. Specify a directory`,
+      );
     }
   },
   'a directory without write permission: the start is refused with the reason': async (parent) => {
@@ -49,20 +51,22 @@ const recovery: Readonly<Record<string, (parent: string) => Promise<void>>> = {
     await chmod(join(parent, 'data'), 0o555);
     const open = () => openDirectory(join(parent, 'data'));
     const { message } = await rejection(withoutPrivileges(open), UnusableDirectory);
-    expect(message).to.match(/data may not be read and written by this user\. Change its owner or its mode/);
+    expect(message).to.match(
+      /data is not readable and writable by this user\. Change its owner or permissions/,
+    );
   },
   'a directory that another process uses: the start is refused with the reason': async (parent) => {
     expect(await firstLine(holders.start(parent))).to.equal('locked\n');
     const { message } = await rejection(lockDirectory(parent), DirectoryInUse);
     expect(message).to.equal(
-      `the data directory ${parent} is in use by another process. End that process first, or name another directory`,
+      `the data directory ${parent} is in use by another process. Stop that process first, or specify another directory`,
     );
   },
   'a directory on a network file system: the start is refused with the reason': async (parent) => {
     const nfs = () => Promise.resolve({ type: 0x6969 });
     const { message } = await rejection(lockDirectory(parent, nfs), UnusableDirectory);
     expect(message).to.match(
-      /other machines may use too \(NFS\), so it cannot be locked\. Use a directory on/,
+      /may be shared with other machines \(NFS\), so it cannot be locked\. Use a directory on/,
     );
     expect(await readdir(parent)).to.deep.equal([]);
   },
@@ -118,7 +122,7 @@ describe('openDirectory and lockDirectory', () => {
     await chmod(parent, 0o555);
     const open = () => openDirectory(join(parent, 'data'));
     const { message } = await rejection(withoutPrivileges(open), UnusableDirectory);
-    expect(message).to.match(/may not be read and written by this user/);
+    expect(message).to.match(/is not readable and writable by this user/);
     await chmod(parent, 0o755);
   });
 

@@ -33,7 +33,7 @@ describe('synod serve --access', () => {
     await serve.printed('stdout', /\n/);
     const put = ['put', 'key', 'value', '--endpoints', address, ...hangLimitFlags];
     const refused = await runCommand(put, { environment: { SYNOD_TOKEN: 'wrong-secret' } });
-    expect([refused.exit, refused.stderr]).to.deep.equal([3, 'synod: the token is not valid\n']);
+    expect([refused.exit, refused.stderr]).to.deep.equal([3, 'synod: invalid token\n']);
     expect((await runCommand(put, { environment: { SYNOD_TOKEN: 'secret' } })).exit).to.equal(0);
     serve.kill('SIGTERM');
     expect((await serve.exited).stderr).to.not.include('secret');
@@ -43,6 +43,6 @@ describe('synod serve --access', () => {
     const { serve } = await serveWith({ users: { operator: { roles: ['rot'] } } });
     const { exit, stderr } = await serve.exited;
     expect(exit).to.equal(64);
-    expect(stderr).to.match(/access\.json: users\.operator\.roles\[0\]: there is no role "rot"\n$/);
+    expect(stderr).to.match(/access\.json: users\.operator\.roles\[0\]: role "rot" does not exist\n$/);
   });
 });

@@ -86,7 +86,7 @@ describe('synod dev with a damaged data directory', () => {
       const { dev, ...cluster } = await devCluster(ports, data);
       await dev.printed(
         'stderr',
-        /^replica 3 \(pid \d+\) exited with code 78: [^\n]*has recorded another incarnation of replica 3 [^\n]*; not restarted, because/m,
+        /^replica 3 \(pid \d+\) exited with code 78: [^\n]*has recorded a different incarnation of replica 3 [^\n]*; not restarted, because/m,
       );
       await expectServes({ dev, ...cluster });
       const running = cluster.replicas.filter(({ id }) => id !== 3);

@@ -63,7 +63,7 @@ for (const engine of ['paxos', 'omnipaxos']) {
     it('replaces a lost voter by itself, which stops when it returns after two changes', async () => {
       cluster = await MemberCluster.start(engine);
       await cluster.refuses(
-        /after a silence of 2000 ms at the earliest\n$/,
+        /unreachable for at least 2000 ms before it can be replaced\n$/,
         'policy',
         '--replace-after',
         '1s',

@@ -43,7 +43,9 @@ for (const engine of enginesFor('members-salvage')) {
       await cluster.kill(1);
       await rename(cluster.dataOf(1), `${cluster.dataOf(1)}-new`);
       await rename(`${cluster.dataOf(1)}-old`, cluster.dataOf(1));
-      expect((await cluster.startFounder(1).exited).stderr).to.match(/refuse replica 1: .* is of cluster /);
+      expect((await cluster.startFounder(1).exited).stderr).to.match(
+        /rejected replica 1: .* belongs to cluster /,
+      );
       await cluster.checkWrites();
     });
   });

@@ -24,9 +24,13 @@ for (const engine of enginesFor('members')) {
         (await cluster.list()).members.find(({ id, inContact }) => id === 3 && !inContact),
       );
       await cluster.refuses(/no learner .*`synod serve --join`/, 'replace', '3');
-      await cluster.refuses(/replica 3 is silent, .*; remove or replace replica 3 first\n$/, 'remove', '2');
+      await cluster.refuses(
+        /replica 3 is not responding, .*; remove or replace replica 3 first\n$/,
+        'remove',
+        '2',
+      );
       await cluster.join(4, cluster.addressOf(2));
-      await cluster.refuses(/replica 3 is silent, .*; replace replica 3 instead\n$/, 'add', '4');
+      await cluster.refuses(/replica 3 is not responding, .*; replace replica 3 instead\n$/, 'add', '4');
       const replaced = await cluster.member('replace', '3');
       expect(replaced.stdout).to.match(
         /replica 3 has been removed: .* data directory are no longer needed\. 3 voters: tolerates 1 failure\n$/,

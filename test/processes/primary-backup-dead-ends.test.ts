@@ -63,7 +63,7 @@ describe('A dead end of primary/backup', () => {
     await kill(server);
     await serve(first);
     await expectReported(
-      `view 1: its only holder of the data ${first} is gone; a restarted server is empty and cannot take over`,
+      `view 1: the only server with the data, ${first}, is gone; a restarted server is empty and cannot take over`,
       first,
     );
   });
@@ -84,6 +84,9 @@ describe('A dead end of primary/backup', () => {
       return (await viewStatus(viewService)).view.primary === second || undefined;
     });
     await serve(second);
-    await expectReported(`view ${viewNumber + 1} waits for its primary ${second} to acknowledge it`, second);
+    await expectReported(
+      `view ${viewNumber + 1} is waiting for its primary ${second} to acknowledge it`,
+      second,
+    );
   });
 });

@@ -136,7 +136,7 @@ describe('synod serve', () => {
     const { exit, stderr } = await runCommand(flags(3, 'paxos'));
     expect(exit).to.equal(78);
     expect(stderr).to.match(
-      /\nsynod: replica 3 .*refuse replica 3: .* its engine is paxos, not omnipaxos[^\n]*\n$/,
+      /\nsynod: replica 3 .*rejected replica 3: .* its engine is paxos, not omnipaxos[^\n]*\n$/,
     );
   });
 
@@ -234,7 +234,7 @@ describe('synod serve', () => {
     expect(exit).to.equal(78);
     expect(stderr.match(/^synod: .*$/gm)).to.have.length(1);
     expect(stderr).to.match(
-      /^synod: replica 1 shut down to protect its data: replica 2 has recorded another incarnation of replica 1 .+$/m,
+      /^synod: replica 1 shut down to protect its data: replica 2 has recorded a different incarnation of replica 1 .+$/m,
     );
   });
 });

@@ -47,7 +47,7 @@ describe('synod dev --tls', () => {
     const plain = await timingOut(1, () => runClient(get));
     expect([plain.exitCode, plain.stderr]).to.deep.equal([
       2,
-      `synod: get timed out after ${hangLimitText} (${addresses[0]}: the server did not answer on the new connection; it may hang, or require TLS)\n`,
+      `synod: get timed out after ${hangLimitText} (${addresses[0]}: the server did not respond on the new connection; it may be hung or require TLS)\n`,
     ]);
     const unnamed = await timingOut(3, () => runClient([...get, '--ca', join(data, 'tls/ca.crt')]));
     expect(unnamed.exitCode).to.equal(2);

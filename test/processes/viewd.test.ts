@@ -73,7 +73,7 @@ describe('synod viewd and synod serve --engine primary-backup', () => {
     expect(server.stderr).to.match(/^replica 7 keeps its state in memory/m);
     const { stdout } = await runClient(['status', '--wide', '--endpoints', address]);
     expect(stdout).to.match(new RegExp(`^7 +${address} +\\S+ +yes +no +primary-backup +- +0:idle `, 'm'));
-    expect(stdout).to.match(/^replica 7: the view service does not answer/m);
+    expect(stdout).to.match(/^replica 7: the view service is not responding/m);
   });
 
   it('are listed by status with view and role', async () => {

@@ -101,7 +101,7 @@ describe('a replica and its engine', () => {
     expect(unavailable.replica.status().trouble).to.equal('it has lost entries');
     await unavailable.replica.close();
     const { replica } = await replicaOn();
-    expect(replica.status().trouble).to.include('does not vote yet');
+    expect(replica.status().trouble).to.include('not voting yet');
     await replica.close();
   });
 

@@ -120,7 +120,7 @@ describe('PeerRegistry', () => {
     registry.acceptHeader(headerOf());
     expect(registry.peer(two).refusal).to.equal('');
     registry.markRefusing(two, 'wrong cluster');
-    expect(registry.peer(two).refusal).to.equal('refused by replica 2: wrong cluster');
+    expect(registry.peer(two).refusal).to.equal('rejected by replica 2: wrong cluster');
   });
 
   it('reports consecutive equal refusals once', () => {

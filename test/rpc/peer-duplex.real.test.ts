@@ -224,7 +224,7 @@ describe('peerDuplex and servePeerDuplex', () => {
 
     for (const [cause, code, reason] of refusals) {
       const refusal = new PeerRefusal(cause, `refused as ${cause}`);
-      const recorded = code === 'FAILED_PRECONDITION' ? `refused by replica 2: refused as ${cause}` : '';
+      const recorded = code === 'FAILED_PRECONDITION' ? `rejected by replica 2: refused as ${cause}` : '';
 
       it(`end both sides with ${code} if a message is refused as ${cause}`, async () => {
         streams.onAccept = (end) => {

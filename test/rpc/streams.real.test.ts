@@ -124,7 +124,7 @@ describe('peerStream and servePeerStream', () => {
       expect(error).to.deep.include({ code, reason, message: `refused as ${refusal}` });
       const isNoted = code === 'FAILED_PRECONDITION';
       expect(asking.peer(replicaId(2)).refusal).to.equal(
-        isNoted ? `refused by replica 2: refused as ${refusal}` : '',
+        isNoted ? `rejected by replica 2: refused as ${refusal}` : '',
       );
     }
   });

@@ -110,17 +110,17 @@ describe('the key/value service', () => {
         const bytes = Buffer.from(valid);
         overlong.copy(bytes, bytes.indexOf(text));
         const call = client.bytes(rpcNames[write])(bytes, callOptions);
-        await refused(call, 'INVALID_ARGUMENT', 'BAD_REQUEST', 'does not decode');
+        await refused(call, 'INVALID_ARGUMENT', 'BAD_REQUEST', 'cannot decode');
       }
     }
     const get = client.bytes('Get')(Buffer.from([0x0a, 0x01, 0xff]), callOptions);
-    await refused(get, 'INVALID_ARGUMENT', 'BAD_REQUEST', 'does not decode');
+    await refused(get, 'INVALID_ARGUMENT', 'BAD_REQUEST', 'cannot decode');
     expectNothingProposed();
   });
 
   it('rejects bytes that are not a message', async () => {
     const call = client.bytes('Put')(Buffer.from([0x0a, 0x05, 0x61]), callOptions);
-    await refused(call, 'INVALID_ARGUMENT', 'BAD_REQUEST', 'does not decode');
+    await refused(call, 'INVALID_ARGUMENT', 'BAD_REQUEST', 'cannot decode');
     expectNothingProposed();
   });
 
@@ -144,7 +144,7 @@ describe('the key/value service', () => {
     const session = [0x08, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
     const bytes = Buffer.from([0x0a, 0x01, 0x6b, 0x1a, session.length, ...session]);
     const call = client.bytes('Put')(bytes, callOptions);
-    await refused(call, 'INVALID_ARGUMENT', 'BAD_REQUEST', 'does not decode');
+    await refused(call, 'INVALID_ARGUMENT', 'BAD_REQUEST', 'cannot decode');
     expectNothingProposed();
   });
 

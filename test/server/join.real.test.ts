@@ -139,7 +139,7 @@ describe('A replica that joins a cluster', () => {
     const { exitCode, stderr } = await runClient(['member', 'add', '2', '--no-wait', ...endpoints]);
     expect([exitCode, stderr]).to.deep.equal([
       3,
-      'synod: replica 2 has not caught up yet; it can become a voter as soon as it has\n',
+      'synod: replica 2 has not caught up yet; it can become a voter once it has\n',
     ]);
     expect((await runClient(['member', 'remove', '2', ...endpoints])).exitCode).to.equal(0);
     const { stdout } = await runClient(['member', 'list', ...endpoints]);

@@ -192,7 +192,7 @@ describe('connections with TLS', () => {
 
   it('explain plain text to either side', async () => {
     expect(await problemOf(call(forClients))).to.equal(
-      'the server did not answer on the new connection; it may hang, or require TLS',
+      'the server did not respond on the new connection; it may be hung or require TLS',
     );
     expect(logged.join()).to.contain('the client does not use TLS');
     expect(await problemOf(call(withoutTls, { ca: authority.ca }))).to.equal('the server does not use TLS');

@@ -51,13 +51,13 @@ function identify(policy: Policy, { metadata, connection }: Credentials): User |
   if (authorization !== undefined || etcdToken !== undefined) {
     const token = etcdToken ?? /^Bearer +(\S+)$/i.exec(authorization ?? '')?.[1];
     const user = token === undefined ? undefined : policy.userWithToken(token);
-    return user ?? unauthenticated('the token is not valid');
+    return user ?? unauthenticated('invalid token');
   }
   const name = certificateName(connection);
   if (name === undefined) return unauthenticated('a token or a client certificate is required');
   return (
     policy.userNamed(name) ??
-    unauthenticated(`there is no user ${JSON.stringify(name)}, which the client certificate names`)
+    unauthenticated(`user ${JSON.stringify(name)} of the client certificate does not exist`)
   );
 }
 

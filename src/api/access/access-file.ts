@@ -58,12 +58,14 @@ export class AccessFile {
       this.text = await readFile(this.path, 'utf8');
       if (this.text === before) return;
       this.policy = parsePolicy(this.text);
-      this.logger.info('access-changed', 'the access file has changed and is in force', { path: this.path });
+      this.logger.info('access-changed', 'reloaded the access file', { path: this.path });
     } catch (error) {
       // Reported once for each version.
       if (this.text === before) return;
       const { message } = new AccessFileError(this.path, error);
-      this.logger.error('access-file-invalid', 'the earlier access rules stay in force', { error: message });
+      this.logger.error('access-file-invalid', 'cannot reload the access file; keeping the previous rules', {
+        error: message,
+      });
     }
   }
 }

@@ -15,7 +15,7 @@ const keys = z.union(
 );
 const role = z.strictObject({ read: z.array(keys).default([]), write: z.array(keys).default([]) });
 const tokenHash = z.string().regex(/^[0-9a-f]{64}$/, {
-  error: 'expected the SHA-256 hash of a token: 64 hexadecimal digits in lower case',
+  error: 'expected the SHA-256 hash of a token: 64 lowercase hexadecimal digits',
 });
 const user = z.strictObject({ roles: z.array(z.string()), tokenHashes: z.array(tokenHash).default([]) });
 
@@ -33,7 +33,7 @@ const document = z
     for (const [name, { roles: held, tokenHashes }] of Object.entries(users)) {
       for (const [index, heldRole] of held.entries()) {
         if (heldRole !== rootRole && !Object.hasOwn(roles, heldRole))
-          problem(['users', name, 'roles', index], `there is no role ${JSON.stringify(heldRole)}`);
+          problem(['users', name, 'roles', index], `role ${JSON.stringify(heldRole)} does not exist`);
       }
       for (const [index, hash] of tokenHashes.entries()) {
         const owner = owners.get(hash);

@@ -26,7 +26,7 @@ export function adminMethods(replica: Pick<ServiceBackend, 'save' | 'memberOpera
       code: 'UNIMPLEMENTED',
       reason: 'NOT_AVAILABLE',
       message:
-        'the view service takes servers in and out by itself: start a server with `synod serve --view-service`',
+        'the view service adds and removes servers automatically: start a server with `synod serve --view-service`',
     });
   };
   return [

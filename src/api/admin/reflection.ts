@@ -65,7 +65,7 @@ function answerTo(
         `symbol ${messageRequest.value}`,
       );
     case 'fileContainingExtension':
-      return failure(status.NOT_FOUND, 'no message has extensions here');
+      return failure(status.NOT_FOUND, 'extensions are not supported');
     case 'allExtensionNumbersOfType':
       if (described.declaring(messageRequest.value) === undefined) {
         return failure(status.NOT_FOUND, `type ${messageRequest.value} not found`);
@@ -75,7 +75,7 @@ function answerTo(
         value: { baseTypeName: messageRequest.value, extensionNumber: [] },
       };
     case undefined:
-      return failure(status.INVALID_ARGUMENT, 'the kind of the request is unknown');
+      return failure(status.INVALID_ARGUMENT, 'unknown request kind');
   }
 }
 

@@ -35,6 +35,6 @@ export class AuthApi {
 
   /** Answers every other method. */
   refuse(): never {
-    throw notOffered('users and roles are in the access file of the replicas; see docs/security.md');
+    throw notOffered('users and roles are managed in the access file of each replica; see docs/security.md');
   }
 }

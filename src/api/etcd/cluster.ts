@@ -88,7 +88,7 @@ export class ClusterApi {
 
   get #operations(): NonNullable<ServiceBackend['memberOperations']> {
     const { memberOperations } = this.backend;
-    if (memberOperations === undefined) throw notOffered('the view service names the servers');
+    if (memberOperations === undefined) throw notOffered('membership is managed by the view service');
     return memberOperations;
   }
 

@@ -84,7 +84,7 @@ export class MaintenanceApi {
 
   /** An alarm ends by itself when its cause does, so there is nothing to deactivate. */
   alarm({ action }: AlarmRequest): AlarmResponse {
-    if (action === AlarmAction.ACTIVATE) throw notOffered('Synod raises alarms by itself');
+    if (action === AlarmAction.ACTIVATE) throw notOffered('Synod raises alarms automatically');
     return { header: this.#headers.current, alarms: action === AlarmAction.GET ? this.#alarms() : [] };
   }
 
@@ -118,15 +118,14 @@ export class MaintenanceApi {
     const status = this.backend.status();
     const target = status.peers.find(({ id }) => memberNumber(status.clusterId, id) === targetID);
     if (target === undefined) throw memberErrors.badTransferee();
-    if (target.id !== leaderOf(status))
-      throw notOffered('the replicas of Synod elect their leader by themselves');
+    if (target.id !== leaderOf(status)) throw notOffered('Synod elects its leader automatically');
     return { header: undefined };
   }
 
   downgrade({ action }: DowngradeRequest): DowngradeResponse {
     if (action !== DowngradeAction.CANCEL)
       throw notOffered(
-        'the API of Synod has one version; docs/design.md describes how replicas are upgraded',
+        'the Synod API has only one version; see docs/design.md for how replicas are upgraded',
       );
     return { header: this.#headers.current, version: apiVersion };
   }

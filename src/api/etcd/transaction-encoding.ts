@@ -57,7 +57,7 @@ function writeResponse(writer: Writer, request: RequestOp['request'], reply: Ope
       return writer.end();
     case 'transaction':
       if (request?.$case !== 'requestTxn' || reply.reply === undefined)
-        throw new Error('the reply of a transaction does not belong to the request');
+        throw new Error('the transaction response does not match the request');
       beginResponse(writer, responseTags.responseTxn, transactionTags.header, 0);
       return writeResponses(writer, request.value, reply.reply).end();
   }

@@ -103,7 +103,7 @@ export class PipelineServer {
     } else if (this.#inFlight.size >= streamLimitOperations) {
       this.#refuse(tag, operation, streamFull());
     } else if (operation === undefined) {
-      this.#answer(tag, invalidArgument('BAD_REQUEST', 'the kind of the operation is unknown'));
+      this.#answer(tag, invalidArgument('BAD_REQUEST', 'unknown operation kind'));
     } else {
       this.#inFlight.add(tag);
       const { kind } = operation;
@@ -153,6 +153,6 @@ const streamFull = (): CallError =>
   new CallError({
     code: 'RESOURCE_EXHAUSTED',
     reason: 'QUEUE_FULL',
-    message: `${streamLimitOperations} operations are in flight on this stream, which is the limit; await some results`,
+    message: `${streamLimitOperations} operations are in flight on this stream, which is the limit; wait for results before sending more`,
     retryAfterMs: 50,
   });

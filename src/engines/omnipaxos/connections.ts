@@ -111,7 +111,7 @@ export class PeerConnections {
         if (peer !== undefined && from !== peer)
           throw registry.refuse(
             'garbled',
-            `a stream of replica ${peer} has a message of replica ${from}`,
+            `the stream from replica ${peer} carries a message from replica ${from}`,
             from,
           );
         if (peer === undefined) {
@@ -119,7 +119,7 @@ export class PeerConnections {
           if (from > registry.me)
             throw registry.refuse(
               'garbled',
-              `replica ${from} opens a stream to replica ${registry.me}`,
+              `replica ${from} must not open a stream to replica ${registry.me}`,
               from,
             );
           peer = from;
@@ -215,7 +215,11 @@ export class PeerConnections {
     const { registry } = this.#options;
     registry.acceptHeader(header);
     if (header.from !== peer)
-      throw registry.refuse('garbled', `replica ${header.from} answers for replica ${peer}`, header.from);
+      throw registry.refuse(
+        'garbled',
+        `replica ${header.from} responded instead of replica ${peer}`,
+        header.from,
+      );
   }
 
   #startSession(peer: ReplicaId, stream: Duplex<Exchange>): void {

@@ -83,7 +83,7 @@ function ballotProblem(
   const highestEpoch = epoch.number + limits.leadEpochs;
   for (const ballot of ballotsOf(message)) {
     if (ballot === undefined) continue;
-    if (!mayHaveJoined(ballot.replica)) return `replica ${ballot.replica} of a ballot is no member`;
+    if (!mayHaveJoined(ballot.replica)) return `replica ${ballot.replica} in a ballot is not a member`;
     const ballotEpoch = epochOfBallot(ballot);
     const isFar =
       ballotEpoch > epoch.number
@@ -104,7 +104,7 @@ function valueProblem({ checkValue }: MessageChecksOptions, message: Message): s
     for (const value of values) checkValue(value);
     return undefined;
   } catch (error) {
-    return `a value is no valid batch: ${errorMessage(error)}`;
+    return `a value is not a valid batch: ${errorMessage(error)}`;
   }
 }
 
@@ -172,7 +172,7 @@ function syncProblem({ log, phase }: MessageChecksOptions['core'], message: Acce
   for (let slot = Math.max(first, log.floor); slot < Math.min(endOf(message), log.decidedEnd); slot += 1) {
     const [known, value] = [log.entries.at(slot), values[slot - first]];
     if (known !== undefined && value !== undefined && !sameBytes(known, value))
-      return `slot ${slot} is decided with another value`;
+      return `slot ${slot} is already decided with a different value`;
   }
   return last ? decidedProblem(decidedEnd, endOf(message)) : undefined;
 }

@@ -132,7 +132,9 @@ const promiseFromWire = (message: PromiseMessage): Promised => ({
 function submitFromWire(value: Uint8Array, { from, incarnation }: Header): Submit {
   const batch = decodeBatch(value);
   if (batch.origin !== from || batch.incarnation !== incarnation) {
-    throw new Error(`batch ${batch.number} is of replica ${batch.origin}, incarnation ${batch.incarnation}`);
+    throw new Error(
+      `batch ${batch.number} comes from replica ${batch.origin}, incarnation ${batch.incarnation}`,
+    );
   }
   checkBatchSize(batch);
   return { kind: 'submit', number: batch.number, value };

@@ -39,7 +39,7 @@ export class Decisions {
     const { instances, registry } = this.#options;
     const different = decisions.find((decision) => instances.isDecidedOtherwise(decision));
     if (different === undefined) return true;
-    registry.refuse('garbled', `replica ${peer} has another decision for slot ${different.slot}`, peer);
+    registry.refuse('garbled', `replica ${peer} has a different decision for slot ${different.slot}`, peer);
     return false;
   }
 

@@ -60,12 +60,12 @@ export class MessageChecks {
       if (ballot === undefined) continue;
       const { round, replica } = ballot;
       if (round > highestBallotRound) return `round ${round} is implausibly far ahead`;
-      if (!registry.mayHaveJoined(replica)) return `replica ${replica} of a ballot is no member`;
+      if (!registry.mayHaveJoined(replica)) return `replica ${replica} in a ballot is not a member`;
     }
     try {
       for (const value of values) if (value !== undefined) checkValue(value);
     } catch (error) {
-      return `a value is no valid batch: ${errorMessage(error)}`;
+      return `a value is not a valid batch: ${errorMessage(error)}`;
     }
     return undefined;
   }

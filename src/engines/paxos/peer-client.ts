@@ -35,7 +35,7 @@ export class PeerClient {
       if (reply === undefined) return undefined;
       const { header, body } = reply;
       if (body.decided.some(({ slot }) => slot < range.firstSlot || slot > range.lastSlot))
-        throw registry.refuse('garbled', 'the answer has decisions that were not requested', peer);
+        throw registry.refuse('garbled', 'the response contains decisions that were not requested', peer);
       checks.accept(header, { values: body.decided.map(({ value }) => value) });
       return body;
     } catch {

@@ -395,7 +395,7 @@ export class PaxosPeer {
     this.#accept(header, { slots: [body.slot], values: [body.value] });
     const { slot } = body;
     if (!this.#decisions.agreeWith(header.from, [body]))
-      throw new PeerRefusal('garbled', `slot ${slot} is decided with another value`);
+      throw new PeerRefusal('garbled', `slot ${slot} is already decided with a different value`);
     if (this.#believesDecisions || this.#instances.hasVotedFor(body))
       return this.registry.envelope(header.from, await this.#decisions.store(body));
     void this.learnFrom(header.from, slot, slot);
@@ -489,7 +489,7 @@ export class PaxosPeer {
 
   #checkSlot(slot: Slot): void {
     if (!Number.isSafeInteger(slot) || slot < 0)
-      throw new RangeError(`slot ${slot} is not a whole number from 0`);
+      throw new RangeError(`slot ${slot} is not a non-negative integer`);
   }
 
   #fail(error: unknown): void {

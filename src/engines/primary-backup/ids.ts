@@ -24,14 +24,14 @@ const isViewServiceIncarnation = (value: string): value is ViewServiceIncarnatio
 /** @throws RangeError if it is empty or longer than 512 characters */
 export function serverAddress(value: string): ServerAddress {
   if (!isServerAddress(value))
-    throw new RangeError(`server "${value}" does not have 1 to ${addressLimit} characters`);
+    throw new RangeError(`server "${value}" must have 1 to ${addressLimit} characters`);
   return value;
 }
 
 /** @throws RangeError if it is empty or longer than 64 characters */
 export function serverIncarnation(value: string): ServerIncarnation {
   if (!isServerIncarnation(value)) {
-    throw new RangeError(`server incarnation "${value}" does not have 1 to ${incarnationLimit} characters`);
+    throw new RangeError(`server incarnation "${value}" must have 1 to ${incarnationLimit} characters`);
   }
   return value;
 }
@@ -39,9 +39,7 @@ export function serverIncarnation(value: string): ServerIncarnation {
 /** @throws RangeError if it is empty or longer than 64 characters */
 export function viewServiceIncarnation(value: string): ViewServiceIncarnation {
   if (!isViewServiceIncarnation(value)) {
-    throw new RangeError(
-      `view service incarnation "${value}" does not have 1 to ${incarnationLimit} characters`,
-    );
+    throw new RangeError(`view service incarnation "${value}" must have 1 to ${incarnationLimit} characters`);
   }
   return value;
 }

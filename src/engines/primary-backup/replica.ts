@@ -134,7 +134,7 @@ export class PrimaryBackupReplica<Result, State extends ServerState<Result>> {
   /** Counts and logs a message that no healthy server sends. Returns the error to throw. */
   refuse(problem: string): PeerRefusal {
     this.refusals.set('garbled', (this.refusals.get('garbled') ?? 0) + 1);
-    this.#options.logger.warn('peer-message-refused', 'refused a message from a server', { why: problem });
+    this.#options.logger.warn('peer-message-refused', 'rejected a message from a server', { why: problem });
     return new PeerRefusal('garbled', problem);
   }
 
@@ -216,7 +216,7 @@ export class PrimaryBackupReplica<Result, State extends ServerState<Result>> {
   #applyForward({ slot, commands }: Forward): ForwardAnswer {
     const next = (this.#state.applied ?? -1) + 1;
     // The primary sends the slots in order, and may resend earlier ones.
-    if (slot > next) throw this.refuse(`slot ${slot} was forwarded, and slot ${next} is expected`);
+    if (slot > next) throw this.refuse(`slot ${slot} was forwarded, but slot ${next} was expected`);
     this.#checkCommands(commands);
     try {
       const { applied } = this.#state;
@@ -259,8 +259,9 @@ export class PrimaryBackupReplica<Result, State extends ServerState<Result>> {
   #viewServiceFailed(error: unknown): void {
     const why = errorMessage(error);
     if (this.#viewServiceProblem === '')
-      this.#options.logger.warn('view-service-unreachable', 'view service does not respond', { why });
-    this.#viewServiceProblem = 'the view service does not answer; this server continues in its current view';
+      this.#options.logger.warn('view-service-unreachable', 'view service is not responding', { why });
+    this.#viewServiceProblem =
+      'the view service is not responding; this server continues in its current view';
   }
 
   #startTransfer(): void {

@@ -91,14 +91,14 @@ export class ViewStateMachine {
     if (!this.isAcknowledged) {
       const isOverdue = this.#ticks - this.#viewStartTick > this.#deadPings;
       return isOverdue || this.#isPrimaryGone()
-        ? `view ${viewNumber} waits for its primary ${primary} to acknowledge it`
+        ? `view ${viewNumber} is waiting for its primary ${primary} to acknowledge it`
         : '';
     }
     if (!this.#isPrimaryGone() || this.#canPromote()) return '';
     const holders =
       backup !== undefined && this.#backup.isConfirmed
-        ? `its only holders of the data ${primary} and ${backup} are gone`
-        : `its only holder of the data ${primary} is gone`;
+        ? `the only servers with the data, ${primary} and ${backup}, are gone`
+        : `the only server with the data, ${primary}, is gone`;
     return `view ${viewNumber}: ${holders}; a restarted server is empty and cannot take over`;
   }
 
@@ -151,7 +151,7 @@ export class ViewStateMachine {
     if (this.#servers.size >= serverLimit) this.#forgetSilentServer();
     if (this.#servers.size >= serverLimit) {
       throw new RangeError(
-        `server ${address} is rejected: this view service already has ${serverLimit} servers, its limit`,
+        `server ${address} is rejected: this view service has reached its limit of ${serverLimit} servers`,
       );
     }
     const server = {

@@ -134,7 +134,7 @@ export function forwardAnswerFromWire({ outcome }: ForwardResponse): ForwardAnsw
     case 'stale':
       return { kind: 'stale', viewNumber: outcome.value.viewNumber };
     case undefined:
-      throw new RangeError('the kind of the response is unknown');
+      throw new RangeError('unknown response kind');
   }
 }
 

@@ -67,7 +67,7 @@ export function identityFrom(value: unknown): DirectoryIdentity {
     throw new StorageDamage(
       identityFile,
       version === undefined ? 'it has no valid identity' : `its format version is ${version}`,
-      `This software reads format versions up to ${formatVersion}: use the version that wrote the directory`,
+      `This version of Synod reads format versions up to ${formatVersion}: use the version that wrote the directory`,
     );
   }
   const { minimum, maximum } = stateVersions;
@@ -76,7 +76,7 @@ export function identityFrom(value: unknown): DirectoryIdentity {
     throw new StorageDamage(
       identityFile,
       `its log begins with state version ${initialStateVersion}`,
-      `This software applies state versions ${minimum} to ${maximum}: use the version that wrote the directory`,
+      `This version of Synod supports state versions ${minimum} to ${maximum}: use the version that wrote the directory`,
     );
   }
   const { replicaId: id, directoryId, members, formatVersion: _, ...rest } = parsed.data;

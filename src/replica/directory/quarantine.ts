@@ -29,7 +29,7 @@ export class QuarantineMarker {
     if (!parsed.success) {
       throw new StorageDamage(
         markerFile,
-        'it names no slot',
+        'it does not specify a slot',
         'Start the replica with the version of Synod that wrote it',
       );
     }

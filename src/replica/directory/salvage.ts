@@ -105,7 +105,7 @@ export function combineSurvivors(survivors: readonly SalvagedState[]): {
   );
   if (latest === undefined || clusters.length > 1)
     throw new DirectoryMismatch(
-      `the directories belong to the clusters ${clusters.join(' and ')}; name those of one`,
+      `the directories belong to clusters ${clusters.join(' and ')}; specify the directories of only one cluster`,
     );
   const { state } = latest;
   const valuesAt = (slot: Slot) => survivors.flatMap(({ values }) => values.get(slot) ?? []);
@@ -132,6 +132,6 @@ const highestVote = (values: readonly StoredValue[]): StoredValue | undefined =>
 
 const notOfReplica = (): DirectoryMismatch =>
   new DirectoryMismatch(
-    `the directory has no file ${identityFile}, so it is not that of a replica. \`synod dev\` has one directory for each ` +
+    `the directory has no file ${identityFile}, so it is not a data directory. \`synod dev\` has one directory for each ` +
       'replica: replica-1, replica-2 and so on',
   );

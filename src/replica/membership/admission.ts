@@ -11,7 +11,7 @@ export class UnknownIncarnation extends Error {
 
   constructor(me: ReplicaId, own: Incarnation, peer: ReplicaId, recorded: string) {
     super(
-      `replica ${peer} has recorded another incarnation of replica ${me} (${recorded}); this one is ${own}. The promises of ` +
+      `replica ${peer} has recorded a different incarnation of replica ${me} (${recorded}); this one is ${own}. The promises of ` +
         'the recorded incarnation are lost, so this replica must never vote under its id. To replace it, start a new one with ' +
         `\`synod serve --join\` and an empty data directory, then run \`synod member replace ${me}\``,
     );
@@ -26,7 +26,7 @@ export class RemovedFromCluster extends Error {
   /** @param reason for instance `replica 3 was removed from the cluster in epoch 1` */
   constructor(reason: string) {
     super(
-      `${reason}. Its data directory can be deleted; with an empty one and \`synod serve --join\` this machine can join again`,
+      `${reason}. Its data directory can be deleted; to rejoin, run \`synod serve --join\` with an empty data directory`,
     );
     this.name = 'RemovedFromCluster';
   }
@@ -38,7 +38,7 @@ export class ForeignCluster extends Error {
 
   constructor(me: ReplicaId, refusals: ReadonlyMap<ReplicaId, string>) {
     const [reason] = refusals.values();
-    super(`replicas ${[...refusals.keys()].join(' and ')} refuse replica ${me}: ${reason}`);
+    super(`replicas ${[...refusals.keys()].join(' and ')} rejected replica ${me}: ${reason}`);
     this.name = 'ForeignCluster';
   }
 }
@@ -46,7 +46,7 @@ export class ForeignCluster extends Error {
 /** The peer that kept this replica from voting has changed its record. A restart compares the logs again. */
 export class ObjectionWithdrawn extends Error {
   constructor(me: ReplicaId, peer: ReplicaId) {
-    super(`replica ${peer} no longer reports a later log of replica ${me}: starting again`);
+    super(`replica ${peer} no longer reports a later log of replica ${me}: restarting`);
     this.name = 'ObjectionWithdrawn';
   }
 }
@@ -105,13 +105,13 @@ export class VotingAdmission {
   get unavailableReason(): string {
     const { registry, voteGuard } = this.#options;
     const [objection] = this.#objections.values();
-    if (this.#isSuspended && objection !== undefined) return `does not take part: ${objection.message}`;
+    if (this.#isSuspended && objection !== undefined) return `not participating: ${objection.message}`;
     if (voteGuard.canVote) return '';
-    if (objection !== undefined) return `does not vote: ${objection.message}`;
+    if (objection !== undefined) return `not voting: ${objection.message}`;
     const missing = registry.peers.filter((peer) => !this.#confirmed.has(peer));
     return (
-      `does not vote yet: ${this.#confirmed.size} of the ${this.#needed} required replicas have recorded it; ` +
-      `waits for replica ${missing.join(', ')}`
+      `not voting yet: ${this.#confirmed.size} of the ${this.#needed} required replicas have recorded it; ` +
+      `waiting for replica ${missing.join(', ')}`
     );
   }
 
@@ -247,11 +247,11 @@ const lostText =
 const lostLog = (peer: ReplicaId, seenLsn: number, lsn: number): StorageDamage =>
   new StorageDamage(
     'log',
-    `it ends at frame ${lsn}, and replica ${peer} has seen it reach frame ${seenLsn}: ${lostText}`,
+    `it ends at frame ${lsn}, but replica ${peer} has seen it reach frame ${seenLsn}: ${lostText}`,
   );
 
 const lostBoots = (peer: ReplicaId, seen: number, starts: number): StorageDamage =>
   new StorageDamage(
     'log',
-    `it counts ${starts} starts, and replica ${peer} has seen start ${seen} of this directory: ${lostText}`,
+    `it records ${starts} starts, but replica ${peer} has seen start ${seen} of this directory: ${lostText}`,
   );

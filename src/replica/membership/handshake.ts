@@ -76,7 +76,7 @@ const helloMismatch = (ours: Hello, theirs: Hello): string | undefined =>
   identityMismatch(ours, theirs) ??
   (ours.initialStateVersion === theirs.initialStateVersion
     ? undefined
-    : `its log begins with state version ${theirs.initialStateVersion}; ours with ${ours.initialStateVersion}. ` +
+    : `its log begins with state version ${theirs.initialStateVersion}; this replica's begins with ${ours.initialStateVersion}. ` +
       'Start all replicas of a new cluster with the same version of Synod');
 
 const addressesOf = (members: readonly Member[]): string =>
@@ -192,7 +192,7 @@ export class HelloProtocol {
     const own = ownHello();
     const isOtherCluster = header.clusterId !== registry.clusterId;
     const difference = helloMismatch(own, body) ?? (isOtherCluster ? addressMismatch(own, body) : undefined);
-    const problem = difference && `replica ${header.from} is of another cluster: ${difference}`;
+    const problem = difference && `replica ${header.from} belongs to another cluster: ${difference}`;
     // The difference explains more than two cluster ids.
     if (problem !== undefined && isOtherCluster) {
       throw registry.refuse('wrong-cluster', problem, header.from);

@@ -52,10 +52,10 @@ export function joinedClusterFromWire(message: JoinResponseMessage): JoinedClust
   const { clusterId, engine, sessionParameters, initialStateVersion } = message;
   const founders = message.founders.map(memberFromWire);
   if (clusterId === '' || sessionParameters === undefined || founders.length === 0)
-    throw new RangeError('the answer does not describe a cluster');
+    throw new RangeError('the response does not describe a cluster');
   if (!isSupportedVersion(initialStateVersion))
     throw new RangeError(
-      `the log of the cluster begins with state version ${initialStateVersion}; this software applies state versions ` +
+      `the cluster's log begins with state version ${initialStateVersion}; this version of Synod supports state versions ` +
         `${stateVersions.minimum} to ${stateVersions.maximum}`,
     );
   return {

@@ -61,12 +61,12 @@ const refusalTexts: Record<MemberRefusal, string> = {
     'members cannot change until all replicas are upgraded and run without --hold-state-version',
   removed: 'this replica was removed from the cluster; start it with an empty data directory',
   'other-directory': 'this id or this directory belongs to another replica',
-  'address-in-use': 'another member has this address',
-  'too-many': 'the cluster has as many replicas as it can have; remove one first',
-  'changed-meanwhile': 'the members have changed meanwhile; look at them again',
-  'in-progress': 'another change of the members is under way; `synod member list` shows when it has ended',
+  'address-in-use': 'this address is in use by another member',
+  'too-many': 'the cluster has the maximum number of replicas; remove one first',
+  'changed-meanwhile': 'the membership was changed concurrently; check it and try again',
+  'in-progress': 'another membership change is in progress; `synod member list` shows when it has completed',
   unknown: 'only a learner can become a voter, and only a member can be removed',
-  unregistered: 'not every voter has stored its address yet; try again in a moment',
+  unregistered: 'not every voter has registered its address yet; try again in a moment',
   'no-voter': 'no voter would be left; add another one first',
 };
 
@@ -100,7 +100,7 @@ export class MemberOperations {
   async join(directory: Incarnation, address: string, signal: CancelSignal): Promise<JoinedCluster> {
     const { identity, registry } = this.#options;
     const result = await this.#propose({ kind: 'register', id: undefined, directory, address }, signal);
-    if (result.kind !== 'registered') throw new Error(`a registration was answered with ${result.kind}`);
+    if (result.kind !== 'registered') throw new Error(`a registration returned ${result.kind}`);
     return { ...identity, replica: result.id, members: registry.members };
   }
 
@@ -133,7 +133,7 @@ export class MemberOperations {
     this.#checkHarm(latest, { add, remove });
     this.#checkRegistered(latest, remove);
     const result = await this.#propose({ kind: 'change-members', epoch: latest.number, add, remove }, signal);
-    if (result.kind !== 'members-changed') throw new Error(`a change was answered with ${result.kind}`);
+    if (result.kind !== 'members-changed') throw new Error(`a membership change returned ${result.kind}`);
     return result.epoch;
   }
 
@@ -143,7 +143,7 @@ export class MemberOperations {
     signal: CancelSignal,
   ): Promise<ReplicaId> {
     const result = await this.#propose({ kind: 'announce', ...replica }, signal);
-    if (result.kind !== 'registered') throw new Error(`an announcement was answered with ${result.kind}`);
+    if (result.kind !== 'registered') throw new Error(`an announcement returned ${result.kind}`);
     return result.id;
   }
 
@@ -166,14 +166,12 @@ export class MemberOperations {
     const serving = next.filter((id) => add.includes(id) || this.isCurrent(id));
     if (isHarmless && includesMajority({ number: 0, firstSlot: 0, voters: next }, serving)) {
       if (behind.length === 0) return;
-      throw membersNotReady(
-        `${named(behind)} has not caught up yet; it can become a voter as soon as it has`,
-      );
+      throw membersNotReady(`${named(behind)} has not caught up yet; it can become a voter once it has`);
     }
     // A voter that is in contact needs a moment to apply the registration of a learner.
     const late = registry.activeReplicas(silentAfterMs).filter((id) => silent.includes(id));
     if (late.length > 0) throw membersNotReady(`${named(late)} has not caught up yet; try again in a moment`);
-    const problem = `${named(silent)} is silent, so only ${serving.length} of ${next.length} voters would serve`;
+    const problem = `${named(silent)} is not responding, so only ${serving.length} of ${next.length} voters would be available`;
     throw membersRefused(
       add.length > 0
         ? `${problem}; replace ${named(silent)} instead`
@@ -193,8 +191,8 @@ export class MemberOperations {
     if (lost.every((id) => remove.includes(id)) || !isAvailable()) return;
     throw membersRefused(
       lost.length > 1
-        ? `${named(lost)} are silent and have never registered their data directories; start them, or remove them together`
-        : `${named(lost)} is silent and has never registered its data directory; start, remove or replace ${named(lost)} first`,
+        ? `${named(lost)} are not responding and have never registered their data directories; start them, or remove them together`
+        : `${named(lost)} is not responding and has never registered its data directory; start, remove or replace ${named(lost)} first`,
     );
   }
 

@@ -153,7 +153,7 @@ export class LogCompactor {
     try {
       let beganMs = clock.now();
       for (const chunk of snapshot.chunks()) {
-        if (this.#closed) throw new Error('closed while a snapshot was written');
+        if (this.#closed) throw new Error('closed while writing a snapshot');
         await writer.write(chunk);
         await clock.sleep(pausePerWork * (clock.now() - beganMs));
         beganMs = clock.now();

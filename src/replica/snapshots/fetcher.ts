@@ -43,7 +43,7 @@ interface Download {
 /** A failure of the local disk, not of the transfer. */
 class LocalFailure extends Error {
   constructor(cause: unknown) {
-    super('a snapshot could not be stored', { cause });
+    super('cannot store a snapshot', { cause });
   }
 }
 

@@ -38,7 +38,7 @@ export function intercepted(
 function receiverOf(handler: MethodHandler, call: ServerCall): StreamReceiver {
   if (handler.request === 'stream') return handler.open(call);
   const refuse = () =>
-    call.end({ code: statusCode.invalidArgument, message: 'the method takes one message' });
+    call.end({ code: statusCode.invalidArgument, message: 'the method accepts only one request message' });
   let request: Buffer | undefined;
   let count = 0;
   return {

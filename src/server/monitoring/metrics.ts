@@ -61,29 +61,33 @@ function callMetrics({ methods }: CallCounters): Family[] {
   return [
     counter(
       'grpc_server_started_total',
-      'Calls of clients that have begun.',
+      'Total number of client RPCs started.',
       used.map((method) => [labels(method), method.started]),
     ),
-    counter('grpc_server_handled_total', 'Calls of clients that have ended.', ended),
+    counter(
+      'grpc_server_handled_total',
+      'Total number of client RPCs completed, regardless of success or failure.',
+      ended,
+    ),
     histogram(
       'grpc_server_handling_seconds',
-      'Time from the start of a call to its end.',
+      'Latency of client RPCs.',
       used.map((method) => [labels(method), method.durationsMs]),
     ),
   ];
 }
 
 const logMetrics = ({ log }: ReplicaStatus, times: LogTimes): Family[] => [
-  gauge('synod_queued_commands', 'Commands that wait for a batch.', log.queuedCommands),
-  gauge('synod_queued_bytes', 'Size of the commands that wait for a batch.', log.queuedBytes),
-  histogram('synod_queue_seconds', 'Wait for a batch, of one command in each batch.', times.queueMs),
-  histogram('synod_agree_seconds', 'Time from the proposal of a batch to its apply.', times.agreeMs),
+  gauge('synod_queued_commands', 'Number of commands waiting to be proposed.', log.queuedCommands),
+  gauge('synod_queued_bytes', 'Total size of the commands waiting to be proposed.', log.queuedBytes),
+  histogram('synod_queue_seconds', 'Time spent in the queue, sampled once per batch.', times.queueMs),
+  histogram('synod_agree_seconds', 'Time from proposing a batch to applying it.', times.agreeMs),
   histogram('synod_apply_seconds', 'Time to apply a batch.', times.applyMs),
-  histogram('synod_batch_commands', 'Commands in an applied batch.', times.batchCommands),
-  gauge('synod_applied_slot', 'Last applied slot; -1 before the first.', log.applied ?? -1),
-  gauge('synod_last_slot', 'Highest accepted or decided slot; -1 before the first.', log.max ?? -1),
+  histogram('synod_batch_commands', 'Number of commands per applied batch.', times.batchCommands),
+  gauge('synod_applied_slot', 'Last applied slot, or -1 if none.', log.applied ?? -1),
+  gauge('synod_last_slot', 'Highest accepted or decided slot, or -1 if none.', log.max ?? -1),
   gauge('synod_floor_slot', 'Lowest slot that is not compacted.', log.floor),
-  gauge('synod_held_slots', 'Slots in memory.', log.held),
+  gauge('synod_held_slots', 'Number of slots held in memory.', log.held),
 ];
 
 function clusterMetrics({
@@ -104,7 +108,7 @@ function clusterMetrics({
     gauge('synod_serving', 'Whether the replica can serve clients.', serving),
     gauge(
       'synod_leading',
-      'Whether it is the leader or the primary.',
+      'Whether the replica is the leader or the primary.',
       leader?.replica === id || view?.role === 'primary',
     ),
     gauge(
@@ -114,31 +118,31 @@ function clusterMetrics({
     ),
     counter(
       'synod_late_heartbeats_total',
-      'Heartbeats that arrived after their round.',
+      'Total number of heartbeats received after their round ended.',
       leader?.lateHeartbeats,
     ),
     gauge(
       'synod_has_backup',
-      'Whether the view of primary-backup has a backup.',
+      'Whether the current primary-backup view has a backup.',
       view === undefined ? undefined : view.backup !== undefined,
     ),
-    gauge('synod_voters', 'Members that vote.', voters?.ids.length),
-    gauge('synod_voters_in_contact', 'Voters that the replica reaches, itself included.', reached?.length),
-    gauge('synod_voters_settled', 'Whether the last change of the voters has ended.', voters?.isSettled),
-    gauge('synod_behind_slots', 'Slots that a peer has applied and this replica has not.', behindSlots),
+    gauge('synod_voters', 'Number of voting members.', voters?.ids.length),
+    gauge('synod_voters_in_contact', 'Number of reachable voters, including this replica.', reached?.length),
+    gauge('synod_voters_settled', 'Whether the last membership change has completed.', voters?.isSettled),
+    gauge('synod_behind_slots', 'Number of slots this replica lags behind its peers.', behindSlots),
     gauge(
       'synod_peer_in_contact',
-      'Whether the replica reaches a peer.',
+      'Whether the peer is reachable.',
       ofPeers((peer) => peer.inContact),
     ),
     gauge(
       'synod_peer_silence_seconds',
-      'Time since the last message of a peer.',
+      'Time since the last message from the peer.',
       ofPeers(({ lastHeardMsAgo: ms }) => ms && ms / 1000),
     ),
     counter(
       'synod_peer_refusals_total',
-      'Rejected messages of peers.',
+      'Total number of rejected peer messages.',
       [...refusals.values()].reduce((a, b) => a + b, 0),
     ),
   ];
@@ -150,29 +154,37 @@ const stateMetrics = (
   watches: MetricSources['watches'],
 ): Family[] => [
   gauge('synod_keys', 'Number of keys.', status.keyCount),
-  gauge('synod_revision', 'Revision of the store.', versions?.revision),
-  gauge('synod_history_bytes', 'Size of the earlier versions of keys.', versions?.historyBytes),
-  gauge('synod_sessions', 'Open sessions of clients.', status.openSessions),
-  gauge('synod_leases', 'Leases in the store.', versions?.leases.size),
-  gauge('synod_watches', 'Watches of clients at this replica.', watches),
+  gauge('synod_revision', 'Current revision of the store.', versions?.revision),
+  gauge('synod_history_bytes', 'Total size of superseded key versions.', versions?.historyBytes),
+  gauge('synod_sessions', 'Number of open client sessions.', status.openSessions),
+  gauge('synod_leases', 'Number of leases.', versions?.leases.size),
+  gauge('synod_watches', 'Number of client watches on this replica.', watches),
   counter(
     'synod_digest_checks_total',
-    'Checkpoints whose digest was compared with those of a majority.',
+    'Total number of checkpoint digests compared with a majority.',
     Object.entries(status.digestChecks ?? {}).map(([result, count]) => [{ result }, count]),
   ),
   gauge(
     'synod_digest_agreed_slot',
-    'Last checkpoint whose digest a majority shares; -1 before the first.',
+    'Slot of the last checkpoint on which a majority agrees, or -1 if none.',
     status.agreedCheckpoint?.slot ?? -1,
   ),
 ];
 
 const diskMetrics = ({ storage }: ReplicaStatus, { times, disk }: MetricSources): Family[] => [
-  histogram('synod_sync_seconds', 'Time to write and sync a frame of the log.', times.syncMs),
-  gauge('synod_sync_running_seconds', 'Age of the running sync; 0 without one.', times.runningSyncMs / 1000),
+  histogram('synod_sync_seconds', 'Time to write and sync a log frame.', times.syncMs),
+  gauge(
+    'synod_sync_running_seconds',
+    'Duration of the sync in progress, or 0 if none.',
+    times.runningSyncMs / 1000,
+  ),
   gauge('synod_log_bytes', 'Size of the log on disk.', storage?.logBytes ?? 0),
   gauge('synod_snapshot_bytes', 'Size of the newest snapshot.', storage?.snapshotBytes ?? 0),
-  gauge('synod_disk_full', 'Whether writes are refused for lack of space.', storage?.hasSpace === false),
+  gauge(
+    'synod_disk_full',
+    'Whether writes are rejected because the disk is full.',
+    storage?.hasSpace === false,
+  ),
   gauge('synod_disk_free_bytes', 'Available space for the data directory.', disk?.freeBytes),
   gauge('synod_disk_size_bytes', 'Size of the file system of the data directory.', disk?.sizeBytes),
 ];
@@ -187,7 +199,7 @@ function certificateMetric({ tls }: MetricSources): Family {
   });
   return gauge(
     'synod_certificate_expiry_timestamp_seconds',
-    'End of a certificate in use, as Unix time.',
+    'Expiry time of a certificate in use, in seconds since the Unix epoch.',
     values,
   );
 }
@@ -198,18 +210,22 @@ function processMetrics({ id, engine, clusterId }: ReplicaStatus): Family[] {
   const heap = getHeapStatistics();
   return [
     gauge('synod_info', 'Always 1.', [[{ replica: id, engine, cluster_id: clusterId, version }, 1]]),
-    counter('process_cpu_seconds_total', 'Processor time.', (user + system) / 1e6),
-    gauge('process_resident_memory_bytes', 'Resident memory.', process.memoryUsage.rss()),
+    counter('process_cpu_seconds_total', 'Total user and system CPU time.', (user + system) / 1e6),
+    gauge('process_resident_memory_bytes', 'Resident memory size.', process.memoryUsage.rss()),
     gauge(
       'process_start_time_seconds',
-      'Start of the process, as Unix time.',
+      'Start time of the process, in seconds since the Unix epoch.',
       Math.round(performance.timeOrigin / 1000),
     ),
-    gauge('nodejs_heap_size_used_bytes', 'Used heap.', heap.used_heap_size),
-    gauge('nodejs_heap_size_limit_bytes', 'Heap size at which the process ends.', heap.heap_size_limit),
+    gauge('nodejs_heap_size_used_bytes', 'Heap size in use.', heap.used_heap_size),
+    gauge(
+      'nodejs_heap_size_limit_bytes',
+      'Heap size limit; the process exits if it is exceeded.',
+      heap.heap_size_limit,
+    ),
     counter(
       'nodejs_eventloop_active_seconds_total',
-      'Time in which the main thread was busy.',
+      'Total time the main thread was busy.',
       performance.eventLoopUtilization().active / 1000,
     ),
   ];

@@ -30,7 +30,7 @@ function withFailureLog(exporter: SpanExporter, logger: Logger): SpanExporter {
       exporter.export(spans, (result) => {
         const { error } = result;
         if (error !== undefined && !isFailing)
-          logger.warn('traces-dropped', 'cannot send traces to their receiver', { error: String(error) });
+          logger.warn('traces-dropped', 'cannot export traces', { error: String(error) });
         isFailing = error !== undefined;
         onResult(result);
       }),

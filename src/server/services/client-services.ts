@@ -56,7 +56,7 @@ export const runningReplica = (
 /** Logs requests that cannot be decoded and handlers that fail. */
 export const handlerHooks = (logger: Logger): HandlerHooks => ({
   onMalformed: (problem) =>
-    logger.warn('request-malformed', 'refused a request that cannot be decoded', { problem }),
+    logger.warn('request-malformed', 'rejected a request that cannot be decoded', { problem }),
   onFailure: (error) => logger.error('handler-failed', 'request handler failed', { error: String(error) }),
 });
 

@@ -41,7 +41,7 @@ function factsOf({ id, serving, leader, peers, voters, storage, view }: ReplicaS
       healthFact(
         `peer ${peer.id}`,
         peer.inContact,
-        `Contact with replica ${peer.id} is back.`,
+        `Contact with replica ${peer.id} was restored.`,
         `Contact with replica ${peer.id} was lost.`,
       ),
     ),
@@ -51,11 +51,11 @@ function factsOf({ id, serving, leader, peers, voters, storage, view }: ReplicaS
       'The disk has space again.',
       `The disk of replica ${id} is full.`,
     ),
-    healthFact('serving', serving, 'This replica serves.', 'This replica stopped serving.'),
+    healthFact('serving', serving, 'This replica is serving.', 'This replica stopped serving.'),
     ...leaderFacts(leader?.replica),
     ...(view?.primary === undefined
       ? []
-      : [{ subject: 'leader', kind: 'leader', text: `${view.primary} is the primary now.` } as const]),
+      : [{ subject: 'leader', kind: 'leader', text: `${view.primary} is now the primary.` } as const]),
     ...memberFacts(
       peers.map((peer) => peer.id),
       voters?.ids ?? [],
@@ -139,7 +139,7 @@ function pageOf(
     return (_request, response) =>
       response
         .writeHead(403, { 'content-type': 'text/plain' })
-        .end('The page is off, because this replica has server interceptors.\n');
+        .end('The page is disabled because this replica has server interceptors.\n');
   let site: Promise<RequestListener> | undefined;
   return (request, response) => {
     site ??= import('../../page/replica-site.js').then(({ replicaSite }) =>

@@ -30,7 +30,7 @@ export function serveWebPages(
   const notFound: Page = {
     status: 404,
     type: 'text/plain',
-    text: `There is no such page. The pages are /, ${[...pages.keys()].join(', ')}.\n`,
+    text: `Page not found. Available pages: /, ${[...pages.keys()].join(', ')}.\n`,
   };
   const answer = async ({ url = '/' }: IncomingMessage, response: ServerResponse) => {
     const { status = 200, type, text } = (await pages.get(url.split('?')[0] ?? '')?.()) ?? notFound;

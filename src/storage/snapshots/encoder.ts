@@ -28,7 +28,7 @@ export class SnapshotEncoder {
   /** @throws RangeError unless the chunk has 1 byte to 256 KiB */
   chunk(content: Uint8Array): Uint8Array {
     if (content.length < 1 || content.length > chunkLimitBytes) {
-      throw new RangeError(`a chunk has 1 to ${chunkLimitBytes} bytes, not ${content.length}`);
+      throw new RangeError(`a chunk must have 1 to ${chunkLimitBytes} bytes, not ${content.length}`);
     }
     const header: ChunkHeader = {
       length: content.length,

@@ -106,7 +106,7 @@ export class SnapshotFiles {
   async removeOlder(through: Slot | undefined): Promise<void> {
     const limit = snapshotNumber(through);
     if (!this.sizes.has(limit))
-      throw new Error(`${nameOf(limit)} does not exist, so older snapshots must stay`);
+      throw new Error(`${nameOf(limit)} does not exist, so older snapshots must be kept`);
     const older = [...this.sizes.keys()].filter((number) => number < limit);
     await this.removeAll(older.sort((left, right) => left - right));
   }

@@ -18,7 +18,7 @@ const magic = Buffer.from('SYNODSNP');
 const formatVersion = 1;
 
 const remedy =
-  'The snapshot is not used. Replace it by an older one that the log continues, by one from another replica, or by a ' +
+  'The snapshot is not used. Replace it with an older one from which the log continues, one from another replica, or an intact ' +
   'copy of this file';
 
 export const snapshotDamage = (file: string, offset: number, problem: string): StorageDamage =>
@@ -61,11 +61,11 @@ export function decodeHeader(bytes: Uint8Array, file: string): number {
       `the file does not begin with ${magic.toString()}, so it is not a snapshot`,
     );
   }
-  if (!hasValidChecksum(bytes)) throw snapshotDamage(file, 0, 'the checksum of the header is wrong');
+  if (!hasValidChecksum(bytes)) throw snapshotDamage(file, 0, 'header checksum mismatch');
   const view = viewOf(bytes);
   const version = view.getUint32(8, true);
   if (version !== formatVersion) {
-    const problem = `the format version is ${version}, and this program reads only version ${formatVersion}`;
+    const problem = `the format version is ${version}, but this version of Synod reads only version ${formatVersion}`;
     throw new StorageDamage(file, problem, 'Read it with the version of Synod that wrote it');
   }
   const number = Number(view.getBigUint64(16, true));

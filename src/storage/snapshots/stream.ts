@@ -121,12 +121,12 @@ async function* readChunks(reader: BufferedReader, name: string): AsyncGenerator
     const offset = reader.offset;
     const header = decodeChunkHeader(start);
     if (header === undefined)
-      throw snapshotDamage(name, offset, `the checksum of the header of ${what} is wrong`);
+      throw snapshotDamage(name, offset, `checksum mismatch in the header of ${what}`);
     checkHeader(header, totals.chunks, name, offset);
     reader.skip(chunkHeaderBytes);
     const content = await reader.take(header.length, `chunk ${header.number}`);
     if (crc32(content) !== header.contentCrc) {
-      throw snapshotDamage(name, offset, `the checksum of chunk ${header.number} is wrong`);
+      throw snapshotDamage(name, offset, `checksum mismatch in chunk ${header.number}`);
     }
     totals = addChunk(totals, header);
     yield content;

@@ -31,12 +31,9 @@ export class FrameReader {
   #recordDamage(file: string, { lsn, slots, irreparable }: FrameHeader, offset: number): void {
     if (irreparable || slots === undefined) {
       const why = irreparable
-        ? 'records that cannot be recovered'
-        : 'no slots that bound the missing records';
-      throw new StorageDamage(
-        file,
-        `frame ${lsn} at offset ${offset} is damaged, and its header names ${why}`,
-      );
+        ? 'it holds records that cannot be recovered'
+        : 'its header does not identify the affected slots';
+      throw new StorageDamage(file, `frame ${lsn} at offset ${offset} is damaged, and ${why}`);
     }
     this.damage = {
       firstSlot: Math.min(this.damage?.firstSlot ?? slots.firstSlot, slots.firstSlot),

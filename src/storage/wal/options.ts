@@ -72,7 +72,7 @@ export function logSettings(options: LogOptions): LogSettings {
     ...options,
   };
   if (!/^[0-9a-f]{32}$/.test(settings.directoryId)) {
-    throw new RangeError(`directory id "${settings.directoryId}" does not have 32 hexadecimal digits`);
+    throw new RangeError(`directory id "${settings.directoryId}" must have 32 hexadecimal digits`);
   }
   if (Buffer.byteLength(settings.clusterId) > clusterIdLimitBytes) {
     throw new RangeError(`cluster id "${settings.clusterId}" is longer than ${clusterIdLimitBytes} bytes`);

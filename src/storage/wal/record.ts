@@ -97,11 +97,11 @@ export function checkRecord(record: LogRecord): void {
     throw new RangeError(`a record of kind "${record.kind}" is internal to the log`);
   }
   if (!isUint53(record.group) || record.group >= 2 ** 32) {
-    throw new RangeError(`group ${record.group} of a record is not a whole number from 0 to 2^32 − 1`);
+    throw new RangeError(`group ${record.group} of a record is not an integer from 0 to 2^32 − 1`);
   }
   if (isUint53(record.slot) && isUint53(record.round) && isUint53(record.replica)) return;
   throw new RangeError(
-    `slot ${record.slot}, round ${record.round}, replica ${record.replica} of a record are not all whole numbers ` +
+    `slot ${record.slot}, round ${record.round}, replica ${record.replica} of a record are not all integers ` +
       'from 0 to 2^53 − 1',
   );
 }
@@ -138,7 +138,7 @@ export function readRecords(source: Buffer): LogRecord[] {
   const records: LogRecord[] = [];
   for (let offset = 0; offset < source.length;) {
     if (source.length - offset < recordHeaderBytes) {
-      throw new RecordFormatError(`a record is cut off after ${source.length - offset} bytes`, false);
+      throw new RecordFormatError(`a record is truncated after ${source.length - offset} bytes`, false);
     }
     const payloadStart = offset + recordHeaderBytes;
     const end = payloadStart + source.readUInt32LE(offset + 32);

@@ -180,7 +180,7 @@ export async function createLog(settings: LogSettings): Promise<OpenedLog> {
   const { disk, clusterId, directoryId, segmentBytes } = settings;
   await removeTemporaryFiles(disk);
   const old = (await disk.list()).filter((name) => segmentNumber(name) !== undefined);
-  if (old.length > 0) throw new StorageDamage(old[0] ?? '', 'the directory has a log already');
+  if (old.length > 0) throw new StorageDamage(old[0] ?? '', 'the directory already contains a log');
   const header: SegmentHeader = {
     clusterId,
     directoryId,

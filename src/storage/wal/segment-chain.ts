@@ -157,9 +157,9 @@ class ChainReader {
     if (header.clusterId === clusterId && header.directoryId === directoryId) return;
     throw new StorageDamage(
       name,
-      `it is of directory ${header.directoryId} of cluster ${header.clusterId}, ` +
-        `not of directory ${directoryId} of cluster ${clusterId}`,
-      'Put each file back into the directory that it came from',
+      `it belongs to directory ${header.directoryId} of cluster ${header.clusterId}, ` +
+        `not to directory ${directoryId} of cluster ${clusterId}`,
+      'Move each file back to its original directory',
     );
   }
 

@@ -84,8 +84,7 @@ class SegmentScanner {
   #checkPosition(header: FrameHeader): void {
     const expected = this.#expectedLsn();
     const previous = this.#frames.at(-1)?.header.checksum ?? this.#segment.previousChecksum;
-    if (header.lsn !== expected)
-      throw this.#damage(`there is frame ${header.lsn} instead of frame ${expected}`);
+    if (header.lsn !== expected) throw this.#damage(`found frame ${header.lsn} instead of frame ${expected}`);
     if (header.previousChecksum !== previous) {
       throw this.#damage(`frame ${header.lsn} does not continue the checksum chain`);
     }
@@ -114,7 +113,7 @@ class SegmentScanner {
     const { bytes } = this.#segment;
     this.#rejectFrameFrom(offset + sectorBytes, header.lsn);
     if (!isZero(bytes.subarray(offset + length))) {
-      throw this.#damage(`frame ${header.lsn} is damaged, and the bytes behind it are not zero`);
+      throw this.#damage(`frame ${header.lsn} is damaged, and the bytes after it are not zero`);
     }
     if (countZeroSectors(bytes.subarray(offset, offset + length)) > header.zeroSectors)
       return { kind: 'torn' };

@@ -69,7 +69,7 @@ describe('an access file', () => {
     [
       'an unknown role',
       { users: { ann: { roles: ['reader'] } } },
-      'users.ann.roles[0]: there is no role "reader"',
+      'users.ann.roles[0]: role "reader" does not exist',
     ],
     [
       'a role named like a property',

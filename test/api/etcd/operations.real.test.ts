@@ -123,7 +123,7 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
           'FAILED_PRECONDITION etcdserver: Peer URLs already exists',
         ],
         [client.moveLeader({ targetID: 1n }), 'FAILED_PRECONDITION etcdserver: bad leader transferee'],
-        [client.moveLeader({ targetID: other.ID }), /^UNIMPLEMENTED .* elect their leader/],
+        [client.moveLeader({ targetID: other.ID }), /^UNIMPLEMENTED .* elects its leader/],
         [client.downgrade({ action: DowngradeAction.ENABLE, version: '3.6.0' }), /^UNIMPLEMENTED /],
         [client.userList({}), /^UNIMPLEMENTED .* access file/],
         [

@@ -72,7 +72,7 @@ describe('Commands on an unreachable cluster', () => {
       });
       const read = await timingOut(1, () => runClient(['get', 'key', ...flags]));
       expect(read.stderr).to.equal(
-        `synod: get timed out after ${hangLimitText} (${store.address}: no answer in time)\n`,
+        `synod: get timed out after ${hangLimitText} (${store.address}: no response in time)\n`,
       );
     } finally {
       await store.close();

@@ -88,9 +88,9 @@ describe('The status table', () => {
   });
 
   it('prints why a replica is not fully available', () => {
-    const trouble = 'does not vote yet: waits for replica 2';
+    const trouble = 'not voting yet: waiting for replica 2';
     expect(statusTable([replica(1, { trouble }), replica(2)])).to.match(
-      /^replica 1: does not vote yet: waits for replica 2$/m,
+      /^replica 1: not voting yet: waiting for replica 2$/m,
     );
     expect(statusTable([replica(1)])).not.to.match(/^replica/m);
   });

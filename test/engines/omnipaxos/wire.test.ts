@@ -200,7 +200,7 @@ describe('the OmniPaxos wire format', () => {
   it('rejects a submitted batch that the leader must not append', () => {
     const refusal = (batch: Uint8Array) =>
       readingFails({ kind: { $case: 'submit', value: { batch: Buffer.from(batch) } } });
-    expect(refusal(submittedBatch({ origin: replicaId(9) }))).to.include('of replica 9');
+    expect(refusal(submittedBatch({ origin: replicaId(9) }))).to.include('from replica 9');
     expect(refusal(submittedBatch({ incarnation: incarnation('other') }))).to.include('incarnation other');
     const command = new Uint8Array(limits.batchBytes / 2 + 1);
     expect(refusal(submittedBatch({ commands: [command, command] }))).to.include('bytes of commands');

@@ -75,7 +75,7 @@ describe('requests at a server that is not the primary', () => {
     await cluster.until(() => cluster.server(third!).status().trouble !== '', 10_000);
     const error = await finish(rejection(execute(2, get), CallError));
     expect(error).to.include({ reason: 'NOT_PROPOSED' });
-    expect(error.message).to.include('its only holders of the data');
+    expect(error.message).to.include('the only servers with the data');
     expect((await finish(rejection(cluster.clerk().get('k', { timeoutMs: 500 }), ClerkError))).kind).to.equal(
       'timed-out',
     );

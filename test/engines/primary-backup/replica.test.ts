@@ -156,7 +156,7 @@ describe('a primary/backup server', () => {
     for (const address of cluster.addresses) cluster.disconnect(address, viewService);
     await cluster.advance(1000);
     await finish(cluster.clerk().put('k', 'v'));
-    expect(cluster.server(s1).status().trouble).to.include('the view service does not answer');
+    expect(cluster.server(s1).status().trouble).to.include('the view service is not responding');
     cluster.reconnectAll();
     await cluster.advance(1000);
     expect(cluster.server(s1).status().trouble).to.equal('');

@@ -56,12 +56,12 @@ describe('the view state machine', () => {
   it('starts no view before the primary has acknowledged the current one', () => {
     const service = new Service().ping('a', 0, 1).pass(3 * deadPings, 'b');
     expect(service.text).to.equal('1 a -');
-    expect(service.views.unavailableReason).to.equal('view 1 waits for its primary a to acknowledge it');
+    expect(service.views.unavailableReason).to.equal('view 1 is waiting for its primary a to acknowledge it');
     const second = Service.ofTwo().pass(2 * deadPings, 'b');
     expect(second.text).to.equal('3 b - acknowledged');
     second.ping('c', 0, 1).pass(2 * deadPings, 'c');
     expect(second.text, 'b never acknowledges view 4').to.equal('4 b c');
-    expect(second.views.unavailableReason).to.equal('view 4 waits for its primary b to acknowledge it');
+    expect(second.views.unavailableReason).to.equal('view 4 is waiting for its primary b to acknowledge it');
   });
 
   it('promotes the backup when the primary is dead, and names a new backup in the same view', () => {
@@ -78,7 +78,7 @@ describe('the view state machine', () => {
     }
     expect(service.text).to.equal('2 a b acknowledged');
     expect(service.views.unavailableReason).to.equal(
-      'view 2: its only holder of the data a is gone; a restarted server is empty and cannot take over',
+      'view 2: the only server with the data, a, is gone; a restarted server is empty and cannot take over',
     );
     expect(service.ping('a', 2, 1).views.unavailableReason, 'it was only silent').to.equal('');
   });
@@ -149,7 +149,7 @@ describe('the view state machine', () => {
 
     it('continues with a primary without a backup', () => {
       const service = new Service().ping('b', 0, 3).ping('b', 1, 3).ping('b', 0, 2);
-      const reason = 'view 1: its only holder of the data b is gone';
+      const reason = 'view 1: the only server with the data, b, is gone';
       expect(service.views.unavailableReason).to.include(reason);
       service.ping('b', 1, 3).ping('b', 0, 2);
       expect(service.views.unavailableReason, 'reported again').to.include(reason);
@@ -160,7 +160,9 @@ describe('the view state machine', () => {
     it('continues with a primary that has not acknowledged its view yet', () => {
       const service = Service.ofTwo().ping('a', 0, 2).ping('b', 0, 0);
       expect(service.text).to.equal('3 b a');
-      expect(service.views.unavailableReason).to.equal('view 3 waits for its primary b to acknowledge it');
+      expect(service.views.unavailableReason).to.equal(
+        'view 3 is waiting for its primary b to acknowledge it',
+      );
       expect(service.ping('b', 3, 1).text).to.equal('3 b a acknowledged');
       expect(service.views.unavailableReason).to.equal('');
       const withBackup = Service.ofTwo().ping('a', 0, 2).ping('a', 3, 2).ping('b', 0, 0);
@@ -199,7 +201,7 @@ describe('the view state machine', () => {
 
   it('reports the restart of the only server with the data at once, until its process pings again', () => {
     const service = new Service().ping('a', 0, 1).ping('a', 1, 1).ping('a', 0, 2);
-    const reason = 'view 1: its only holder of the data a is gone';
+    const reason = 'view 1: the only server with the data, a, is gone';
     expect(service.views.unavailableReason).to.include(reason);
     for (let tick = 0; tick < 3 * deadPings; tick += 1) service.ping('a', 0, 2).ping('b', 1, 1).pass(1);
     expect(service.text).to.equal('1 a - acknowledged');
@@ -225,7 +227,7 @@ describe('the view state machine', () => {
   it('never recovers from the restart of a promoted primary without a backup', () => {
     const service = Service.ofTwo().ping('a', 0, 2).ping('b', 0, 2).ping('b', 3, 2);
     expect(service.text).to.equal('3 b a');
-    expect(service.views.unavailableReason).to.equal('view 3 waits for its primary b to acknowledge it');
+    expect(service.views.unavailableReason).to.equal('view 3 is waiting for its primary b to acknowledge it');
   });
 
   it('rejects servers beyond its limit, and names the limit', () => {

@@ -156,7 +156,7 @@ export const identityAndLogRows: Record<string, () => Promise<void>> = {
   'the log of another directory: the start is refused with both ids': async () => {
     const disk = await sixSlots();
     await changeIdentity(disk, { directoryId: '0123456789abcdef0123456789abcdef' });
-    await refused(disk, 'not of directory 0123456789abcdef0123456789abcdef');
+    await refused(disk, 'not to directory 0123456789abcdef0123456789abcdef');
   },
 
   'a log with a torn last frame: the frame is removed, and the replica starts': async () => {

@@ -219,7 +219,7 @@ export const snapshotRows: Record<string, () => Promise<void>> = {
     await refused(damaged, 'suspect', 'checksum');
     const strange = await suspectDisk();
     await writeChecksummedFile(strange, 'suspect', { since: 'long ago' });
-    await refused(strange, 'suspect', 'names no slot');
+    await refused(strange, 'suspect', 'does not specify a slot');
   },
 
   '`--rebuild` on a replica without peers: the start is refused, and nothing is deleted': async () => {

@@ -83,7 +83,7 @@ for (const { name, addSlots, diskAfter } of engines) {
         salvageState(emptyDisk(), engineOf, silentLogger),
         DirectoryMismatch,
       );
-      expect(message).to.match(/has no file identity, so it is not that of a replica/);
+      expect(message).to.match(/has no file identity, so it is not a data directory/);
     });
   });
 }
@@ -101,7 +101,7 @@ describe('salvageState of a directory of omnipaxos', () => {
     const [applied, [problem]] = await salvaged(disk);
     expect([applied, problem]).to.deep.equal([
       4,
-      'log-0000000001.segment: frame 7 at offset 3584 is damaged, and its header names records that cannot be recovered',
+      'log-0000000001.segment: frame 7 at offset 3584 is damaged, and it holds records that cannot be recovered',
     ]);
   });
 });

@@ -132,7 +132,7 @@ describe('voting admission', () => {
     expect(fixture.voteGuard.canVote, 'one peer counts once').to.equal(false);
     expect(fixture.admission.unavailableReason)
       .to.include('1 of the 2')
-      .and.to.include('waits for replica 3');
+      .and.to.include('waiting for replica 3');
     await fixture.responded(3);
     expect(fixture.voteGuard.canVote).to.equal(true);
     expect(fixture.admission.unavailableReason).to.equal('');
@@ -274,7 +274,7 @@ describe('voting admission', () => {
     admission.onForeign(replicaId(5), 'its engine is paxos');
     expect(failures).to.have.length(1);
     expect(failures[0]).to.be.instanceOf(ForeignCluster);
-    expect(String(failures[0])).to.include('replicas 2 and 3 and 4 refuse replica 1: its engine is paxos');
+    expect(String(failures[0])).to.include('replicas 2 and 3 and 4 rejected replica 1: its engine is paxos');
   });
 
   it('stops a replica that a majority of its peers has removed, also if they had recorded it', () => {

@@ -92,8 +92,10 @@ describe('the state version', () => {
     for (const id of [2, 3]) cluster.cluster.upgrade(cluster.machine(id));
     cluster.boot(...cluster.ids);
     const { message } = await rejection(cluster.pass(3000), Error);
-    expect(message).to.include('replica-1 stopped: ForeignCluster: replicas 2 and 3 refuse replica 1');
-    expect(message).to.include(`begins with state version 1; ours with ${stateVersions.maximum}`);
+    expect(message).to.include('replica-1 stopped: ForeignCluster: replicas 2 and 3 rejected replica 1');
+    expect(message).to.include(
+      `begins with state version 1; this replica's begins with ${stateVersions.maximum}`,
+    );
     expect([2, 3].map((id) => cluster.replica(id).serving)).to.deep.equal([false, false]);
   });
 });

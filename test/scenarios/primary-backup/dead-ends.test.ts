@@ -56,7 +56,7 @@ describe('primary-backup', () => {
     await clerk.put('a', '1');
 
     cluster.kill(0);
-    const reason = `view 3 waits for its primary ${cluster.address(1)} to acknowledge it`;
+    const reason = `view 3 is waiting for its primary ${cluster.address(1)} to acknowledge it`;
     await untilReason(cluster, reason);
     expect(cluster.isRunning(1), 'server 1 runs').to.equal(false);
     await expectTimesOut(clerk, reason);
@@ -74,7 +74,7 @@ describe('primary-backup', () => {
     await clerk.put('a', '1');
     await cluster.untilSettled();
     cluster.kill(0);
-    const reason = `view 1: its only holder of the data ${cluster.address(0)} is gone; a restarted server is empty and cannot take over`;
+    const reason = `view 1: the only server with the data, ${cluster.address(0)}, is gone; a restarted server is empty and cannot take over`;
     await untilReason(cluster, reason);
     await expectTimesOut(clerk, reason);
 
@@ -97,7 +97,7 @@ describe('primary-backup', () => {
     await cluster.untilView(0, 1);
     await eventually('the primary acknowledges', () => cluster.view.isAcknowledged);
     cluster.kill(0);
-    const reason = `view 2: its only holder of the data ${cluster.address(0)} is gone; a restarted server is empty and cannot take over`;
+    const reason = `view 2: the only server with the data, ${cluster.address(0)}, is gone; a restarted server is empty and cannot take over`;
     await untilReason(cluster, reason);
     await untilServerReason(cluster, 1, reason);
     await expectTimesOut(clerk, reason);

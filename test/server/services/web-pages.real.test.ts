@@ -64,7 +64,7 @@ describe('the pages on the port for clients', () => {
     const response = await get('/other');
     expect([response.status, await response.text()]).to.deep.equal([
       404,
-      'There is no such page. The pages are /, /health, /version, /metrics.\n',
+      'Page not found. Available pages: /, /health, /version, /metrics.\n',
     ]);
   });
 

@@ -134,7 +134,7 @@ const recovery: Readonly<Record<string, () => Promise<void>>> = {
     checksum.writeUInt32LE(crc32(header));
     disk.overwrite(name(7), 0, Buffer.concat([header, checksum]));
     const { message } = await rejection(contentOf(disk, 6), StorageDamage);
-    expect(message).to.match(/the format version is 2, and this program reads only version 1/);
+    expect(message).to.match(/the format version is 2, but this version of Synod reads only version 1/);
   },
   'a file with any other name: it is ignored': async () => {
     const disk = emptyDisk();
@@ -182,7 +182,7 @@ describe('snapshot files', () => {
     for (const length of [0, chunkLimit + 1]) {
       const writer = await files.begin(6);
       const { message } = await rejection(writer.write(Buffer.alloc(length)), RangeError);
-      expect(message).to.equal(`a chunk has 1 to 262144 bytes, not ${length}`);
+      expect(message).to.equal(`a chunk must have 1 to 262144 bytes, not ${length}`);
       await writer.cancel();
     }
   });

@@ -127,13 +127,13 @@ const endOfLog: Record<string, () => Promise<void>> = {
     const behindTorn = await threeSegments([valueAt18(fives(600))]);
     damage.zeroSector(behindTorn, 3, 6);
     behindTorn.flipBit(segmentName(3), 7 * 512 + 100, 2);
-    await expectRefusal(behindTorn, 3, 'the bytes behind it are not zero');
+    await expectRefusal(behindTorn, 3, 'the bytes after it are not zero');
   },
 
   'a frame with a wrong LSN or predecessor: refused': async () => {
     const repeated = await threeSegments();
     damage.overwriteSector(repeated, 3, 4, damage.sectorOf(repeated, 3, 3));
-    await expectRefusal(repeated, 3, 'there is frame 17 instead of frame 18');
+    await expectRefusal(repeated, 3, 'found frame 17 instead of frame 18');
     const forked = await threeSegments();
     rewriteFrame(forked, 3, 4, (frame) => frame.writeUInt32LE(1, 24));
     await expectRefusal(forked, 3, 'frame 18 does not continue the checksum chain');
@@ -171,7 +171,8 @@ const earlierFrames: Record<string, () => Promise<void>> = {
           [vote(19)],
         );
         damage.damageRecords(disk, 3, 5);
-        const why = kind === 'floor' ? 'no slots that bound' : 'records that cannot be recovered';
+        const why =
+          kind === 'floor' ? 'does not identify the affected slots' : 'records that cannot be recovered';
         await expectRefusal(disk, 3, why);
       }
     },

@@ -126,7 +126,7 @@ const segments: Record<string, () => Promise<void>> = {
     await expectRefusal(
       disk,
       1,
-      `directory ${'f'.repeat(32)} of cluster cluster-2, not of directory ${fixture.directoryId} of cluster cluster-1`,
+      `directory ${'f'.repeat(32)} of cluster cluster-2, not to directory ${fixture.directoryId} of cluster cluster-1`,
     );
   },
 
@@ -266,6 +266,6 @@ describe('recovery of segments', () => {
   it('is required for a directory with a log, where creation is rejected', async () => {
     const disk = await threeSegments();
     const { message } = await rejection(fixture.createdLog(disk), StorageDamage);
-    expect(message).to.contain('the directory has a log already');
+    expect(message).to.contain('the directory already contains a log');
   });
 });
