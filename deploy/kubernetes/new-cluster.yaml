@@ -1,4 +1,4 @@
-# While this object exists, pods with empty volumes found a new cluster. Delete it as soon as all three are ready.
+# While this object exists, pods with empty volumes bootstrap a new cluster. Delete it as soon as all three are ready.
 apiVersion: v1
 kind: ConfigMap
 metadata:

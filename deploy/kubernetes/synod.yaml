@@ -15,7 +15,7 @@ data:
     peer-tls-key: /etc/synod-tls/peer.key
     peer-tls-ca: /etc/synod-tls/ca.crt
 ---
-# The address for clients: any replica that serves.
+# The client address, which routes to any serving replica.
 apiVersion: v1
 kind: Service
 metadata:
@@ -120,7 +120,7 @@ spec:
           livenessProbe:
             tcpSocket: { port: client }
             failureThreshold: 6
-          # The whole state is in memory. A limit of the processor would delay heartbeats.
+          # The whole state is in memory. A CPU limit would delay heartbeats.
           resources:
             requests: { cpu: 500m, memory: 2Gi }
             limits: { memory: 2Gi }

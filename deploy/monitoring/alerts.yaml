@@ -7,7 +7,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'No replica of {{ $labels.job }} serves.'
+          summary: 'No replica of {{ $labels.job }} is serving.'
           description: Run synod status. Start the stopped replicas with their data directories, or restore the network.
       - alert: SynodNoFailureTolerated
         expr: |
@@ -16,49 +16,49 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: 'One more failure stops {{ $labels.job }}.'
+          summary: 'One more failure will make {{ $labels.job }} unavailable.'
           description: Start the missing replica, or replace it with synod member replace.
       - alert: SynodReplicaDown
         expr: up{job=~"synod.*"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not answer.'
-          description: Read its log, then start it again with its data directory.
+          summary: '{{ $labels.instance }} is not responding.'
+          description: Check its log, then restart it with its data directory.
       - alert: SynodReplicaNotServing
         expr: synod_serving == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} runs, but does not serve.'
-          description: Its /health has the reason.
+          summary: '{{ $labels.instance }} is running but not serving.'
+          description: Its /health endpoint reports the reason.
       - alert: SynodPeerUnreachable
         expr: synod_peer_in_contact == 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} cannot reach replica {{ $labels.peer }}.'
-          description: If both run, check the network and the certificates for peers.
+          description: If both are running, check the network and the peer certificates.
       - alert: SynodFrequentElections
         expr: max by (job) (changes(synod_leader_round[15m])) > 4
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'The leader of {{ $labels.job }} changes often.'
-          description: Look for busy processors and lost packets, or raise --election-timeout.
+          summary: 'The leader of {{ $labels.job }} is changing frequently.'
+          description: Check for high CPU load and packet loss, or raise --election-timeout.
       - alert: SynodReplicaBehind
         expr: synod_behind_slots > 1000
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not catch up.'
-          description: Check its disk, processor and network.
+          summary: '{{ $labels.instance }} is lagging behind its peers.'
+          description: Check its disk, CPU and network.
       - alert: SynodMemberChangeStuck
         expr: max by (job) (synod_voters_settled) == 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'A change of the voters of {{ $labels.job }} does not end.'
+          summary: 'A membership change in {{ $labels.job }} has not completed.'
           description: Run synod member list, and start the replicas that the change needs.
       - alert: SynodCallsFailing
         expr: |
@@ -69,14 +69,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'More than 5% of the calls to {{ $labels.job }} fail.'
+          summary: 'More than 5% of requests to {{ $labels.job }} are failing.'
           description: ResourceExhausted means overload or a full disk. For other codes, run synod status.
       - alert: SynodSlowAgreement
         expr: histogram_quantile(0.99, rate(synod_agree_seconds_bucket[5m])) > 0.5
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Writes at {{ $labels.instance }} wait long for a majority.'
+          summary: 'Writes at {{ $labels.instance }} are slow to reach a majority.'
           description: Compare the sync times of all replicas. If they are short, check the network.
       - alert: SynodSlowDisk
         expr: |
@@ -85,7 +85,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The disk of {{ $labels.instance }} is slow or hangs.'
+          summary: 'The disk of {{ $labels.instance }} is slow or stalled.'
           description: Move other load off the disk, or replace the replica.
       - alert: SynodDiskAlmostFull
         expr: synod_disk_free_bytes / synod_disk_size_bytes < 0.1
@@ -93,27 +93,27 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The disk of {{ $labels.instance }} is more than 90% full.'
-          description: Free space, but delete nothing in the data directory.
+          description: Free disk space, but do not delete anything in the data directory.
       - alert: SynodDiskFull
         expr: synod_disk_full == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'The disk of {{ $labels.instance }} is full, so it does not vote.'
-          description: Free space, but delete nothing in the data directory. No restart is needed.
+          summary: 'The disk of {{ $labels.instance }} is full, so the replica cannot vote.'
+          description: Free disk space, but do not delete anything in the data directory. No restart is needed.
       - alert: SynodHeapAlmostFull
         expr: nodejs_heap_size_used_bytes / nodejs_heap_size_limit_bytes{job=~"synod.*"} > 0.85
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} runs out of memory.'
+          summary: '{{ $labels.instance }} is running out of heap memory.'
           description: Delete keys, or raise --max-old-space-size in NODE_OPTIONS.
       - alert: SynodStatesDiffer
         expr: increase(synod_digest_checks_total{result="mismatch"}[1h]) > 0
         for: 0m
         labels: { severity: critical }
         annotations:
-          summary: 'No majority shares the state of {{ $labels.instance }}.'
+          summary: 'The state of {{ $labels.instance }} does not match that of a majority.'
           description: Stop writing, and copy all data directories before any repair.
       - alert: SynodCertificateExpiring
         expr: synod_certificate_expiry_timestamp_seconds - time() < 14 * 86400

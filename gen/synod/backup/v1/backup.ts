@@ -99,7 +99,7 @@ export interface PullStateResponse {
 
 export interface ExecuteRequest {
   /**
-   * Encoded synod.kv.v1.Command messages. The sender repeats a command until it has
+   * Encoded synod.kv.v1.Command messages. The sender retries a command until it has
    * a result.
    */
   commands: Buffer[];
@@ -107,8 +107,8 @@ export interface ExecuteRequest {
 
 export interface ExecuteResponse {
   /**
-   * Encoded synod.kv.v1.CommandResult messages of the first commands, at least of
-   * one. The other commands have been executed too; a repetition returns their
+   * Encoded synod.kv.v1.CommandResult messages for one or more of the first
+   * commands. The other commands have been executed too; a retry returns their
    * results.
    */
   results: Buffer[];
@@ -647,8 +647,8 @@ export type BackupServiceService = typeof BackupServiceService;
 export const BackupServiceService = {
   /**
    * Forward sends commands to the backup before the primary applies them. The
-   * primary answers clients, also for reads, only after the backup has acknowledged
-   * the call.
+   * primary responds to clients, even for reads, only after the backup has
+   * acknowledged the call.
    */
   forward: {
     path: "/synod.backup.v1.BackupService/Forward" as const,
@@ -675,7 +675,7 @@ export const BackupServiceService = {
   },
   /**
    * Execute runs the commands of clients that are connected to another server. Only
-   * the primary accepts it, and it never passes the commands on.
+   * the primary accepts it, and it never forwards the commands.
    */
   execute: {
     path: "/synod.backup.v1.BackupService/Execute" as const,
@@ -691,8 +691,8 @@ export const BackupServiceService = {
 export interface BackupServiceServer extends UntypedServiceImplementation {
   /**
    * Forward sends commands to the backup before the primary applies them. The
-   * primary answers clients, also for reads, only after the backup has acknowledged
-   * the call.
+   * primary responds to clients, even for reads, only after the backup has
+   * acknowledged the call.
    */
   forward: handleUnaryCall<ForwardRequest, ForwardResponse>;
   /**
@@ -703,7 +703,7 @@ export interface BackupServiceServer extends UntypedServiceImplementation {
   pullState: handleServerStreamingCall<PullStateRequest, PullStateResponse>;
   /**
    * Execute runs the commands of clients that are connected to another server. Only
-   * the primary accepts it, and it never passes the commands on.
+   * the primary accepts it, and it never forwards the commands.
    */
   execute: handleUnaryCall<ExecuteRequest, ExecuteResponse>;
 }
@@ -711,8 +711,8 @@ export interface BackupServiceServer extends UntypedServiceImplementation {
 export interface BackupServiceClient extends Client {
   /**
    * Forward sends commands to the backup before the primary applies them. The
-   * primary answers clients, also for reads, only after the backup has acknowledged
-   * the call.
+   * primary responds to clients, even for reads, only after the backup has
+   * acknowledged the call.
    */
   forward(
     request: ForwardRequest,
@@ -742,7 +742,7 @@ export interface BackupServiceClient extends Client {
   ): ClientReadableStream<PullStateResponse>;
   /**
    * Execute runs the commands of clients that are connected to another server. Only
-   * the primary accepts it, and it never passes the commands on.
+   * the primary accepts it, and it never forwards the commands.
    */
   execute(
     request: ExecuteRequest,

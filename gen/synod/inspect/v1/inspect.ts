@@ -29,12 +29,12 @@ export interface GetStatusRequest {
 }
 
 export interface GetStatusResponse {
-  /** 0 with the engine primary-backup, which uses addresses instead of ids. */
+  /** 0 with the primary-backup engine, which uses addresses instead of ids. */
   replicaId: number;
-  /** Address for clients. */
+  /** Client address. */
   address: string;
   engine: string;
-  /** With the engine primary-backup, the incarnation of the view service. */
+  /** With the primary-backup engine, the incarnation of the view service. */
   clusterId: string;
   incarnation: string;
   /** Software version. */
@@ -75,9 +75,9 @@ export interface GetStatusResponse {
   view:
     | View
     | undefined;
-  /** Address for the other replicas. */
+  /** Peer address. */
   peerAddress: string;
-  /** Absent with the engine primary-backup. */
+  /** Absent with the primary-backup engine. */
   voters:
     | Voters
     | undefined;
@@ -91,7 +91,7 @@ export interface Activity {
   samples: ActivitySample[];
   residentBytes: number;
   /**
-   * Use of the file system of the data directory, as measured after an earlier
+   * Usage of the file system of the data directory, as measured after a previous
    * request. Absent in memory.
    */
   diskUsedPercent?: number | undefined;
@@ -103,28 +103,28 @@ export interface ActivitySample {
   second: number;
   reads: number;
   writes: number;
-  /** Writes, also failed ones, in each bucket of the duration histograms of /metrics. */
+  /** Writes, including failed ones, per bucket of the duration histograms of /metrics. */
   writeDurations: number[];
 }
 
 /** Voters are the members that decide; all others are learners. */
 export interface Voters {
-  /** Number of changes of the voters so far. */
+  /** Number of voter changes so far. */
   epoch: number;
   /** First slot that they decide. */
   firstSlot: number;
   replicaIds: number[];
-  /** Whether the last change has ended. */
+  /** Whether the last change has completed. */
   settled: boolean;
-  /** Ids of former voters, which are needed with their disks until the change has ended. */
+  /** Ids of former voters, which are needed, with their disks, until the change completes. */
   leaving: number[];
-  /** Id of the next replica that joins. Ids are never used again. */
+  /** Id of the next replica that joins. Ids are never reused. */
   nextId: number;
-  /** Silence after which a learner replaces a voter; 0 for never. */
+  /** Time without contact after which a learner replaces a voter; 0 for never. */
   replaceAfterMs: number;
 }
 
-/** View is the current view of a server with the engine primary-backup. */
+/** View is the current view of a server with the primary-backup engine. */
 export interface View {
   /** Address of the view service. */
   viewService: string;
@@ -203,7 +203,7 @@ export interface Sessions {
   nextClientId: number;
 }
 
-/** Queue contains the commands that wait for a batch. */
+/** Queue contains the commands that are waiting for a batch. */
 export interface Queue {
   commands: number;
   bytes: number;
@@ -211,7 +211,7 @@ export interface Queue {
 
 export interface Peer {
   replicaId: number;
-  /** Address for clients; empty until the peer has sent it. */
+  /** Client address; empty until the peer has sent it. */
   address: string;
   /** Empty until the first message from the peer. */
   incarnation: string;
@@ -236,7 +236,7 @@ export interface Peer {
     | undefined;
   /** Reason if the last message from or to this peer was rejected; otherwise empty. */
   refusal: string;
-  /** Address for the other replicas. */
+  /** Peer address. */
   peerAddress: string;
   /**
    * Whether a message has arrived within two Hello intervals, and the peer accepts

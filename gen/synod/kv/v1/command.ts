@@ -45,8 +45,8 @@ export interface Command {
     | { $case: "setMemberPolicy"; value: SetMemberPolicyOperation }
     | undefined;
   /**
-   * Text by which a client without a session names a write, so that copies of it do
-   * not run. Only on writes, from state version 4 on.
+   * Id with which a client without a session identifies a write, so that retries do
+   * not execute it again. Only on writes, from state version 4 on.
    */
   requestId: string;
 }
@@ -76,15 +76,15 @@ export interface RaiseVersionOperation {
 export interface KeyRange {
   key: Buffer;
   /**
-   * First key behind the range. Absent: the range is the key alone. A zero byte: all
-   * keys from the first one on.
+   * Exclusive end of the range. If absent, the range is the single key. If it is a
+   * zero byte, the range is all keys from the first one on.
    */
   end?: Buffer | undefined;
 }
 
 /** Transaction runs one of two lists of operations. All changes have the same revision. */
 export interface Transaction {
-  /** Decided on the state before the transaction, nested ones too. */
+  /** Evaluated against the state before the transaction, as are nested compares. */
   compares: Compare[];
   /** Run if all compares hold. */
   success: TransactionOperation[];
@@ -125,29 +125,29 @@ export interface TransactionOperation {
 
 export interface PutBytes {
   key: Buffer;
-  /** Absent: the value stays. */
+  /** If absent, the current value is kept. */
   value?: Buffer | undefined;
   leaseChange:
     | //
-    /** Id of the lease that deletes the key at its end. Absent: the key has none. */
+    /** Id of the lease that deletes the key when it expires; absent for no lease. */
     { $case: "lease"; value: string }
     | { $case: "keepLease"; value: boolean }
     | undefined;
 }
 
-/** ReadRange changes nothing. The replica that answers reads the keys. */
+/** ReadRange changes nothing. The replica that responds reads the keys. */
 export interface ReadRange {
   range:
     | KeyRange
     | undefined;
   /**
-   * Absent: the state at the turn of the operation. The transaction is refused if the
-   * revision is not available.
+   * If absent, the operation reads the state at its position in the transaction. The
+   * transaction is rejected if the revision is not available.
    */
   revision?: number | undefined;
 }
 
-/** CompactOperation gives up what is superseded at a revision. */
+/** CompactOperation discards the versions that are superseded at a revision. */
 export interface CompactOperation {
   revision: number;
 }
@@ -157,7 +157,7 @@ export interface GrantLeaseOperation {
   ttlSeconds: number;
 }
 
-/** RevokeLeaseOperation ends a lease and deletes its keys. */
+/** RevokeLeaseOperation revokes a lease and deletes its keys. */
 export interface RevokeLeaseOperation {
   id: string;
 }
@@ -166,10 +166,10 @@ export interface RenewLeasesOperation {
   ids: string[];
 }
 
-/** ExpireLeaseOperation revokes a lease unless it was renewed meanwhile. */
+/** ExpireLeaseOperation revokes a lease unless it has since been renewed. */
 export interface ExpireLeaseOperation {
   id: string;
-  /** Number of the grant or renewal whose time has passed. */
+  /** Number of the grant or renewal that has expired. */
   renewal: number;
 }
 
@@ -184,13 +184,13 @@ export interface RegisterOperation {
     | undefined;
   /** Id of the data directory; in memory, of the process. */
   directory: string;
-  /** Address for the other replicas. */
+  /** Peer address. */
   address: string;
 }
 
-/** ChangeMembersOperation makes learners voters, and removes voters or learners. */
+/** ChangeMembersOperation promotes learners, and removes voters or learners. */
 export interface ChangeMembersOperation {
-  /** Number of the epoch that the proposer knows as the last one. */
+  /** Number of the latest epoch known to the proposer. */
   epoch: number;
   /** Ids of learners. */
   add: number[];
@@ -198,8 +198,8 @@ export interface ChangeMembersOperation {
 }
 
 /**
- * SettleMembersOperation ends the epoch before this one: its voters are not needed any
- * more.
+ * SettleMembersOperation completes the previous epoch, whose voters are then no
+ * longer needed.
  */
 export interface SettleMembersOperation {
   epoch: number;
@@ -211,14 +211,14 @@ export interface AnnounceOperation {
   replicaId?:
     | number
     | undefined;
-  /** Address for the other replicas. */
+  /** Peer address. */
   address: string;
   /** The new replica is promoted as soon as it has caught up. */
   becomesVoter: boolean;
 }
 
 export interface SetMemberPolicyOperation {
-  /** Silence after which a learner replaces a voter; 0 for never. */
+  /** Time without contact after which a learner replaces a voter; 0 for never. */
   replaceAfterMs: number;
 }
 

@@ -110,7 +110,7 @@ export interface PipelineRequest {
 }
 
 export interface Operation {
-  /** Unique among the operations in flight on this stream. Repeated in the result. */
+  /** Unique among the operations in flight on this stream. Echoed in the result. */
   tag: number;
   /** Sequence of a write within the session; 0 for a read. */
   sequence: number;
@@ -144,13 +144,13 @@ export interface PutHashOperation {
 export interface PipelineResponse {
   results: OperationResult[];
   /**
-   * Address of the leader if another replica leads, else empty. Later operations are
-   * faster there. Same as the trailer synod-leader of unary calls.
+   * Address of the leader if it is another replica; otherwise empty. Operations sent
+   * to the leader are faster. Same as the synod-leader trailer of unary calls.
    */
   leader: string;
   /**
-   * Hash of the addresses of all members for clients. Another value shows that members
-   * have changed or moved; etcdserverpb.Cluster/MemberList returns them. 0: unknown.
+   * Hash of the client addresses of all members; 0 if unknown. It changes when members
+   * change or move; etcdserverpb.Cluster/MemberList returns the current addresses.
    */
   members: number;
 }

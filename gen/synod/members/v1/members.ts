@@ -41,8 +41,8 @@ export interface ChangeResponse {
 
 export interface SetPolicyRequest {
   /**
-   * A learner replaces a voter that was out of contact with a majority for so long; at
-   * least 2,000, or 0 for never.
+   * Time that a voter must be out of contact with a majority before a learner replaces
+   * it; at least 2,000, or 0 for never.
    */
   replaceAfterMs: number;
 }
@@ -299,14 +299,14 @@ export const SetPolicyResponse: MessageFns<SetPolicyResponse> = {
 };
 
 /**
- * MembersService changes the members of a cluster while it serves. InspectService
- * lists them.
+ * MembersService changes the membership of a running cluster. InspectService lists
+ * the members.
  */
 export type MembersServiceService = typeof MembersServiceService;
 export const MembersServiceService = {
   /**
-   * Change makes learners voters and removes replicas, in one step. The cluster carries
-   * the change to its end by itself.
+   * Change promotes learners and removes replicas in one step. The cluster completes
+   * the change automatically.
    */
   change: {
     path: "/synod.members.v1.MembersService/Change" as const,
@@ -317,7 +317,7 @@ export const MembersServiceService = {
     responseSerialize: (value: ChangeResponse): Buffer => Buffer.from(ChangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeResponse => ChangeResponse.decode(value),
   },
-  /** SetPolicy sets when the cluster replaces a lost voter by itself. */
+  /** SetPolicy sets when the cluster replaces a lost voter automatically. */
   setPolicy: {
     path: "/synod.members.v1.MembersService/SetPolicy" as const,
     requestStream: false as const,
@@ -331,18 +331,18 @@ export const MembersServiceService = {
 
 export interface MembersServiceServer extends UntypedServiceImplementation {
   /**
-   * Change makes learners voters and removes replicas, in one step. The cluster carries
-   * the change to its end by itself.
+   * Change promotes learners and removes replicas in one step. The cluster completes
+   * the change automatically.
    */
   change: handleUnaryCall<ChangeRequest, ChangeResponse>;
-  /** SetPolicy sets when the cluster replaces a lost voter by itself. */
+  /** SetPolicy sets when the cluster replaces a lost voter automatically. */
   setPolicy: handleUnaryCall<SetPolicyRequest, SetPolicyResponse>;
 }
 
 export interface MembersServiceClient extends Client {
   /**
-   * Change makes learners voters and removes replicas, in one step. The cluster carries
-   * the change to its end by itself.
+   * Change promotes learners and removes replicas in one step. The cluster completes
+   * the change automatically.
    */
   change(
     request: ChangeRequest,
@@ -359,7 +359,7 @@ export interface MembersServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ChangeResponse) => void,
   ): ClientUnaryCall;
-  /** SetPolicy sets when the cluster replaces a lost voter by itself. */
+  /** SetPolicy sets when the cluster replaces a lost voter automatically. */
   setPolicy(
     request: SetPolicyRequest,
     callback: (error: ServiceError | null, response: SetPolicyResponse) => void,

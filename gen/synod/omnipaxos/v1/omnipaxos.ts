@@ -184,8 +184,8 @@ export interface AcceptSync {
   /** First slot that is not decided at the leader. */
   decidedEnd: number;
   /**
-   * Whether the leader understands Submit and ReadIndexRequest. Earlier versions do
-   * not, and end the stream.
+   * Whether the leader understands Submit and ReadIndexRequest. Older versions do
+   * not, and close the stream.
    */
   acceptsSubmissions: boolean;
 }
@@ -281,8 +281,8 @@ export interface Confirmed {
 
 /**
  * Submit asks the leader to append a batch of the sender to the log. The sender
- * repeats it until a leader has answered, so a batch may be decided more than once.
- * Replicas that do not lead ignore it.
+ * retries it until a leader has responded, so a batch may be decided more than once.
+ * Replicas other than the leader ignore it.
  */
 export interface Submit {
   /** An encoded synod.log.v1.Batch whose origin is the sender. */
@@ -303,18 +303,18 @@ export interface Submitted {
 
 /**
  * ReadIndexRequest asks the leader for the slots that a read at the sender must
- * reflect. Replicas that do not lead ignore it.
+ * reflect. Replicas other than the leader ignore it.
  */
 export interface ReadIndexRequest {
   /** Number of the request at the sender. */
   number: number;
 }
 
-/** ReadIndex answers a ReadIndexRequest after a majority has confirmed the leader. */
+/** ReadIndex responds to a ReadIndexRequest after a majority has confirmed the leader. */
 export interface ReadIndex {
   /** Number of the request. */
   number: number;
-  /** Every write that was answered before the request is in a slot below this one. */
+  /** Every write that was acknowledged before the request is in a slot below this one. */
   end: number;
 }
 

@@ -29,7 +29,7 @@ export const protobufFileName = "synod/peer/v1/peer.proto";
 export interface JoinRequest {
   /** Random id of the data directory; in memory, of the process. */
   incarnation: string;
-  /** Address of the new replica for the other replicas. */
+  /** Peer address of the new replica. */
   address: string;
   /** Set if the directory has joined before: its cluster and its id there. */
   clusterId: string;
@@ -48,7 +48,7 @@ export interface JoinResponse {
   initialStateVersion: number;
   /** The voters before the first change, which are part of the cluster's identity. */
   founders: Member[];
-  /** The present members. */
+  /** The current members. */
   members: Member[];
 }
 
@@ -123,19 +123,19 @@ export interface Hello {
   pins: Pin[];
   /** State version before slot 0, equal on all replicas of a cluster; absent if it is 1. */
   initialStateVersion: number;
-  /** The sender refuses new writes until its disk has space again. */
+  /** The sender rejects new writes until disk space is freed. */
   diskFull: boolean;
   /** Address at which clients reach the sender; empty if unknown. */
   clientAddress: string;
-  /** The sender, and the peers that it reaches, with their present addresses. */
+  /** The sender, and the peers that it reaches, with their current addresses. */
   reachedMembers: Member[];
-  /** Voters without contact to the sender for longer than the policy of the cluster allows. */
+  /** Voters that the sender has not reached for longer than the cluster's policy allows. */
   lostVoters: number[];
 }
 
 export interface Member {
   replicaId: number;
-  /** Address for the other replicas. */
+  /** Peer address. */
   address: string;
 }
 
@@ -1252,8 +1252,8 @@ export const PeerServiceService = {
     responseDeserialize: (value: Buffer): PullSnapshotResponse => PullSnapshotResponse.decode(value),
   },
   /**
-   * Join makes a replica with a new data directory a learner of the cluster. A copy
-   * of the call returns the same id. A replica that has joined before gets the present
+   * Join adds a replica with a new data directory to the cluster as a learner. A retry
+   * returns the same id. A replica that has joined before receives the current
    * members.
    */
   join: {
@@ -1279,8 +1279,8 @@ export interface PeerServiceServer extends UntypedServiceImplementation {
    */
   pullSnapshot: handleServerStreamingCall<PullSnapshotRequest, PullSnapshotResponse>;
   /**
-   * Join makes a replica with a new data directory a learner of the cluster. A copy
-   * of the call returns the same id. A replica that has joined before gets the present
+   * Join adds a replica with a new data directory to the cluster as a learner. A retry
+   * returns the same id. A replica that has joined before receives the current
    * members.
    */
   join: handleUnaryCall<JoinRequest, JoinResponse>;
@@ -1320,8 +1320,8 @@ export interface PeerServiceClient extends Client {
     options?: Partial<CallOptions>,
   ): ClientReadableStream<PullSnapshotResponse>;
   /**
-   * Join makes a replica with a new data directory a learner of the cluster. A copy
-   * of the call returns the same id. A replica that has joined before gets the present
+   * Join adds a replica with a new data directory to the cluster as a learner. A retry
+   * returns the same id. A replica that has joined before receives the current
    * members.
    */
   join(request: JoinRequest, callback: (error: ServiceError | null, response: JoinResponse) => void): ClientUnaryCall;

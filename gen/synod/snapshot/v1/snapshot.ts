@@ -79,7 +79,7 @@ export interface Opening {
   /** Counter of session uses, over all sessions. */
   sessionUses: number;
   sessionCount: number;
-  /** From format 2 on the number of versions. */
+  /** From format 2 on, the number of versions. */
   entryCount: number;
   /** First session id after the random offset was added; 0 before that. */
   firstClientId: number;
@@ -91,15 +91,15 @@ export interface Opening {
   membership: Membership | undefined;
 }
 
-/** Membership has the members of the cluster. */
+/** Membership contains the members of the cluster. */
 export interface Membership {
-  /** The last epoch, after the one before until the last one is settled. */
+  /** The latest epoch, preceded by the previous one until the latest is settled. */
   epochs: Epoch[];
   /** Voters and learners, ordered by id. */
   replicas: Replica[];
   /** Highest id that a replica has ever had. */
   lastId: number;
-  /** Silence after which a learner replaces a voter; 0 for never. */
+  /** Time without contact after which a learner replaces a voter; 0 for never. */
   replaceAfterMs: number;
 }
 
@@ -116,17 +116,17 @@ export interface Replica {
   id: number;
   /** Id of its data directory; in memory, of its process. Empty until it has registered. */
   directory: string;
-  /** Address for the other replicas. Empty until it has registered. */
+  /** Peer address. Empty until it has registered. */
   address: string;
   /** It was announced as a voter, and is promoted as soon as it has caught up. */
   becomesVoter: boolean;
 }
 
-/** StoreRevisions has the counters of the versioned store. */
+/** StoreRevisions contains the counters of the versioned store. */
 export interface StoreRevisions {
   /** Revision of the last change. */
   revision: number;
-  /** Reads below this revision are refused. */
+  /** Reads below this revision are rejected. */
   compactRevision: number;
   /** All changes from this revision on are in the snapshot. Not above compact_revision. */
   historyRevision: number;
@@ -181,7 +181,7 @@ export interface Requests {
 }
 
 /**
- * Request is a write that its client has named. A previous value that exceeds a chunk
+ * Request is a write that has a request id. A previous value that exceeds a chunk
  * continues under the same id.
  */
 export interface Request {
@@ -202,7 +202,7 @@ export interface NotText {
   detail: string;
 }
 
-/** RequestIdReused is the reply to a write whose request id belongs to another one. */
+/** RequestIdReused is the reply to a write whose request id belongs to another write. */
 export interface RequestIdReused {
   detail: string;
 }
@@ -221,7 +221,7 @@ export interface Stored {
    * taken, in order.
    */
   succeeded: boolean[];
-  /** Why the operation was refused; empty if it was not. */
+  /** Why the operation was rejected; empty if it was not. */
   refusal: string;
 }
 
@@ -2062,7 +2062,7 @@ export type SnapshotServiceService = typeof SnapshotServiceService;
 export const SnapshotServiceService = {
   /**
    * Save streams a snapshot at one slot. The snapshot includes every write that was
-   * answered before the call.
+   * acknowledged before the call.
    */
   save: {
     path: "/synod.snapshot.v1.SnapshotService/Save" as const,
@@ -2078,7 +2078,7 @@ export const SnapshotServiceService = {
 export interface SnapshotServiceServer extends UntypedServiceImplementation {
   /**
    * Save streams a snapshot at one slot. The snapshot includes every write that was
-   * answered before the call.
+   * acknowledged before the call.
    */
   save: handleServerStreamingCall<SaveRequest, SaveResponse>;
 }
@@ -2086,7 +2086,7 @@ export interface SnapshotServiceServer extends UntypedServiceImplementation {
 export interface SnapshotServiceClient extends Client {
   /**
    * Save streams a snapshot at one slot. The snapshot includes every write that was
-   * answered before the call.
+   * acknowledged before the call.
    */
   save(request: SaveRequest, options?: Partial<CallOptions>): ClientReadableStream<SaveResponse>;
   save(request: SaveRequest, metadata?: Metadata, options?: Partial<CallOptions>): ClientReadableStream<SaveResponse>;

@@ -37,7 +37,7 @@ export interface View {
 
 export interface PingRequest {
   /**
-   * Address of the server for clients; identifies the server in views. Other servers
+   * Client address of the server; identifies the server in views. Other servers
    * derive its peer address from it.
    */
   server: string;
@@ -70,7 +70,7 @@ export interface PingResponse {
    * unrelated.
    */
   incarnation: string;
-  /** Reason why no next view can start although one is needed; otherwise empty. */
+  /** Reason if a new view is needed but cannot start; otherwise empty. */
   trouble: string;
   /**
    * Whether the backup has confirmed that it has the whole state. Only then can it
@@ -90,7 +90,7 @@ export interface GetViewResponse {
   acknowledged: boolean;
   /** Random id of the view service process. */
   incarnation: string;
-  /** Reason why no next view can start although one is needed; otherwise empty. */
+  /** Reason if a new view is needed but cannot start; otherwise empty. */
   trouble: string;
   /** All servers that have pinged, in the order of their first ping. */
   servers: Server[];
