@@ -74,7 +74,7 @@ describe('an access file', () => {
     [
       'a role named like a property',
       { users: { ann: { roles: ['constructor'] } } },
-      'users.ann.roles[0]: there is',
+      'users.ann.roles[0]: role "constructor" does not exist',
     ],
     ['a role root', { users: {}, roles: { root: {} } }, 'roles.root: the role is built in'],
     [
