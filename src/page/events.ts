@@ -10,13 +10,17 @@ export interface Fact extends Omit<ClusterEvent, 'atMs'> {
 const eventLimit = 50;
 
 export const leaderFacts = (id: number | undefined): Fact[] =>
-  id === undefined ? [] : [{ subject: 'leader', kind: 'leader', text: `Replica ${id} leads now.` }];
+  id === undefined ? [] : [{ subject: 'leader', kind: 'leader', text: `Replica ${id} became the leader.` }];
 
 export function memberFacts(members: readonly number[], voters: readonly number[]): Fact[] {
   if (voters.length === 0) return [];
   const learners = members.filter((id) => !voters.includes(id)).join(', ') || 'none';
   return [
-    { subject: 'members', kind: 'other', text: `Voters now: ${voters.join(', ')}. Learners: ${learners}.` },
+    {
+      subject: 'members',
+      kind: 'other',
+      text: `Membership changed. Voters: ${voters.join(', ')}. Learners: ${learners}.`,
+    },
   ];
 }
 

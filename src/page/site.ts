@@ -42,10 +42,7 @@ export function parseBody<Body>(schema: z.ZodType<Body>, body: unknown): Body {
   const result = schema.safeParse(body);
   if (result.success) return result.data;
   const [issue] = result.error.issues;
-  throw new PageError(
-    400,
-    `The request is not valid: ${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`,
-  );
+  throw new PageError(400, `Invalid request: ${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`);
 }
 
 /** Rejects requests of other sites, also if their name resolves to this server (DNS rebinding). */
@@ -65,16 +62,16 @@ function checkSender(
       'The page is not served under this host name. Use the IP address or the advertised name.',
     );
   if (origin !== undefined && origin !== `${isEncrypted ? 'https' : 'http'}://${host}`)
-    throw new PageError(403, 'Requests of other sites are refused.');
+    throw new PageError(403, 'Cross-origin requests are not allowed.');
 }
 
 async function readBody(request: IncomingMessage): Promise<unknown> {
   const length = request.headers['content-length'];
-  if (length === undefined) throw new PageError(411, 'The request has no Content-Length.');
+  if (length === undefined) throw new PageError(411, 'The Content-Length header is missing.');
   if (Number(length) > bodyLimitBytes)
-    throw new PageError(413, `The request is longer than ${bodyLimitBytes} bytes.`);
+    throw new PageError(413, `The request body exceeds ${bodyLimitBytes} bytes.`);
   return json(request).catch(() => {
-    throw new PageError(400, 'The request is not JSON.');
+    throw new PageError(400, 'The request body is not valid JSON.');
   });
 }
 
@@ -112,15 +109,15 @@ async function answer(
   const call = Object.entries(options.calls).find(([name]) => path === `/page/${name}`)?.[1];
   if (call === undefined && path !== '/page/events') {
     const file = request.method === 'POST' ? undefined : await pageFile(path);
-    if (file === undefined) throw new PageError(404, 'There is no such page.');
+    if (file === undefined) throw new PageError(404, 'Page not found.');
     response.writeHead(200, { ...commonHeaders, ...file.headers }).end(file.content);
     return;
   }
   // Another site can send this header only after a preflight request, which never succeeds.
   if (request.headers['synod-page'] === undefined)
-    throw new PageError(403, 'The header Synod-Page is missing.');
+    throw new PageError(403, 'The Synod-Page header is missing.');
   if (request.method !== (call === undefined ? 'GET' : 'POST'))
-    throw new PageError(405, 'The method is not allowed.');
+    throw new PageError(405, 'Method not allowed.');
   options.authenticate(request);
   if (call === undefined) {
     streamFrames(request, response, options);

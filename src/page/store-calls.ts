@@ -23,9 +23,7 @@ import { metadataOf } from '../rpc/metadata.js';
 import { fromBinaryString } from '../runtime/bytes.js';
 import type { ReadView } from '../state/read-view.js';
 
-const binary = z
-  .string()
-  .refine((text) => !/[\u0100-\uffff]/.test(text), 'expected one character for each byte');
+const binary = z.string().refine((text) => !/[\u0100-\uffff]/.test(text), 'expected one character per byte');
 const revision = z.int().nonnegative();
 const storeQuery = z.object({
   prefix: binary,
@@ -83,7 +81,7 @@ export class StoreCalls {
   readonly rightsOf = (request: IncomingMessage): Rights => {
     if (this.access === undefined) return { read: allKeys, write: allKeys };
     const user = this.access.userOf(credentialsOf(request));
-    if (user instanceof CallError) throw new PageError(401, `Access is refused: ${user.message}.`);
+    if (user instanceof CallError) throw new PageError(401, `Access denied: ${user.message}.`);
     return user;
   };
 
@@ -107,7 +105,7 @@ export class StoreCalls {
     if (obstacle !== undefined) throw obstacle;
     // The comparison reads the key.
     if (![rights.read, rights.write].every((keys) => keys.covers(oneKey(write.key))))
-      throw new PageError(403, 'Not written: you need the rights to read and to write this key.');
+      throw new PageError(403, 'Not written: you need read and write permission for this key.');
     this.#store();
     const context = { ...credentialsOf(request), signal: AbortSignal.timeout(writeLimitMs) };
     const { succeeded, header } = await this.table
@@ -118,7 +116,7 @@ export class StoreCalls {
     if (!succeeded)
       throw new PageError(
         409,
-        `Not written: the key ${write.ifRevision === 0 ? 'exists already' : 'was changed meanwhile'}.`,
+        `Not written: the key ${write.ifRevision === 0 ? 'already exists' : 'was modified by another client'}.`,
       );
     return { revision: Number(header?.revision), slot: this.replica.status().log.applied ?? 0 };
   };
@@ -133,14 +131,15 @@ export class StoreCalls {
   }
 
   #writeObstacle(rights: Rights, request: IncomingMessage): PageError | undefined {
-    if (rights.write.isEmpty) return new PageError(403, 'Read-only: you may write no key.');
+    if (rights.write.isEmpty)
+      return new PageError(403, 'Read-only: you do not have write permission for any key.');
     if (this.access === undefined && !isTrusted(request))
       return new PageError(
         403,
-        'Read-only: writes from other machines need --access or a client certificate.',
+        'Read-only: writes from other machines require --access or a client certificate.',
       );
     return this.replica.serving
       ? undefined
-      : new PageError(503, 'Read-only, and possibly outdated: the replica does not serve now.');
+      : new PageError(503, 'Read-only and possibly stale: the replica is not serving.');
   }
 }

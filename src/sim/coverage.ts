@@ -187,19 +187,21 @@ const rareCounters = (sums: Totals): string[] =>
   requiredCounters(sums.engine).flatMap((name) => {
     const { seeds } = occurrenceOf(sums, name);
     if (seeds >= minShareOfSeeds * sums.seeds) return [];
-    return [`${name}: in ${share(seeds, sums.seeds)} of the seeds; at least ${percent(minShareOfSeeds)}`];
+    return [
+      `${name}: in ${share(seeds, sums.seeds)} of the seeds; expected at least ${percent(minShareOfSeeds)}`,
+    ];
   });
 
 function tooFewFinished({ operations: { begun, finished } }: Totals): string[] {
   if (finished >= minShareFinished * begun) return [];
-  return [`operations finished: ${share(finished, begun)}; at least ${percent(minShareFinished)}`];
+  return [`operations finished: ${share(finished, begun)}; expected at least ${percent(minShareFinished)}`];
 }
 
 function tooSmall(sums: Totals): string[] {
   const { fewest, seeds } = sums;
   const tooLow: string[] = [];
   const requireAtLeast = (label: string, value: number, least: number) => {
-    if (value < least) tooLow.push(`${label}: ${value}; at least ${least}`);
+    if (value < least) tooLow.push(`${label}: ${value}; expected at least ${least}`);
   };
   requireAtLeast('operations begun in the seed with the fewest', fewest?.operations ?? 0, minOperations);
   requireAtLeast('clients in the seed with the fewest', fewest?.clients ?? 0, minClients);

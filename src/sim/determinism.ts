@@ -35,12 +35,12 @@ async function firstDifference(options: RunOptions, simulateOnce: Simulate): Pro
   if (index < lines.length) found ??= describeDifference(index, lines[index], undefined);
   return (
     found ??
-    'two runs had different traces, but two more had equal ones; run the seed again to find the difference'
+    'two runs had different traces, but two more had identical traces; run the seed again to find the difference'
   );
 }
 
 const describeDifference = (index: number, first: string | undefined, second: string | undefined): string =>
-  `line ${index + 1} of the trace is ${quoted(first)} at first, then ${quoted(second)}`;
+  `line ${index + 1} of the trace is ${quoted(first)} in one run and ${quoted(second)} in the other`;
 
 const quoted = (line: string | undefined): string =>
   line === undefined ? 'none' : JSON.stringify(line.slice(0, lineLimit));

@@ -91,7 +91,8 @@ export class Guest {
     };
     response.then(
       () => {
-        if (isForbidden) simulation.reportViolation('access control', `the guest was permitted ${what}`);
+        if (isForbidden)
+          simulation.reportViolation('access control', `the read-only client was allowed: ${what}`);
       },
       (error: unknown) => onError(toCallError(error)),
     );

@@ -187,7 +187,7 @@ class Run {
     if (contradiction !== undefined)
       return { verdict: failed(`versioned store: ${contradiction.rule}`, contradiction.message) };
     if (!isPartial && history.length === 0) {
-      return { verdict: failed('a run has operations', 'no call was made') };
+      return { verdict: failed('a run has operations', 'no request was sent') };
     }
     const deadEnd = this.#deadEnd;
     return { verdict: deadEnd === undefined ? { kind: 'passed' } : { kind: 'dead-end', message: deadEnd } };
@@ -215,7 +215,7 @@ class Run {
     const endMs = beginMs + safetyPhaseMs;
     time.schedule(endMs, () => undefined);
     await this.#runUntil(
-      () => (time.nowMs < endMs ? 'the safety phase has not ended' : undefined),
+      () => (time.nowMs < endMs ? 'the safety phase has not completed' : undefined),
       safetyPhaseMs + 1,
     );
   }
@@ -229,7 +229,7 @@ class Run {
     this.#lockClients.onHealed();
     this.#guest.stop();
     await this.#runUntil(
-      () => (this.#clients.areDone ? undefined : `${this.#clients.inFlight} calls have not ended`),
+      () => (this.#clients.areDone ? undefined : `${this.#clients.inFlight} requests have not completed`),
       livenessLimitMs,
     );
     await this.#runUntil(
@@ -295,11 +295,14 @@ class Run {
     const clerk = this.#cluster.clerk(process.name, process, 0);
     process.after(0, () => {
       clerk.get(probeKey, { timeoutMs: deadEndCallMs }).then(
-        () => (reply = 'the call was answered'),
+        () => (reply = 'a successful response'),
         (error: unknown) => (reply = String(error)),
       );
     });
-    await this.#runUntil(() => (reply === undefined ? 'a call has not ended' : undefined), 2 * deadEndCallMs);
+    await this.#runUntil(
+      () => (reply === undefined ? 'a request has not completed' : undefined),
+      2 * deadEndCallMs,
+    );
     if (reply?.includes(message) === true) return;
     this.#simulation.reportViolation(
       'clients receive the reason of a dead end',

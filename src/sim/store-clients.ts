@@ -81,8 +81,8 @@ export class StoreClients {
     if (!this.#isAvailable) return undefined;
     const { changes = [] } = this.#cluster.periods.at(-1)?.storeChanges?.record ?? {};
     for (const { name, areCallsDone, watch } of this.#clients) {
-      if (!areCallsDone) return `${name} has not made all of its calls`;
-      if (watch === undefined) return `${name} does not watch`;
+      if (!areCallsDone) return `${name} has not completed all of its requests`;
+      if (watch === undefined) return `${name} has no active watch`;
       const range = rangeOf(watch.keys);
       const last = changes.findLast(({ change }) =>
         isInRange(binary(change.kind === 'put' ? change.entry.key : change.key), range),

@@ -46,7 +46,7 @@ describe('the page of synod dev', function () {
     await shows(page, '#keys', 'No keys yet');
     await inspectHeld(tab, 'empty');
     await click(page, 'New key');
-    await page.getByLabel('Full name of the key').fill('config/größe');
+    await page.getByLabel('Full key name').fill('config/größe');
     await editor.fill('<b>één</b>');
     await page.keyboard.press('Control+Enter');
     await shows(page, '.value pre', '<b>één</b>');
@@ -60,7 +60,7 @@ describe('the page of synod dev', function () {
     await shows(page, '.changes', 'theirs');
     await shows(page, '#leases', 'holds the lock locks/reindex');
     await click(page, 'Save');
-    await shows(page, '.result', 'Not written: the key was changed meanwhile.');
+    await shows(page, '.result', 'Not written: the key was modified by another client.');
     expect(await clerk.get('config/größe')).to.equal('theirs');
     await inspectHeld(tab, 'conflict');
     await lock.release();
@@ -75,7 +75,7 @@ describe('the page of synod dev', function () {
     await shows(page, '.value pre', 'mine');
     await click(page, 'Delete');
     await click(page, 'Delete on all replicas');
-    await shows(page, '.result', 'Deleted in revision');
+    await shows(page, '.result', 'Deleted at revision');
     expect(await clerk.get('config/größe')).to.equal('');
   });
 
@@ -99,7 +99,7 @@ describe('the page of synod dev', function () {
     );
     await inspectHeld(tab, 'killed');
     await after('Pause replica 2', 'The cluster is unavailable.');
-    await shows(page, '#keys', 'the replica does not serve now');
+    await shows(page, '#keys', 'the replica is not serving');
     await inspectHeld(tab, 'no-majority');
     await after('Resume replica 2', degraded);
     await after('Start replica 1', healthy);
@@ -109,19 +109,19 @@ describe('the page of synod dev', function () {
     await shows(page, '.replica', /Replica 3cut off[\d,]+ slots behind/);
     await inspectHeld(tab, 'cut-off');
     await after('Cut the link between replicas 1 and 2', 'The cluster is unavailable.');
-    await shows(page, '.headline', 'no 2 of them reach each other');
+    await shows(page, '.headline', 'no 2 of them can reach each other');
     await after('Heal the link between replicas 1 and 2', degraded);
     await after('Heal replica 3', healthy);
     await inspectHeld(tab, 'healed');
   });
 
-  it('plays the minute, and undoes its faults when it is stopped', async () => {
+  it('runs the demo, and undoes its faults when it is stopped', async () => {
     const { page } = await openPage();
-    await click(page, 'Play a minute of failures');
+    await click(page, 'Run the failure demo');
     await shows(page, '.caption', 'is killed');
     await shows(page, '.part', 'killed');
-    await click(page, 'Stop the minute');
-    await shows(page, '.caption', 'This is your own cluster');
+    await click(page, 'Stop the demo');
+    await shows(page, '.caption', 'This is a development cluster');
     await shows(page, 'h1', healthy);
   });
 
@@ -131,7 +131,7 @@ describe('the page of synod dev', function () {
     await click(tab.page, 'Pause replica 2');
     await shows(tab.page, '.part', 'paused');
     cluster.dev.kill('SIGKILL');
-    await shows(tab.page, 'h1', 'synod dev does not answer.');
+    await shows(tab.page, 'h1', 'synod dev is not responding.');
     await inspect(tab, 'ended');
     // Resolves when all replicas have closed the output that they share with `dev`.
     await cluster.dev.exited;

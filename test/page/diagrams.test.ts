@@ -53,7 +53,7 @@ describe('pages in a file', function () {
     const { page } = tab;
     await page.getByText('Step 1 of').waitFor();
     expect(await sentences(page)).to.match(
-      /^Client .* Prepare .* promises .* Accept .* votes .* is chosen .* applies .* the answer/,
+      /^Client .* Prepare .* promises .* Accept .* votes .* is chosen .* applies .* the response/,
     );
     const votes = page.getByRole('cell', { name: 'A at' });
     expect(await votes.count()).to.equal(0);
@@ -101,7 +101,7 @@ describe('pages in a file', function () {
     const { page, errors } = await open(await drawn('primary-backup', '--faults', 'none'));
     await page.locator('.arrow.now').waitFor({ state: 'attached' });
     const text = await sentences(page);
-    expect(text).to.match(/Forward .* applies .* Acknowledged .* applies .* the answer/);
+    expect(text).to.match(/Forward .* applies .* Acknowledged .* applies .* the response/);
     expect(await page.locator('.arrow').count()).to.equal(text.match(/ receives /g)!.length);
     expect(errors).to.deep.equal([]);
   });

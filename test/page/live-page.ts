@@ -48,7 +48,7 @@ export async function inspect({ page, errors }: Tab, state: string): Promise<voi
 
 /** As `inspect`, with the picture held, because axe-core needs elements that stay. */
 export async function inspectHeld(tab: Tab, state: string): Promise<void> {
-  await click(tab.page, 'Hold the picture');
+  await click(tab.page, 'Pause updates');
   await inspect(tab, state);
-  await click(tab.page, 'Held: go on');
+  await click(tab.page, 'Resume updates');
 }

@@ -75,7 +75,7 @@ describe('the page of a replica', function () {
     await second.close();
     await shows(page, 'h1', 'Replica 1 cannot reach a majority and is not serving.');
     await first.close();
-    await shows(page, 'h1', 'Replica 1, which serves this page, does not answer.');
+    await shows(page, 'h1', 'Replica 1, which serves this page, is not responding.');
     await inspect(tab, 'lost');
   });
 });

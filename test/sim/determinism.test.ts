@@ -35,9 +35,14 @@ describe('simulating a seed twice', () => {
   });
 
   const differences: readonly (readonly [string, readonly string[], readonly string[], RegExp])[] = [
-    ['a different line', ['a', 'b', 'c'], ['a', 'x', 'y'], /line 2 of the trace is "b" at first, then "x"$/],
-    ['a missing line', ['a', 'b'], ['a'], /line 2 of the trace is "b" at first, then none$/],
-    ['an additional line', ['a'], ['a', 'b'], /line 2 of the trace is none at first, then "b"$/],
+    [
+      'a different line',
+      ['a', 'b', 'c'],
+      ['a', 'x', 'y'],
+      /line 2 of the trace is "b" in one run and "x" in the other$/,
+    ],
+    ['a missing line', ['a', 'b'], ['a'], /line 2 of the trace is "b" in one run and none in the other$/],
+    ['an additional line', ['a'], ['a', 'b'], /line 2 of the trace is none in one run and "b" in the other$/],
   ];
   for (const [name, first, second, pattern] of differences) {
     it(`fails, and names ${name}`, async () => {
@@ -50,7 +55,7 @@ describe('simulating a seed twice', () => {
 
   it('reports a difference that does not recur', async () => {
     const { verdict } = await simulateTwice(seven, runs(['a'], ['b'], ['a'], ['a']));
-    expect(verdict).to.have.property('message').that.contains('two more had equal ones');
+    expect(verdict).to.have.property('message').that.contains('two more had identical traces');
   });
 
   it('passes on the trace lines of the first run only', async () => {

@@ -21,7 +21,7 @@ function expectSoundPaxos({ steps }: RunDiagram): void {
     const value = /(?:^Value|has value) (\w) ?/.exec(text)?.[1];
     if (text.includes('restored from a backup')) chosen.clear();
     if (mark === 'vote') voted.add(slot);
-    if (text.includes('takes over')) expect(voted.has(slot), text).to.equal(true);
+    if (text.includes('adopts value')) expect(voted.has(slot), text).to.equal(true);
     if (mark === 'decision' && !chosen.has(slot)) chosen.set(slot, value!);
     if (value !== undefined) expect(value, text).to.equal(chosen.get(slot));
     if (label === 'applies') expect(chosen.has(slot), text).to.equal(true);

@@ -104,7 +104,9 @@ describe('minimum coverage', () => {
       for (const kind of requiredCounters(engine)) {
         const rare = { ...sums, happened: { ...sums.happened, [kind]: { count: 190, seeds: 38 } } };
         const enough = { ...sums, happened: { ...sums.happened, [kind]: { count: 40, seeds: 40 } } };
-        expect(missedCoverage(rare), kind).to.deep.equal([`${kind}: in 9.5 % of the seeds; at least 10 %`]);
+        expect(missedCoverage(rare), kind).to.deep.equal([
+          `${kind}: in 9.5 % of the seeds; expected at least 10 %`,
+        ]);
         expect(missedCoverage(enough), kind).to.deep.equal([]);
       }
     });
@@ -114,27 +116,27 @@ describe('minimum coverage', () => {
     [
       'unfinished operations',
       () => ({ tally: { 'operations unknown': 20 } }),
-      /^operations finished: 91\.3 %; at least 95 %$/,
+      /^operations finished: 91\.3 %; expected at least 95 %$/,
     ],
     [
       'one seed with few operations',
       (seed) => (seed === 5 ? { tally: { 'operations finished': 190 } } : {}),
-      /^operations begun in the seed with the fewest: 192; at least 200$/,
+      /^operations begun in the seed with the fewest: 192; expected at least 200$/,
     ],
     [
       'one seed with few clients',
       (seed) => (seed === 5 ? { clients: 3 } : {}),
-      /^clients in the seed with the fewest: 3; at least 4$/,
+      /^clients in the seed with the fewest: 3; expected at least 4$/,
     ],
     [
       'one seed with few faults drawn',
       (seed) => (seed === 5 ? { faultsDrawn: 9 } : {}),
-      /^faults drawn in the seed with the fewest: 9; at least 10$/,
+      /^faults drawn in the seed with the fewest: 9; expected at least 10$/,
     ],
     [
       'faults that were not injected',
       (seed) => ({ tally: { faults: seed % 2 === 0 ? 8 : 11 } }),
-      /^faults that happened, on average: 9.5; at least 10$/,
+      /^faults that happened, on average: 9.5; expected at least 10$/,
     ],
   ];
   for (const [name, options, pattern] of tooLittle) {

@@ -37,10 +37,10 @@ export class HistoryError extends Error {
 export function entryProblem({ operation, calledAt, end }: HistoryEntry): string | undefined {
   if (!Number.isFinite(calledAt)) return `calledAt is ${calledAt}; it must be a finite number`;
   const endedAt = end.kind === 'answered' ? end.at : (end.gaveUpAt ?? calledAt);
-  if (!Number.isFinite(endedAt)) return `it ended at ${endedAt}; that must be a finite number`;
-  if (endedAt < calledAt) return `it ended at ${endedAt}, before it was called at ${calledAt}`;
+  if (!Number.isFinite(endedAt)) return `the end time is ${endedAt}; it must be a finite number`;
+  if (endedAt < calledAt) return `the end time ${endedAt} is before the start time ${calledAt}`;
   if (end.kind === 'answered' && end.answer.kind !== operation.kind) {
-    return `a ${operation.kind} cannot have the answer of a ${end.answer.kind}`;
+    return `a ${operation.kind} cannot have the response of a ${end.answer.kind}`;
   }
   return undefined;
 }

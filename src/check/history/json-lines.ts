@@ -48,11 +48,11 @@ export function parseHistory(text: string): HistoryEntry[] {
 function checkHeader(line: string): void {
   const parsed = headerLine.safeParse(parseJson(line, 1));
   if (!parsed.success) {
-    throw new HistoryError(`line 1 is not ${JSON.stringify(header)}: is this a history?`);
+    throw new HistoryError(`line 1 is not ${JSON.stringify(header)}: is this a history file?`);
   }
   if (parsed.data.version !== formatVersion) {
     throw new HistoryError(
-      `line 1: the history has version ${parsed.data.version}; this software reads version ${formatVersion}`,
+      `line 1: the history has version ${parsed.data.version}; this release supports version ${formatVersion}`,
     );
   }
 }

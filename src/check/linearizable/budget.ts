@@ -36,7 +36,7 @@ export class Budget {
       memoryLimitBytes,
       limitMs: time?.limitMs ?? 0,
     })) {
-      if (!(limit >= 0)) throw new RangeError(`${name} is ${limit}; it must be a number from 0`);
+      if (!(limit >= 0)) throw new RangeError(`${name} is ${limit}; it must be a non-negative number`);
     }
     this.#limits = limits;
     this.#stepLimit = stepLimit;

@@ -44,7 +44,7 @@ export const prefixLimitBytes = keyLimitBytes - `k${keyCountLimit - 1}`.length;
 /** @throws RangeError */
 export function workloadKeys(prefix: string, keyCount: number): string[] {
   if (!Number.isSafeInteger(keyCount) || keyCount < 1 || keyCount > keyCountLimit) {
-    throw new RangeError(`keyCount is ${keyCount}; it must be a whole number from 1 to ${keyCountLimit}`);
+    throw new RangeError(`keyCount is ${keyCount}; it must be an integer from 1 to ${keyCountLimit}`);
   }
   return Array.from({ length: keyCount }, (_key, index) => `${prefix}k${index}`);
 }
@@ -67,7 +67,7 @@ export class Workload {
   /** @throws RangeError if an option is invalid */
   constructor({ random, prefix, keyCount, client }: WorkloadOptions) {
     if (client.includes(')'))
-      throw new RangeError(`the client "${client}" has a closing parenthesis; leave it out`);
+      throw new RangeError(`the client name "${client}" must not contain a closing parenthesis`);
     this.#random = random;
     this.#client = client;
     this.#keys = workloadKeys(prefix, keyCount);

@@ -32,7 +32,7 @@ export function formatTimes({ calledAt, end }: HistoryEntry): string {
   const called = formatTime(calledAt);
   if (end.kind === 'answered') return `${called} to ${formatTime(end.at)}`;
   return end.gaveUpAt === undefined
-    ? `${called}, never ended`
+    ? `${called}, never completed`
     : `${called}, timed out at ${formatTime(end.gaveUpAt)}`;
 }
 
@@ -47,7 +47,7 @@ export function answeredValue({ end }: HistoryEntry): string | undefined {
 
 function commonPrefixNote(one: string, other: string): string {
   if (Math.max(one.length, other.length) <= defaultLength) return '';
-  return ` The two agree in the first ${commonLength(one, other)} characters.`;
+  return ` The first ${commonLength(one, other)} characters of the two values are identical.`;
 }
 
 export function commonLength(one: string, other: string): number {
@@ -61,17 +61,17 @@ export function explainViolation(violation: Violation): string {
   const { key, culprit, prefix, valueBefore, narrowed, unlessHashesCollide } = violation;
   const place = prefix.indexOf(culprit);
   const before = place < 0 ? prefix.length : place;
-  const operations = before === 1 ? 'the operation numbered 1' : `the operations numbered 1 to ${before}`;
-  const where = before === 0 ? 'before anything had run' : `after ${operations}`;
+  const operations = before === 1 ? 'operation 1' : `operations 1 to ${before}`;
+  const where = before === 0 ? 'before the first operation' : `after ${operations}`;
   return [
-    `Client ${culprit.client} called ${formatOperation(culprit)} on key ${formatValue(key)} and was answered ${formatOutcome(culprit)} (${formatTimes(culprit)}).`,
-    ` No order of the operations called by then allows that answer. In the order shown, ${describeValue(valueBefore)} ${where}.`,
+    `Client ${culprit.client} called ${formatOperation(culprit)} on key ${formatValue(key)} and received ${formatOutcome(culprit)} (${formatTimes(culprit)}).`,
+    ` No ordering of the operations started by then allows that response. In the order shown, ${describeValue(valueBefore)} ${where}.`,
     commonPrefixNote(answeredValue(culprit) ?? '', valueBefore ?? ''),
     narrowed
       ? ''
-      : ' An earlier answer may be impossible as well: the search for the first one reached its limit.',
+      : ' An earlier response may also be impossible: the search for the first one reached its limit.',
     unlessHashesCollide
-      ? ' Orders in which an unanswered PutHash leaves the same hash as another one by a collision were not all tried.'
+      ? ' Orderings that depend on a hash collision in a PutHash with an unknown outcome were not all tried.'
       : '',
   ].join('');
 }

@@ -34,7 +34,7 @@ export function findingOf(history: History, { key, culprit }: Violation): Findin
   if (missed !== undefined) {
     const write = `${missed.operation.kind} of ${quoted(writtenBy(missed))}`;
     return {
-      sentence: `${reader} did not see the ${write}, which was acknowledged before its call began.`,
+      sentence: `${reader} did not see the ${write}, which was acknowledged before its request began.`,
       evidence: [missed],
     };
   }
@@ -42,7 +42,7 @@ export function findingOf(history: History, { key, culprit }: Violation): Findin
   const value = read === '' ? 'no value' : read.length > 24 ? 'a value' : quoted(read);
   const last = writes.findLast((write) => precedes(write, culprit));
   return {
-    sentence: `${reader} read ${value}${value === 'a value' ? ' that' : ', which'} no order of the calls can explain.`,
+    sentence: `${reader} read ${value}${value === 'a value' ? ' that' : ', which'} no ordering of the requests can explain.`,
     evidence: last === undefined ? [] : [last],
   };
 }

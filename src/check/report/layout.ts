@@ -63,7 +63,7 @@ export function pausesIn(history: History): Disturbance[] {
     if (waiting === 0) fromMs = atMs;
     waiting += change;
     if (!isAnswer && waiting > 0) continue;
-    const text = `The cluster answers no call for ${Math.round(atMs - fromMs)} ms.`;
+    const text = `The cluster does not respond for ${Math.round(atMs - fromMs)} ms.`;
     if (atMs - fromMs >= shortestPauseMs) pauses.push({ fromMs, toMs: atMs, text });
     fromMs = atMs;
   }

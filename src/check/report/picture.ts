@@ -51,7 +51,7 @@ export function renderPicture(
   const title = `Key ${formatValue(violation.key)} is not linearizable`;
   const source =
     faults === undefined
-      ? 'Clients cannot see crashes or cuts. They see pauses, in which calls wait and none is answered.'
+      ? 'Clients cannot observe crashes or partitions, only pauses during which no request receives a response.'
       : `To step through this run: <code>${escapeHtml(command)} --page run.html</code>`;
   const faultList = disturbances.map(
     (fault) => `<li><small>${timesOf(fault)}</small> ${escapeHtml(fault.text)}</li>`,
@@ -60,19 +60,19 @@ export function renderPicture(
   const body = `<header class="top"><span class="name">Synod</span><code>${escapeHtml(command)}</code></header>
 <main>
 <div class="headline bad"><h1>${escapeHtml(sentence.replace('"(', '"\u2060('))}</h1>
-<p>${escapeHtml(title)}: a single copy of the data could not have given this answer.</p></div>
-<section><h2>The answer</h2><p class="aside">Underlined from the first difference on.</p>${comparison(violation)}</section>
-<section><h2>The calls that led to it</h2>
-<p class="aside">${few.length} of ${onKey.length} calls on this key. A call must take effect at one moment within its bar. The numbers show an order
-that explains all earlier answers. Time runs to the right, not to scale; the shaded band is the impossible call.</p>
+<p>${escapeHtml(title)}: a single copy of the data could not have returned this response.</p></div>
+<section><h2>The response</h2><p class="aside">The underline starts at the first difference.</p>${comparison(violation)}</section>
+<section><h2>The requests that led to it</h2>
+<p class="aside">${few.length} of ${onKey.length} requests on this key. A request must take effect at a single point within its bar. The numbers show an order
+that explains all earlier responses. Time runs to the right, not to scale; the shaded band is the impossible request.</p>
 ${draw(few)}
-${many.length > few.length ? `<details class="more"><summary>Show ${many.length} calls</summary>${draw(many)}</details>` : ''}
+${many.length > few.length ? `<details class="more"><summary>Show ${many.length} requests</summary>${draw(many)}</details>` : ''}
 </section>
-<section><h2>${faults === undefined ? 'Signs of faults' : 'Faults'} before the answer</h2>
+<section><h2>${faults === undefined ? 'Signs of faults' : 'Faults'} before the response</h2>
 <p class="aside">${source}</p>
 ${faultList.length === 0 ? '<p>There were none.</p>' : `<ul class="faults">${faultList.join('\n')}</ul>`}
 </section>
-<section><h2>The report of the checker</h2><p>${escapeHtml(explainViolation(violation))}</p></section>
+<section><h2>Checker report</h2><p>${escapeHtml(explainViolation(violation))}</p></section>
 </main>`;
   return { title, body };
 }
@@ -86,7 +86,7 @@ function comparison({ culprit, valueBefore }: Violation): string {
     value === ''
       ? `<i>${empty}</i>`
       : [
-          start > 0 ? `<i>${start} equal characters, then</i> ` : '',
+          start > 0 ? `<i>${start} identical characters, then</i> ` : '',
           `<code>${escapeHtml(value.slice(start, same))}<mark>${escapeHtml(value.slice(same, end))}</mark></code>`,
           value.length > end ? ` <i>and ${value.length - end} more characters</i>` : '',
         ].join('');
@@ -138,11 +138,11 @@ function callRow(
     number,
     html: short === full ? label : `<details><summary>${label}</summary>${full}</details>`,
   };
-  if (isCulprit) return { ...row, kind: 'culprit', remark: 'impossible answer' };
+  if (isCulprit) return { ...row, kind: 'culprit', remark: 'impossible response' };
   if (entry.end.kind === 'unknown')
     return { ...row, kind: 'unknown', remark: 'may also take effect later, or never' };
-  if (number === undefined) return { ...row, kind: 'unplaced', remark: 'answered later' };
-  return { ...row, kind: 'placed', remark: isEvidence ? 'acknowledged before the impossible call' : '' };
+  if (number === undefined) return { ...row, kind: 'unplaced', remark: 'completed later' };
+  return { ...row, kind: 'placed', remark: isEvidence ? 'acknowledged before the impossible request' : '' };
 }
 
 function timesOf({ fromMs, toMs }: Interval): string {

@@ -58,7 +58,7 @@ function checkRealTime({ transactions, queries }: StoreHistory, sightings: Sight
     if (isWrite ? revision > seen : revision >= seen) return;
     throw new StoreViolation(
       'the order of revisions respects real time',
-      `client ${client} made a call at ${calledAt}, which ${isWrite ? 'wrote' : 'read'} revision ${revision}; revision ${seen} was seen before`,
+      `client ${client} sent a request at ${calledAt}, which ${isWrite ? 'wrote' : 'read'} revision ${revision}, but revision ${seen} had already been observed`,
     );
   };
   for (const { client, calledAt, answer } of queries) check(client, calledAt, answer.reply.revision, false);
@@ -162,7 +162,7 @@ class Replay {
     }
     throw new StoreViolation(
       'each change comes from one call',
-      `no call can have made the changes of revision ${revision}: ${seen}`,
+      `no request accounts for the changes in revision ${revision}: ${seen}`,
     );
   }
 
@@ -194,7 +194,7 @@ class Replay {
     if (answer === expected) return;
     throw new StoreViolation(
       'an answer fits the state at its revision',
-      `client ${client} received for revision ${revision}: ${answer}; expected: ${expected}`,
+      `client ${client} received at revision ${revision}: ${answer}; expected: ${expected}`,
     );
   }
 }
@@ -224,7 +224,7 @@ function checkWatch(watch: WatchRecord, { compactions }: StoreHistory, store: Re
   if (compactRevision !== undefined && compactRevision <= next)
     throw new StoreViolation(
       'a watch ends only if it missed a change',
-      `client ${client} watched through revision ${next - 1}, and the watch ended because the changes before ${compactRevision} were compacted`,
+      `client ${client} watched through revision ${next - 1}, and the watch was cancelled because the changes before ${compactRevision} were compacted`,
     );
 }
 

@@ -130,9 +130,9 @@ function checkLocks(locks: readonly AcquiredLock[], lives: readonly KeyLife[]): 
     const earlier = lives.filter(({ key, revision }) => revision < fence && key.startsWith(`${name}/`));
     const freeAt = Math.max(0, ...earlier.map(({ deletedAt }) => deletedAt));
     if (freeAt > at)
-      return refuse(`${client} received lock ${fence} at ${at}; the holder before kept it until ${freeAt}`);
+      return refuse(`${client} received lock ${fence} at ${at}; the previous holder held it until ${freeAt}`);
     if (freeAt > own.deletedAt)
-      return refuse(`${client} received lock ${fence}, but its lease had ended at ${own.deletedAt}`);
+      return refuse(`${client} received lock ${fence}, but its lease had expired at ${own.deletedAt}`);
     const later = locks.find((lock) => lock.at < calledAt && lock.fence > fence);
     if (later !== undefined)
       return refuse(`${client} received lock ${fence} after ${later.client} had received ${later.fence}`);

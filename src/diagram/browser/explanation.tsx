@@ -57,7 +57,7 @@ export function Explanation({ run, shown, current, position, moveTo, followed, f
       </div>
       <States run={run} index={current.index} slot={slot} />
       {faults.length > 0 && (
-        <ul class="active" aria-label="Present faults">
+        <ul class="active" aria-label="Active faults">
           {faults.map(({ text, first }) => (
             <li key={first}>{unbroken(text)}</li>
           ))}

@@ -24,7 +24,7 @@ const marks = [
   ['promise', 'promise'],
   ['vote', 'vote'],
   ['decision', 'decision'],
-  ['local', 'change of state'],
+  ['local', 'state change'],
   ['lost', 'lost message'],
   ['fault', 'fault'],
   ['repair', 'start or repair'],

@@ -45,7 +45,7 @@ export function Overview({
     <div class="overview">
       <label for="time">
         The whole run.
-        <br /> Ticks are applied slots. Click to go there.
+        <br /> Ticks are applied slots. Click to jump.
       </label>
       <div class="signs" aria-hidden="true">
         {lanes.map(({ sign }) => (

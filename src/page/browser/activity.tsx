@@ -14,7 +14,7 @@ interface Chart {
 }
 
 const rates: Chart = {
-  title: 'Operations per second',
+  title: 'Requests per second',
   series: [
     ['reads', 'reads'],
     ['writes', 'writes'],
@@ -22,7 +22,7 @@ const rates: Chart = {
   isLatency: false,
 };
 const latencies: Chart = {
-  title: 'Latency of writes, ms',
+  title: 'Write latency (ms)',
   series: [
     ['p99Ms', 'p99'],
     ['medianMs', 'median'],
@@ -169,9 +169,9 @@ export function Activity({ frame, theme }: { frame: Frame; theme: Theme }) {
         <Plot chart={rates} frame={frame} theme={theme} />
         <Plot chart={latencies} frame={frame} theme={theme} />
         <div class="events">
-          <h3 id="events-title">What happened</h3>
+          <h3 id="events-title">Events</h3>
           {frame.events.length === 0 ? (
-            <p class="empty">Nothing yet. Failures and new leaders appear here.</p>
+            <p class="empty">No events yet. Failures and leader changes appear here.</p>
           ) : (
             <ol tabIndex={0} aria-labelledby="events-title">
               {frame.events.map(({ atMs, kind, text }) => (

@@ -6,7 +6,7 @@ export function Command({ text }: { text: string }) {
   const copy = () => {
     navigator.clipboard.writeText(text).then(
       () => setLabel('Copied'),
-      () => setLabel('Not copied'),
+      () => setLabel('Copy failed'),
     );
     setTimeout(() => setLabel('Copy'), 1500);
   };

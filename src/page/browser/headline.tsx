@@ -16,7 +16,7 @@ function Quorum({ frame: { members, majority = Infinity } }: { frame: Frame }) {
   const x = (index: number) => 9 + index * 22 + (index >= majority ? 10 : 0);
   return (
     <svg class="quorum" width={x(voters.length) - 9} height="28" aria-hidden="true">
-      <title>One circle for each voter. Those before the stroke are a majority.</title>
+      <title>One circle per voter. The circles left of the divider form a majority.</title>
       {voters.map(({ id, health }, index) => (
         <g key={id} class={health} transform={`translate(${x(index)} 14)`}>
           <circle r="7.5" />
@@ -34,29 +34,29 @@ function headlineOf(connection: Connection): Headline {
     case 'live':
       return connection.frame.headline;
     case 'connecting':
-      return { level: 'ok', sentence: 'Asking the replicas…', tolerance: '', advice: '' };
+      return { level: 'ok', sentence: 'Connecting to the cluster…', tolerance: '', advice: '' };
     case 'refused': {
       const { status, message } = connection.refusal;
       return {
         ...warning,
-        sentence: status === 401 ? 'Sign in to see this cluster.' : 'The request was refused.',
+        sentence: status === 401 ? 'Sign in to see this cluster.' : 'The request was rejected.',
         advice: message,
       };
     }
     case 'lost': {
       const { host, isDurable } = connection.frame;
-      const age = `The picture is from ${timeOfDay(connection.receivedAtMs)}.`;
+      const age = `Last updated at ${timeOfDay(connection.receivedAtMs)}.`;
       if (host.kind === 'replica')
         return {
           ...warning,
-          sentence: `Replica ${host.id}, which serves this page, does not answer.`,
-          advice: `${age} The store may still serve.`,
+          sentence: `Replica ${host.id}, which serves this page, is not responding.`,
+          advice: `${age} The cluster may still be available.`,
         };
-      const data = isDurable ? ' Everything acknowledged is on disk.' : '';
+      const data = isDurable ? ' All acknowledged writes are on disk.' : '';
       return {
         ...warning,
-        sentence: 'synod dev does not answer.',
-        advice: `${age}${data} The page continues when you start it again.`,
+        sentence: 'synod dev is not responding.',
+        advice: `${age}${data} The page reconnects when you restart synod dev.`,
       };
     }
   }
@@ -68,7 +68,7 @@ function OtherPages({ frame: { members }, own }: { frame: Frame; own: number }) 
     <>
       {others.map(({ id, address }) => (
         <a key={id} href={`//${address}/`}>
-          Page of replica {id}
+          Open replica {id}
         </a>
       ))}
     </>

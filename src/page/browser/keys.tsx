@@ -55,17 +55,17 @@ function KeyList({ store, selection, select }: Selecting & { store: LoadedStore 
   const { prefix } = store.selection;
   const absence =
     store.keyCount === 0
-      ? 'No keys yet. “New key” writes the first one.'
+      ? 'No keys yet. Click “New key” to create one.'
       : prefix === ''
-        ? 'There is no key that you may read.'
-        : `No key begins with “${toText(prefix)}”.`;
+        ? 'You do not have permission to read any of the keys.'
+        : `No keys have the prefix “${toText(prefix)}”.`;
   return (
     <div class="browser">
       <div class="find">
         <input
           id="prefix"
-          aria-label="Keys that begin with"
-          placeholder="Keys that begin with…"
+          aria-label="Filter by prefix"
+          placeholder="Filter by prefix…"
           spellcheck={false}
           autocapitalize="off"
           autocomplete="off"
@@ -80,7 +80,7 @@ function KeyList({ store, selection, select }: Selecting & { store: LoadedStore 
         ))}
         {store.rows.length === 0 && <li class="empty">{absence}</li>}
       </ul>
-      {store.hasMoreRows && <p class="empty">There are more keys. Type how they begin.</p>}
+      {store.hasMoreRows && <p class="empty">Not all keys are shown. Enter a prefix to narrow the list.</p>}
     </div>
   );
 }
@@ -95,8 +95,8 @@ const describe = (change: KeyChange): string =>
 function Changes({ store: { changes, selection } }: { store: LoadedStore }) {
   return (
     <div class="changes">
-      <h3>Changes{selection.prefix !== '' && ' of these keys'}</h3>
-      {changes.length === 0 && <p class="empty">None yet. They appear here as they are applied.</p>}
+      <h3>Changes{selection.prefix !== '' && ' to these keys'}</h3>
+      {changes.length === 0 && <p class="empty">No changes yet. They appear here as they are applied.</p>}
       <ol>
         {changes.map((change) => (
           <li key={`${change.revision} ${change.key}`}>

@@ -20,7 +20,7 @@ function setToken(token: string | undefined): void {
 
 function SignIn() {
   const [token, setDraft] = useState('');
-  if (!isSecureContext) return <p>The page sends no token, because this connection is not encrypted.</p>;
+  if (!isSecureContext) return <p>Sign-in is disabled because this connection is not encrypted.</p>;
   const submit = (event: Event) => {
     event.preventDefault();
     setToken(token);
@@ -86,7 +86,7 @@ function Page() {
       <header class="top">
         {connection.kind === 'live' && (
           <a class="skip" href="#keys">
-            Skip to the keys
+            Skip to keys
           </a>
         )}
         <span class="name">Synod</span>
@@ -99,7 +99,7 @@ function Page() {
         <div class="tools">
           {frame && (
             <button class={isHeld ? 'main' : ''} onClick={() => setHeld(!isHeld)}>
-              {isHeld ? 'Held: go on' : 'Hold the picture'}
+              {isHeld ? 'Resume updates' : 'Pause updates'}
             </button>
           )}
           <button onClick={toggleTheme}>{theme.isDark ? 'Light' : 'Dark'}</button>

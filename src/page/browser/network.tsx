@@ -171,7 +171,7 @@ export function Network({ frame, isBusy, act }: { frame: Frame; isBusy: boolean;
       {listed.length > 0 ? (
         <LinkList links={listed} act={hasButtonsOnLines ? undefined : act} />
       ) : (
-        members.length > 3 && <p class="links aside">Choose a replica to see its links.</p>
+        members.length > 3 && <p class="links aside">Select a replica to see its links.</p>
       )}
     </div>
   );

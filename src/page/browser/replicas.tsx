@@ -14,8 +14,8 @@ interface RowProps {
 }
 
 function FaultButtons({ member: { id, process }, frame, act }: RowProps) {
-  if (process === undefined) return <small class="acts">not run by synod dev</small>;
-  if (process === 'ended') return <small class="acts">cannot start again</small>;
+  if (process === undefined) return <small class="acts">not managed by synod dev</small>;
+  if (process === 'ended') return <small class="acts">cannot be restarted</small>;
   const button = (kind: 'kill' | 'pause' | 'start' | 'isolate' | 'reconnect', verb: string) => (
     <button
       class={kind === 'start' || kind === 'reconnect' ? 'start' : ''}
@@ -95,7 +95,7 @@ function DevTools({ dev, act, write }: { dev: DevControls; act: Act; write: (() 
         disabled={!dev.demo && dev.demoObstacle !== ''}
         onClick={() => act({ kind: dev.demo ? 'stop-demo' : 'start-demo' })}
       >
-        {dev.demo ? 'Stop the minute' : 'Play a minute of failures'}
+        {dev.demo ? 'Stop the demo' : 'Run the failure demo'}
       </button>
     </div>
   );
@@ -108,7 +108,7 @@ function Caption({
   dev: DevControls;
   note: string | undefined;
 }) {
-  const invitation = `This is your own cluster: kill, pause and cut what you like.${writesPerSecond === 0 ? ' Choose a load to see it work.' : ''} ${demoObstacle}`;
+  const invitation = `This is a development cluster: you can kill or pause replicas and cut links.${writesPerSecond === 0 ? ' Select a load to generate traffic.' : ''} ${demoObstacle}`;
   return (
     <p class={demo || note ? 'caption' : 'caption idle'}>
       {demo && <span class="time">0:{String(demo.second).padStart(2, '0')}</span>}
@@ -165,7 +165,7 @@ export function Replicas({
   return (
     <section id="replicas" aria-labelledby="replicas-title">
       <header>
-        <h2 id="replicas-title">{hasLog ? 'Replicas and their log' : 'Replicas'}</h2>
+        <h2 id="replicas-title">{hasLog ? 'Replicas and their logs' : 'Replicas'}</h2>
         {dev && <DevTools dev={dev} act={act} write={hasLog ? write : undefined} />}
       </header>
       {dev && <Caption dev={dev} note={note} />}
@@ -188,7 +188,7 @@ export function Replicas({
             ))}
           </ol>
           {hasLog && (
-            <ul class="legend" aria-label="States of a slot">
+            <ul class="legend" aria-label="Slot states">
               <li class="accepted">accepted</li>
               <li>decided by a majority</li>
               <li class="applied">applied</li>

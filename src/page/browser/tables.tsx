@@ -14,7 +14,7 @@ function Lease({ lease, ageMs }: { lease: LeaseView; ageMs: number }) {
       <td class="wraps">
         {lock && (
           <div>
-            {lock.isHeld ? <b>holds</b> : 'waits for'} the lock <code>{toText(lock.name)}</code>
+            {lock.isHeld ? <b>holds</b> : 'is waiting for'} the lock <code>{toText(lock.name)}</code>
           </div>
         )}
         <code>{keys.map(toText).join(', ')}</code>
@@ -35,14 +35,14 @@ export function Leases({ store, nowMs }: { store: LoadedStore; nowMs: number }) 
         <h2 id="leases-title">Leases and locks</h2>
       </header>
       {store.leases.length === 0 ? (
-        <p class="empty">No lease is held.</p>
+        <p class="empty">No active leases.</p>
       ) : (
         <table>
           <thead>
             <tr>
               <th class="wide-only">Lease</th>
-              <th>Keys and locks that end with it</th>
-              <th class="figure">Ends in</th>
+              <th>Attached keys and locks</th>
+              <th class="figure">Expires in</th>
             </tr>
           </thead>
           <tbody>
@@ -54,7 +54,7 @@ export function Leases({ store, nowMs }: { store: LoadedStore; nowMs: number }) 
       )}
       {store.hasMoreLeases && (
         <p class="aside">
-          There are more leases: <Command text="synod lease list" />
+          To list all leases, run <Command text="synod lease list" />
         </p>
       )}
     </section>
@@ -72,9 +72,9 @@ function MemberCommands({ frame: { members } }: { frame: Frame }) {
       <dd>
         <Command text={`synod serve --join ${endpoint} --listen HOST:PORT --data-dir DIR`} />
       </dd>
-      <dt>Make it a voter</dt>
+      <dt>Promote a learner</dt>
       <dd>{member(`add ${learner}`)}</dd>
-      <dt>Replace a voter by it</dt>
+      <dt>Replace a voter</dt>
       <dd>{member(`replace ${lost}`)}</dd>
       <dt>Remove a member</dt>
       <dd>{member('remove ID')}</dd>
@@ -92,7 +92,7 @@ export function Members({ frame }: { frame: Frame }) {
       <table>
         <thead>
           <tr>
-            <th>Id</th>
+            <th>ID</th>
             <th>Address</th>
             <th>Role</th>
             <th class="wide-only">Incarnation</th>

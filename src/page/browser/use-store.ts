@@ -64,7 +64,7 @@ export function useStore(
         await read().catch((failure: unknown) => {
           if (!(failure instanceof Refusal) || failure.status >= 500) readStamp = undefined;
           if (isCurrent)
-            setError(failure instanceof Refusal ? messageOf(failure) : 'The keys cannot be read now.');
+            setError(failure instanceof Refusal ? messageOf(failure) : 'Could not load the keys.');
         });
         await new Promise((resolve) => setTimeout(resolve, refreshMs));
       }

@@ -49,7 +49,7 @@ function Editor({
     <form ref={form} onSubmit={submit} onKeyDown={onKeyDown}>
       {chosen === undefined && (
         <label class="field">
-          Full name of the key
+          Full key name
           <input
             required
             value={draft.name}
@@ -75,7 +75,7 @@ function Editor({
         </button>
         {newestRevision !== draft.ifRevision && (
           <button type="button" class="danger" disabled={!canWrite} onClick={() => save(newestRevision)}>
-            {newestRevision === 0 ? 'Create it again' : `Overwrite revision ${number(newestRevision)}`}
+            {newestRevision === 0 ? 'Recreate the key' : `Overwrite revision ${number(newestRevision)}`}
           </button>
         )}
       </div>
@@ -108,19 +108,21 @@ function Viewer({ detail, setDraft, canWrite, write }: Writing & { detail: KeyDe
             disabled={isLocked || obstacle !== ''}
             onClick={() => setDraft({ text: toText(value), ifRevision: newestRevision })}
           >
-            {revision === newestRevision ? 'Edit' : 'Edit from this'}
+            {revision === newestRevision ? 'Edit' : 'Edit this version'}
           </button>
           <button disabled={isLocked} onClick={() => askToDelete(newestRevision)}>
             Delete
           </button>
-          <span class="answer">{isWritable ? obstacle : `You may not write this key. ${obstacle}`}</span>
+          <span class="answer">
+            {isWritable ? obstacle : `You do not have permission to write this key. ${obstacle}`}
+          </span>
         </div>
       ) : (
         <div class="buttons">
           <button class="danger" disabled={isLocked} onClick={remove}>
             Delete on all replicas
           </button>
-          <button onClick={() => askToDelete(undefined)}>Keep</button>
+          <button onClick={() => askToDelete(undefined)}>Cancel</button>
         </div>
       )}
     </>
@@ -149,12 +151,12 @@ function History({ detail, choose }: Pick<ValueProps, 'choose'> & { detail: KeyD
 }
 
 function describe({ revision, newestRevision, version, createRevision, lease }: KeyDetail): string {
-  if (revision !== newestRevision) return `As it was in revision ${number(revision)}`;
+  if (revision !== newestRevision) return `Value at revision ${number(revision)}`;
   const changes =
     version === 1
-      ? 'never changed'
-      : `changed ${counted(version - 1, 'time')} since revision ${number(createRevision)}`;
-  return `Revision ${number(revision)}, ${changes}${lease === undefined ? '' : `, ends with lease ${lease}`}`;
+      ? 'never modified'
+      : `modified ${counted(version - 1, 'time')} since revision ${number(createRevision)}`;
+  return `Revision ${number(revision)}, ${changes}${lease === undefined ? '' : `, attached to lease ${lease}`}`;
 }
 
 export function Value({ store, chosen, choose, draft, setDraft }: ValueProps) {
@@ -178,12 +180,14 @@ export function Value({ store, chosen, choose, draft, setDraft }: ValueProps) {
       changeDraft(undefined);
       setAnswer({
         key: request.key,
-        text: `${request.value === null ? 'Deleted' : 'Written'} in revision ${number(revision)}.`,
+        text: `${request.value === null ? 'Deleted' : 'Saved'} at revision ${number(revision)}.`,
       });
       choose(request.key);
     } catch (error) {
       const text =
-        error instanceof Refusal ? error.message : 'No answer arrived. The write may have taken effect.';
+        error instanceof Refusal
+          ? error.message
+          : 'No response was received. The write may or may not take effect.';
       setAnswer({ key: chosen, text, isError: true });
     }
     setWriting(false);
@@ -196,13 +200,13 @@ export function Value({ store, chosen, choose, draft, setDraft }: ValueProps) {
   return (
     <div class="value" ref={panel} tabIndex={-1}>
       {chosen === undefined ? (
-        !draft && store.rows.length > 0 && <p class="empty">Choose a key to see its value and history.</p>
+        !draft && store.rows.length > 0 && <p class="empty">Select a key to see its value and history.</p>
       ) : (
         <div class="title">
           <h3>
             <code>{toText(chosen)}</code>
           </h3>
-          <p>{detail ? describe(detail) : isLoaded ? 'This key does not exist.' : 'Reading…'}</p>
+          <p>{detail ? describe(detail) : isLoaded ? 'This key does not exist.' : 'Loading…'}</p>
         </div>
       )}
       {draft ? (

@@ -50,7 +50,7 @@ export async function* frames(): AsyncGenerator<Frame> {
       rest = events.pop() ?? '';
       for (const event of events) yield JSON.parse(event.slice('data: '.length)) as Frame;
     }
-    throw new Error('the stream has ended');
+    throw new Error('the stream was closed');
   } finally {
     clearTimeout(silence);
     stop.abort();

@@ -287,8 +287,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
 
   unconvergedReason(machines: readonly Machine[]): string | undefined {
     const replaced = this.#hosts.find(({ replacement }) => replacement !== undefined);
-    if (replaced !== undefined) return `the replica on ${replaced.machine.host} is not replaced yet`;
-    if (!this.#period.voters.isSettled) return 'the change of the voters is not settled';
+    if (replaced !== undefined) return `the replica on ${replaced.machine.host} has not been replaced yet`;
+    if (!this.#period.voters.isSettled) return 'the membership change has not completed';
     return differenceBetween(machines.map((machine) => this.#hostOf(machine)));
   }
 

@@ -117,9 +117,9 @@ function describeKind(fault: FaultKind): string {
     case 'replace':
       return `the disk${describeVictim(fault.victim)} is lost, and its replica replaced`;
     case 'change-members':
-      return 'the voters change again and again';
+      return 'the voters change repeatedly';
     case 'upgrade':
-      return 'the servers are upgraded in turn';
+      return 'the servers are upgraded one at a time';
     default:
       return `${fault.kind}${describeVictim(fault.victim)}`;
   }
@@ -129,8 +129,8 @@ const describeMoment = (moment: CrashMoment): string =>
   ({
     'at-once': '',
     syncing: ' while it syncs',
-    sending: ' when a message has left it',
-    replying: ' when it has answered a client',
+    sending: ' after it sends a message',
+    replying: ' after it responds to a client',
   })[moment];
 const describeVictim = ({ preferLeader, index }: Victim): string =>
   preferLeader ? ' of the leader' : ` of a server (number ${index})`;

@@ -46,7 +46,7 @@ export class AgreementMonitor {
     if (applied === undefined || (previous !== undefined && applied < previous)) {
       this.#options.reportViolation(
         'the applied slot never decreases',
-        `${process} had applied slot ${previous ?? 'none'}, and now ${applied ?? 'none'}`,
+        `${process} went back from applied slot ${previous ?? 'none'} to ${applied ?? 'none'}`,
       );
       return;
     }

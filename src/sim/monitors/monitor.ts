@@ -33,7 +33,7 @@ export class IncarnationMonitor {
     if (first === incarnation) return;
     this.#options.reportViolation(
       'a replica that lost its directory never votes',
-      `replica ${me} has voted as ${first}, and now votes as ${incarnation}`,
+      `replica ${me} voted as incarnation ${first} and is now voting as ${incarnation}`,
     );
   }
 }

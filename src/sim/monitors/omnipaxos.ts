@@ -96,7 +96,7 @@ export class OmnipaxosMonitor implements VotingMonitor {
     if (isCovered) return;
     this.#options.reportViolation(
       'sent votes are persisted',
-      `replica ${me} promised ${formatBallot(sent.promised)} and accepted under ${formatBallot(sent.accepted)} up to slot ${sent.acceptedEnd}, and holds ${formatBallot(state.promised)} and ${formatBallot(state.accepted)} up to ${state.acceptedEnd}`,
+      `replica ${me} promised ${formatBallot(sent.promised)} and accepted under ${formatBallot(sent.accepted)} up to slot ${sent.acceptedEnd}, but has stored ${formatBallot(state.promised)} and ${formatBallot(state.accepted)} up to ${state.acceptedEnd}`,
     );
   }
 
@@ -141,7 +141,7 @@ export class OmnipaxosMonitor implements VotingMonitor {
     if (!isIntact || compareLogs({ accepted, acceptedEnd }, previous) >= 0) return;
     this.#options.reportViolation(
       'an accepted log is never lost',
-      `replica ${me} sent a log accepted under ${formatBallot(accepted)} up to slot ${acceptedEnd}, having accepted under ${formatBallot(previous.accepted)} up to ${previous.acceptedEnd}`,
+      `replica ${me} sent a log accepted under ${formatBallot(accepted)} up to slot ${acceptedEnd} after accepting under ${formatBallot(previous.accepted)} up to ${previous.acceptedEnd}`,
     );
   }
 
@@ -181,7 +181,7 @@ export class OmnipaxosMonitor implements VotingMonitor {
     if (isDecided) return;
     this.#options.reportViolation(
       'a majority decides',
-      `replica ${me} announced the slots below ${decidedEnd} as decided under ${formatBallot(ballot)}; ${others.length} others had accepted them`,
+      `replica ${me} announced the slots below ${decidedEnd} as decided under ${formatBallot(ballot)}, but only ${others.length} others had accepted them`,
     );
   }
 
@@ -205,7 +205,7 @@ export class OmnipaxosMonitor implements VotingMonitor {
     if (compareBallots(ballot, previous.promised) >= 0) return;
     this.#options.reportViolation(
       'promises never decrease',
-      `replica ${me} answered ${formatBallot(ballot)}, having promised ${formatBallot(previous.promised)}`,
+      `replica ${me} responded to ballot ${formatBallot(ballot)} after promising ${formatBallot(previous.promised)}`,
     );
   }
 

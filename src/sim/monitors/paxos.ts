@@ -78,7 +78,7 @@ export class PaxosMonitor implements VotingMonitor {
     if (compareBallots(reply.vote?.ballot, previous.voted) >= 0) return;
     this.#options.reportViolation(
       'a vote is never lost',
-      `replica ${me} reported ${formatBallot(reply.vote?.ballot)} as its vote in slot ${slot}, having voted under ${formatBallot(previous.voted)}`,
+      `replica ${me} reported ${formatBallot(reply.vote?.ballot)} as its vote in slot ${slot} after voting under ${formatBallot(previous.voted)}`,
     );
   }
 
@@ -116,7 +116,7 @@ export class PaxosMonitor implements VotingMonitor {
       if (isCovered) continue;
       this.#options.reportViolation(
         'sent votes are persisted',
-        `replica ${me} promised ${formatBallot(sent.promised)} and voted under ${formatBallot(sent.voted)} in slot ${slot}, and holds ${formatBallot(state.promised)} and ${formatBallot(state.vote?.ballot)}`,
+        `replica ${me} promised ${formatBallot(sent.promised)} and voted under ${formatBallot(sent.voted)} in slot ${slot}, but has stored ${formatBallot(state.promised)} and ${formatBallot(state.vote?.ballot)}`,
       );
       return;
     }
@@ -137,7 +137,7 @@ export class PaxosMonitor implements VotingMonitor {
     }
     reportViolation(
       'a majority decides',
-      `replica ${me} applied slot ${slot}, for whose value no majority has voted under one ballot`,
+      `replica ${me} applied slot ${slot}, but no majority voted for its value under one ballot`,
     );
   }
 
@@ -159,7 +159,7 @@ export class PaxosMonitor implements VotingMonitor {
     if (compareBallots(ballot, previous.promised) >= 0) return;
     this.#options.reportViolation(
       'promises never decrease',
-      `replica ${me} answered ${formatBallot(ballot)} in slot ${slot}, having promised ${formatBallot(previous.promised)}`,
+      `replica ${me} responded to ballot ${formatBallot(ballot)} in slot ${slot} after promising ${formatBallot(previous.promised)}`,
     );
   }
 

@@ -8,7 +8,7 @@ type Report = MonitorOptions['reportViolation'];
 export function checkRefusals(registry: PeerRegistry, report: Report): void {
   if (!registry.refusals.has('garbled')) return;
   const refusals = registry.peers.map((peer) => registry.peer(peer).refusal).filter((why) => why !== '');
-  const message = `replica ${registry.me} refused: ${refusals.join('; ')}`;
+  const message = `replica ${registry.me} rejected messages: ${refusals.join('; ')}`;
   report('replicas refuse no message of a healthy peer', message);
 }
 

@@ -104,7 +104,7 @@ export class PrimaryBackupFaultModel {
   }
 
   #failureOf(server: ServerAddress, process: string, nowMs: number): string | undefined {
-    if (this.#ended.has(process)) return `${process} ended`;
+    if (this.#ended.has(process)) return `${process} exited`;
     const ping = this.#lastPings.get(server);
     if (ping?.process === process && nowMs - ping.atMs <= this.#pingTimeoutMs) return undefined;
     return `${process} stopped pinging`;

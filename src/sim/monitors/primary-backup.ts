@@ -66,8 +66,11 @@ export class PrimaryBackupMonitor {
   /** This server executed commands or confirmed reads. */
   onExecuted({ role, view, process }: ServerObservation): void {
     if (role.kind !== 'primary' || !role.isAcknowledged) {
-      const kind = role.kind === 'primary' ? 'an unconfirmed primary' : role.kind;
-      this.#reportViolation('only a primary executes', `${process} executed a command, being ${kind}`);
+      const kind = role.kind === 'primary' ? 'unconfirmed primary' : role.kind;
+      this.#reportViolation(
+        'only a primary executes',
+        `${process} executed a command while its role was ${kind}`,
+      );
       return;
     }
     const record = this.#recordOf(view.viewNumber);
@@ -90,7 +93,7 @@ export class PrimaryBackupMonitor {
     if (role.kind !== 'backup' || viewNumber !== view.viewNumber || senderView.sender !== role.primary) {
       this.#reportViolation(
         'a backup follows the primary of its view',
-        `${process}, ${role.kind} in view ${view.viewNumber}, acknowledged what ${senderView.sender} forwarded by view ${viewNumber}`,
+        `${process}, ${role.kind} in view ${view.viewNumber}, acknowledged a request that ${senderView.sender} forwarded in view ${viewNumber}`,
       );
       return;
     }
@@ -124,14 +127,14 @@ export class PrimaryBackupMonitor {
     if (previous !== undefined && end < previous.end - mayLose) {
       this.#reportViolation(
         'the applied slot never decreases',
-        `${process} had applied the slots below ${previous.end}, and now those below ${end}`,
+        `${process} had applied the slots below ${previous.end}, but now only those below ${end}`,
       );
     }
     const hasAdvanced = previous !== undefined && end > previous.end;
     if (role.kind === 'primary' && role.backup !== undefined && hasAdvanced && end > record.acknowledgedEnd) {
       this.#reportViolation(
         'a primary applies what its backup has acknowledged',
-        `${process} applied slot ${end - 1} in view ${view.viewNumber}, of which its backup ${role.backup} has acknowledged the slots below ${record.acknowledgedEnd}`,
+        `${process} applied slot ${end - 1} in view ${view.viewNumber}, but its backup ${role.backup} has acknowledged only the slots below ${record.acknowledgedEnd}`,
       );
     }
     this.#checkDigest(end, server.digest, record, address);
@@ -143,7 +146,7 @@ export class PrimaryBackupMonitor {
     if (known === undefined || known === digest) return;
     this.#reportViolation(
       'equal slots have equal states',
-      `having applied the slots below ${end}, the state of ${address} differs from that of the other member of its view`,
+      `after applying the slots below ${end}, the state of ${address} differs from that of the other member of its view`,
     );
   }
 

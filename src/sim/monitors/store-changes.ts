@@ -68,7 +68,7 @@ export class StoreChanges {
       this.#compactions.push({ at, revision: compactRevision });
     if (revision <= this.#revision) return;
     if (historyRevision > this.#revision + 1)
-      throw new RangeError(`no replica has shown the changes from revision ${this.#revision + 1} on`);
+      throw new RangeError(`no replica has reported the changes starting at revision ${this.#revision + 1}`);
     for (const event of versions.changes(this.#revision + 1)) {
       const { key } = event.change;
       if (key.startsWith(storePrefix)) this.#changes.push({ at, change: changeOf(event) });

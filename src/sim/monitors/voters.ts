@@ -79,7 +79,10 @@ export class Voters {
     const voters = [...before, ...add].filter((id) => !remove.includes(id));
     if (voters.length === before.length && voters.every((id) => before.includes(id))) return;
     if (!this.#isSettled)
-      this.reportViolation('one change of the members at a time', `slot ${slot} has a second one`);
+      this.reportViolation(
+        'one change of the members at a time',
+        `slot ${slot} starts a second membership change`,
+      );
     this.#isSettled = false;
     this.#periods.push({ firstSlot: slot + this.distanceSlots, voters });
   }

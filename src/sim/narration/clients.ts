@@ -8,12 +8,12 @@ import { only, operationText, shortValue, type MessageNote } from './words.js';
 
 const rules = {
   write:
-    'A client can call any server. A write needs a slot: a numbered position in the log, which all servers apply in the same order. The values are arbitrary texts that occur once.',
-  read: 'A read must see every write that was answered before it began.',
-  written: 'A write is answered after its slot is applied. Every later read sees it.',
+    'A client can call any server. A write needs a slot: a numbered position in the log, which all servers apply in the same order. The values are arbitrary, unique strings.',
+  read: 'A read must see every write that was acknowledged before the read began.',
+  written: 'A write is acknowledged after its slot is applied. Every later read sees it.',
   error:
-    'After an error or a timeout, a client can try another server. A session or a request id keeps a write from running twice.',
-  session: 'A session records the replies to a client, so that a repeated write runs once.',
+    'After an error or a timeout, a client can retry on another server. A session or a request id prevents a write from being applied twice.',
+  session: 'A session records the responses to a client, so that a retried write is applied only once.',
 };
 
 /** Describes calls of clients, and relates each write to the slot in which it was applied first. */
@@ -66,14 +66,14 @@ export function answerNote(request: MessageNote, outcome: Result | Error): Messa
     return {
       ...request,
       label: 'an error',
-      content: `${request.label} has failed (${reason})`,
+      content: `${request.label} failed (${reason})`,
       why: rules.error,
     };
   }
-  const label = 'the answer';
+  const label = 'the response';
   if (outcome.kind === 'get')
     return { ...request, label, content: `${request.label} returns ${shortValue(outcome.value)}` };
-  return { ...request, label, content: `${request.label} is done`, why: rules.written };
+  return { ...request, label, content: `${request.label} succeeded`, why: rules.written };
 }
 
 /** The workload writes each value once. */

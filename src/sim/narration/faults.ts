@@ -5,18 +5,18 @@ import { capitalized, counted, nameOf, namesOf, subject, type Note } from './wor
 
 const rules = {
   network:
-    'A sender cannot distinguish a lost message from a slow one or from a dead receiver. Such faults may delay an answer, but must not make it wrong.',
-  crash: 'The memory of the process is lost. Only what it has stored on disk remains.',
-  power: 'The memory of the process is lost. Writes that were not synced to disk may be lost or torn.',
-  start: 'A server starts with what it has stored on disk, and fetches what it has missed.',
+    'A sender cannot distinguish a lost message from a slow one or from a dead receiver. Such faults may delay a response, but must not make it wrong.',
+  crash: 'The process loses its in-memory state. Only the data on disk remains.',
+  power: 'The process loses its in-memory state. Writes that were not synced to disk may be lost or torn.',
+  start: 'A server recovers its state from disk and fetches the writes it missed.',
   pause:
-    'A paused process keeps its memory. It resumes with outdated state, and then receives the messages that have waited.',
-  disk: 'A replica sends a promise or a vote only after its disk has stored it.',
+    'A paused process keeps its memory. It resumes with stale state and then receives the queued messages.',
+  disk: 'A replica sends a promise or a vote only after syncing it to disk.',
   loss: 'A replica that may have lost promises must not vote as if it had them.',
   members:
-    'A change of the voters is a command in the log. Each slot has one set of voters, and needs a majority of them.',
-  clock: 'Timeouts end early. Agreement does not depend on clocks.',
-  restore: 'A restored backup starts a new cluster. Later writes are lost, and slot numbers can occur again.',
+    'A membership change is a command in the log. Each slot has one set of voters, and needs a majority of them.',
+  clock: 'Timers fire early. Agreement does not depend on clocks.',
+  restore: 'A restored backup starts a new cluster. Later writes are lost, and slot numbers can be reused.',
 };
 
 const fault = (text: string, why: string): Note => ({ topic: 'faults', mark: 'fault', text, why });
@@ -24,15 +24,15 @@ const repair = (text: string, why: string): Note => ({ ...fault(text, why), mark
 const percent = (share: number): string => `${Math.round(100 * share)} %`;
 
 export const restoredNote = fault(
-  'An operator replaces the cluster by one restored from a backup.',
+  'An operator replaces the cluster with one restored from a backup.',
   rules.restore,
 );
 export const newMemberNote = (host: string, id: number): Note =>
   repair(
-    `${subject(host)} is now a new member with an empty disk. Its id, as in ballots, is ${id}.`,
+    `${subject(host)} is now a new member with an empty disk. Its id in ballots is ${id}.`,
     rules.members,
   );
-export const endNote = ({ text, why }: Note): Note => repair(`A fault ends: "${text}"`, why);
+export const endNote = ({ text, why }: Note): Note => repair(`A fault is cleared: "${text}"`, why);
 
 /** Describes a change of a process, and the condition that begins with it. */
 export function processNote(host: string, change: ProcessChange): readonly [Note, FaultSpan['kind']?] {
@@ -76,7 +76,7 @@ export function faultNote(injected: Fault, host = ''): Note | undefined {
       return fault(`The clock of ${name} jumps ahead by ${injected.byMs.toFixed(0)} ms.`, rules.clock);
     case 'slow-disk':
       return fault(
-        `The disk of ${name} takes up to ${injected.slowSyncLimitMs.toFixed(0)} ms for a sync.`,
+        `The disk of ${name} takes up to ${injected.slowSyncLimitMs.toFixed(0)} ms to sync.`,
         rules.disk,
       );
     case 'sync-error':
@@ -91,11 +91,11 @@ export function faultNote(injected: Fault, host = ''): Note | undefined {
     case 'change-members':
       return fault('Operators keep adding and removing voters.', rules.members);
     case 'upgrade':
-      return fault('An operator begins to restart the replicas with later software.', rules.start);
+      return fault('An operator starts a rolling upgrade of the replicas.', rules.start);
     case 'session-flood':
       return fault(
         `${injected.count} more clients open sessions.`,
-        'The number of sessions is limited, so the oldest ones end.',
+        'The number of sessions is limited, so the oldest ones expire.',
       );
     case 'restore':
     case 'partition':
@@ -138,7 +138,7 @@ export class Cuts {
     if (clients > 0) sentences.push(`Links of ${counted(clients, 'client')} are cut.`);
     const note =
       sentences.length === 0
-        ? repair('All links work again.', rules.network)
+        ? repair('All links are restored.', rules.network)
         : fault(sentences.join(' '), rules.network);
     return { note, hosts: [...new Set(parts.map(({ host }) => host))] };
   }

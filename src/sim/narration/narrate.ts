@@ -52,7 +52,7 @@ export function narrate(
           : agreed;
   const finding = verdict.kind === 'passed' ? 'No check failed.' : `${capitalized(verdict.message)}.`;
   const limit = recording.isFull
-    ? ` The diagram ends after ${seconds(board.atMs)}; a run with fewer --operations fits.`
+    ? ` The diagram ends after ${seconds(board.atMs)}; use fewer --operations to see a whole run.`
     : '';
   const hasFailed = verdict.kind === 'failed';
   const text = `The ${recording.isFull ? 'recording' : 'run'} ends. ${finding}`;
@@ -60,12 +60,12 @@ export function narrate(
     topic: 'faults',
     mark: hasFailed ? 'fault' : 'repair',
     text,
-    why: 'The simulator checks the servers after every event, and the answers to clients at the end.',
+    why: 'The simulator checks the servers after every event, and the responses to clients at the end.',
   });
   const { lanes, steps } = board;
   return {
     ...{ command, headline, hasFailed, lanes, steps },
-    summary: `${finding} The real code of the engine ${plan.engine} ran for ${seconds(simulatedMs)} on a simulated network.${limit}`,
+    summary: `${finding} The real code of the ${plan.engine} engine ran for ${seconds(simulatedMs)} on a simulated network.${limit}`,
     columns: tables[plan.engine].columns,
     faults: board.faults,
     scenes: [
@@ -185,7 +185,7 @@ class Narration {
       slots: only(slot),
       cells,
       text: `${subject(host)} applies slot ${slot}: ${commandsText(commands)}.`,
-      why: 'Servers run the same commands in the order of their slots, and therefore reach the same state.',
+      why: 'Servers apply the same commands in slot order and therefore reach the same state.',
     });
   }
 

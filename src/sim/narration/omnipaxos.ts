@@ -8,24 +8,24 @@ import type { Members } from './members.js';
 import { commandsText, slotsText, subject, type MessageNote, type Note } from './words.js';
 
 const rules = {
-  heartbeat: 'Heartbeats show which replicas reach a majority. Only such a replica can be elected.',
+  heartbeat: 'Heartbeats show which replicas can reach a majority. Only such a replica can be elected.',
   prepare:
-    'Phase 1 runs once for all slots: an elected replica needs promises of a majority. Ballot 7.2 is round 7 of replica 2; a higher round wins.',
+    'Phase 1 runs once for all slots: an elected replica needs promises from a majority. Ballot 7.2 is round 7 of replica 2; a higher round wins.',
   promise:
     'The follower has stored its promise, and now rejects lower ballots. It includes the entries that the leader lacks.',
   leading:
-    'A majority has promised. The leader takes over the latest log among them, which contains every decided entry.',
-  following: 'A follower passes the writes of its clients to the leader. Without a leader, they wait.',
-  sync: 'A follower accepts new entries only after its log equals that of the leader. Entries that were not decided can be replaced.',
+    'A majority has promised. The leader adopts the most recent log among them, which contains every decided entry.',
+  following: 'A follower forwards client writes to the leader. Without a leader, the writes wait.',
+  sync: 'A follower accepts new entries only after its log matches the leader’s. Entries that were not decided can be replaced.',
   accept:
     'Phase 2. The promises hold for all slots, so a write needs one round trip. The leader stores the entry at the same time.',
   onAccept: 'A follower stores the entries unless it has promised a higher ballot.',
   accepted:
-    'This is the vote of the follower: the entries are on its disk. The leader counts the votes, its own included.',
+    'This is the follower’s vote: the entries are on its disk. The leader counts the votes, including its own.',
   decided:
     'A slot is decided when a majority has stored it under one ballot. The leader counts the votes, and sends the result to the followers.',
   rejected: 'A promise excludes lower ballots, so a replaced leader cannot decide new entries.',
-  read: 'A read needs no slot. The leader confirms with a majority that it still leads, and the read waits for all earlier writes.',
+  read: 'A read needs no slot. The leader confirms with a majority that it is still the leader, and the read waits for all earlier writes.',
 };
 
 const note = (topic: Topic, label: string, why: string, content?: string): MessageNote => ({
@@ -59,7 +59,7 @@ export class OmnipaxosNarrator {
           'heartbeats',
           'Heartbeat',
           rules.heartbeat,
-          `it ${message.candidate ? 'could' : 'cannot'} lead`,
+          `it ${message.candidate ? 'can' : 'cannot'} become the leader`,
         );
       case 'prepare':
         return note('leaders', `Prepare ${ballot}`, rules.prepare, 'it asks for a promise');
@@ -106,7 +106,7 @@ export class OmnipaxosNarrator {
       case 'submitted':
         return note('agreement', 'Submitted', rules.following, 'the writes are in its log');
       case 'confirm':
-        return note('reads', `Confirm ${ballot}`, rules.read, 'it asks whether it still leads');
+        return note('reads', `Confirm ${ballot}`, rules.read, 'it asks whether it is still the leader');
       case 'confirmed':
         return note('reads', `Confirmed ${ballot}`, rules.read, 'it has promised no higher ballot');
       case 'read-index-request':
@@ -174,7 +174,7 @@ export class OmnipaxosNarrator {
           'leaders',
           `AcceptSync ${formatBallot(ballot)}`,
           rules.sync,
-          `it replaces the log from slot ${first} on`,
+          `it replaces the log starting at slot ${first}`,
         ),
         ...common,
       };

@@ -28,32 +28,33 @@ import {
 
 const rules = {
   prepare:
-    'Phase 1. A replica that wants to fill a slot is a proposer. It first needs promises of a majority for its ballot. Ballot 7.2 is round 7 of replica 2; a higher round wins, then a higher replica.',
+    'Phase 1. A replica that wants to fill a slot is a proposer. It first needs promises from a majority for its ballot. Ballot 7.2 is round 7 of replica 2; the higher round wins, and the replica id breaks ties.',
   earlyPrepare:
     'Phase 1, in advance. This Prepare travels with the Accept of an earlier slot, which saves the next write a round trip. Ballot 7.2 is round 7 of replica 2.',
   onPrepare:
     'Every replica is an acceptor. It promises a ballot unless it has promised a higher one in this slot.',
   promised:
     'The acceptor now rejects all lower ballots in this slot. The promise is on disk before it counts, so it survives a crash.',
-  promise: 'A promise reports the last vote of the acceptor, because that value may be chosen already.',
-  onPromise: 'The proposer waits for promises of a majority, its own included. It does not need the others.',
+  promise: 'A promise reports the acceptor’s last vote, because that value may already be chosen.',
+  onPromise:
+    'The proposer waits for promises from a majority, including its own. It does not need the others.',
   accept:
-    'Phase 2. A majority has promised. If a promise reports a vote, the proposer must take the value with the highest ballot. Otherwise it is free to propose its own.',
+    'Phase 2. A majority has promised. If a promise reports a vote, the proposer must adopt the value with the highest ballot. Otherwise it is free to propose its own.',
   adopted:
-    'Phase 2, and the rule that makes Paxos safe. A promise has reported a vote for this value of another replica. It may be chosen already, so the proposer takes it over.',
-  onAccept: 'An acceptor votes for the value unless it has promised a higher ballot meanwhile.',
+    'Phase 2, and the rule that makes Paxos safe. A promise reported a vote for another replica’s value. That value may already be chosen, so the proposer adopts it.',
+  onAccept: 'An acceptor votes for the value unless it has promised a higher ballot in the meantime.',
   voted:
     'A vote is on disk before it counts. A value is chosen when a majority has voted for it under one ballot.',
   recovered:
-    'The replica wrote this vote, and crashed before the sync had returned. The record has survived, so the vote counts from now on.',
+    'The replica wrote this vote and crashed before the sync completed. The record survived, so the vote counts from now on.',
   chosen:
     'The slot can never get another value. Every later majority includes one of these voters, whose promise reports the vote. The proposer still has to count the votes.',
-  accepted: 'The proposer counts the votes for its ballot, its own included. With a majority it decides.',
+  accepted: 'The proposer counts the votes for its ballot, including its own. With a majority it decides.',
   reject:
-    'A promise excludes lower ballots. A proposer without a majority waits a random time, and tries a higher round.',
+    'A promise excludes lower ballots. A proposer without a majority backs off for a random time and retries with a higher round.',
   decide: 'A decision is final, so it needs no vote. A replica that misses it asks for it later.',
   learn: 'Slots are applied in order, so a replica fetches the decisions that it has missed.',
-  abstain: 'This answer is neither a promise nor a vote. The proposer needs a majority among the others.',
+  abstain: 'This response is neither a promise nor a vote. The proposer needs a majority among the others.',
 };
 
 interface Instance {
@@ -91,10 +92,10 @@ export class PaxosNarrator {
     const { origin, commands } = decodeBatch(value);
     this.#instance(slot).proposals.set(formatBallot(ballot), value);
     const isAdopted = origin !== ballot.replica;
-    if (isAdopted) this.onScene({ title: 'A value is taken over', slot });
+    if (isAdopted) this.onScene({ title: 'A value is adopted', slot });
     const name = this.#name(slot, value);
     const proposal = isAdopted
-      ? `takes over value ${name} of ${this.members.nameOf(origin)}`
+      ? `adopts value ${name} from ${this.members.nameOf(origin)}`
       : `proposes value ${name}`;
     return [
       ...chosen.map((decision) => ({
@@ -144,11 +145,11 @@ export class PaxosNarrator {
           rules.decide,
         );
       case 'compacted':
-        return note('Compacted', `it has replaced slot ${slot} by a snapshot`, rules.abstain);
+        return note('Compacted', `it has replaced slot ${slot} with a snapshot`, rules.abstain);
       case 'refused':
         return note(
           'Refused',
-          reply.reason === 'no-space' ? 'its disk is full' : `it may not vote in slot ${slot} now`,
+          reply.reason === 'no-space' ? 'its disk is full' : `it cannot currently vote in slot ${slot}`,
           rules.abstain,
         );
     }
@@ -207,7 +208,7 @@ export class PaxosNarrator {
     const { learners, chosen = 'yes' } = this.#instance(slot);
     if (learners.has(host)) return [];
     learners.add(host);
-    const text = `${subject(host)} stores the decision of slot ${slot}.`;
+    const text = `${subject(host)} stores the decision for slot ${slot}.`;
     return [
       {
         ...about(slot),

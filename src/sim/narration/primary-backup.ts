@@ -6,10 +6,10 @@ export const primaryBackupColumns = ['View', 'Role', 'Applied'];
 
 const rules = {
   write:
-    'The primary applies a write only after the backup has it. Either of them can then fail without a loss.',
-  read: 'The primary asks the backup before it answers a read, because the backup may have replaced it.',
+    'The primary applies a write only after the backup has it. Either of them can then fail without data loss.',
+  read: 'The primary checks with the backup before it serves a read, because the backup may have replaced it.',
   view: 'The view service replaces a server whose pings stop. Only the backup can become the next primary, because only it has the data.',
-  role: 'A server receives the view in the reply to its ping. Until then it acts in its old role.',
+  role: 'A server receives the view in the response to its ping. Until then it acts in its old role.',
 };
 
 export function forwardNote({ slot, commands }: Forward): MessageNote {
@@ -60,5 +60,10 @@ export function viewNote(
     { column: 'View', text: String(viewNumber) },
     { column: 'Role', text: role },
   ];
-  return { ...common, text: `${subject(host)} enters ${label} in the role ${role}.`, why: rules.role, cells };
+  return {
+    ...common,
+    text: `${subject(host)} enters ${label} with the role ${role}.`,
+    why: rules.role,
+    cells,
+  };
 }

@@ -18,7 +18,7 @@ export function selectScenes(
     ...writes,
     ...candidates,
     ...ofFaults('down', 'A crash'),
-    ...ofFaults('cut', 'A cut'),
+    ...ofFaults('cut', 'A partition'),
   ]) {
     const other = best.get(scene.title);
     if (other === undefined || cost(scene) < cost(other)) best.set(scene.title, scene);

@@ -85,7 +85,7 @@ export class Storyboard {
 
   arrive(id: object): void {
     this.#broadcasts.clear();
-    const ending = this.#arrived.has(id) ? ' again: the network has duplicated it.' : '.';
+    const ending = this.#arrived.has(id) ? ' again: the network duplicated it.' : '.';
     this.#arrived.add(id);
     for (const arrival of this.#arrivals.get(id) ?? []) {
       this.steps.push({ ...arrival, atMs: this.atMs, text: arrival.text + ending });

@@ -32,11 +32,11 @@ const stopRule = 'A replica must not vote after its removal, or if its disk may 
 const methods: Readonly<Record<string, readonly [Topic, string]>> = {
   hello: [
     'heartbeats',
-    'Replicas exchange their identity and progress regularly. This detects a lost disk, and a replica that lags.',
+    'Replicas exchange their identity and progress regularly. This detects lost disks and lagging replicas.',
   ],
   ping: [
     'heartbeats',
-    'Each server pings the view service regularly. The reply names the primary and the backup.',
+    'Each server pings the view service regularly. The response names the primary and the backup.',
   ],
   reach: [
     'reads',
@@ -45,11 +45,11 @@ const methods: Readonly<Record<string, readonly [Topic, string]>> = {
   'pull-snapshot': ['recovery', snapshotRule],
   'pull-state': ['recovery', transferRule],
   'get-view': ['clients', 'A client asks the view service for the primary.'],
-  'execute-at-primary': ['clients', 'Only the primary executes commands. Other servers pass them on.'],
+  'execute-at-primary': ['clients', 'Only the primary executes commands. Other servers forward them.'],
 };
 const storeMethod = [
   'clients',
-  'This is a call of the etcd API. Its writes use the same log as all others.',
+  'This is an etcd API request. Its writes use the same log as all others.',
 ] as const;
 
 const bodyOf = (envelope: unknown): unknown => (envelope as Envelope<unknown>).body;
@@ -69,7 +69,7 @@ export function messageNotes(
         topic,
         label: 'an error',
         content: message.message,
-        why: 'The call has failed. Its sender can repeat it.',
+        why: 'The request failed. The sender can retry it.',
       },
     ];
   }
@@ -124,7 +124,7 @@ function methodNote(name: string): MessageNote {
   const [method = name, direction] = name.split(' ');
   const [topic, why] = methods[method] ?? storeMethod;
   const label = method.split('-').map(capitalized).join('');
-  return { topic, why, label: direction === undefined ? label : `the ${label} reply` };
+  return { topic, why, label: direction === undefined ? label : `the ${label} response` };
 }
 
 /** Describes an event in the log of a server; most have no step. The name of the event determines its fields. */
@@ -152,12 +152,12 @@ export function logNotes(
     case 'view-changed':
       return [viewNote(host, fields as View)];
     case 'backup-ready':
-      return local('leaders', 'has copied the state of the primary', transferRule);
+      return local('leaders', 'has copied the primary’s state', transferRule);
     case 'snapshot-installed':
       return local('recovery', `installs a snapshot of the slots up to ${String(through)}`, snapshotRule);
     case 'replica-stopped':
     case 'replica-suspended':
-      return local('faults', `stops taking part (${error.replace(/\. .*/s, '')})`, stopRule);
+      return local('faults', `stops participating (${error.replace(/\. .*/s, '')})`, stopRule);
     default:
       return [];
   }

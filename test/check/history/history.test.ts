@@ -64,7 +64,7 @@ describe('the history recorder', () => {
     const call = new HistoryRecorder(clockOf(1, 2, 3, 4)).begin('a', put);
     expect(() => call.answered({ kind: 'append' })).to.throw(
       HistoryError,
-      'a put cannot have the answer of a append',
+      'a put cannot have the response of a append',
     );
     call.answered({ kind: 'put' });
     expect(() => call.unknown()).to.throw(HistoryError, 'already recorded');
@@ -144,7 +144,7 @@ describe('a serialized history', () => {
     [
       'has a later version',
       withLine(1, '{"format":"synod-history","version":2}'),
-      'version 2; this software reads version 1',
+      'version 2; this release supports version 1',
     ],
     ['is truncated', serializeHistory(history).slice(0, -9), `line ${history.length + 1} is not JSON`],
     ['lacks a field', withLine(3, JSON.stringify({ ...entry, client: undefined })), 'line 3: client: '],
@@ -162,12 +162,12 @@ describe('a serialized history', () => {
     [
       'has the answer to a different operation',
       withLine(2, JSON.stringify({ ...entry, operation: get })),
-      'line 2: a get cannot have the answer of a put',
+      'line 2: a get cannot have the response of a put',
     ],
     [
       'ends before it begins',
       withLine(2, JSON.stringify({ ...entry, calledAt: 3 })),
-      'line 2: it ended at 2, before it was called at 3',
+      'line 2: the end time 2 is before the start time 3',
     ],
     [
       'has a time that is not a number',

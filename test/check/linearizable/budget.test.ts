@@ -106,7 +106,7 @@ describe('the limits of a check', () => {
     const client = new ScriptedClient('a');
     expect(() => checkLinearizable([client.put('1', 0, 1), client.put('1', 3, 2)])).to.throw(
       HistoryError,
-      'entry 2: it ended at 2, before it was called at 3',
+      'entry 2: the end time 2 is before the start time 3',
     );
   });
 });

@@ -12,7 +12,7 @@ describe('the finding of a violation', () => {
   it('names the put that a stale read has missed', () => {
     const missed = a.put('new', 2, 3);
     expect(finding(a.put('old', 0, 1), missed, b.get('old', 4, 5))).to.deep.equal({
-      sentence: 'Client 2 did not see the put of "new", which was acknowledged before its call began.',
+      sentence: 'Client 2 did not see the put of "new", which was acknowledged before its request began.',
       evidence: [missed],
     });
   });
@@ -28,7 +28,7 @@ describe('the finding of a violation', () => {
   });
 
   it('blames no write that was concurrent, or that another one may have replaced', () => {
-    const general = 'Client 2 read "?", which no order of the calls can explain.';
+    const general = 'Client 2 read "?", which no ordering of the requests can explain.';
     expect(finding(a.put('x', 0, 4), b.get('?', 4, 5)).sentence).to.equal(general);
     expect(finding(b.put('y', 0), a.put('x', 1, 2), b.get('?', 4, 5)).sentence).to.equal(general);
   });

@@ -69,7 +69,7 @@ describe('the picture of a violation', () => {
     expect(long)
       .to.contain('x<mark>y</mark>')
       .and.contain('x<mark>z</mark>')
-      .and.contain('agree in the first 300000 characters');
+      .and.contain('The first 300000 characters of the two values are identical');
   });
 
   it('shows the last calls and the missed write, and more on request', () => {
@@ -77,7 +77,7 @@ describe('the picture of a violation', () => {
       a.append('x', 2 * index + 2, 2 * index + 3),
     );
     const [few, many] = page([a.put('lost', 0, 1), ...before, b.get('x', 9000, 9001)]).split('class="more"');
-    expect(few).to.contain('10 of 3002 calls').and.contain('put &quot;lost&quot; → done');
+    expect(few).to.contain('10 of 3002 requests').and.contain('put &quot;lost&quot; → done');
     expect(withClass(many!, 'bar')).to.have.length(202);
   });
 });
@@ -87,21 +87,23 @@ describe('the explanation of a violation', () => {
 
   it('names the answer and the value of the key', () => {
     expect(explain(a.put('1', 0, 1), a.put('2', 2, 3), b.get('1', 4, 5))).to.equal(
-      'Client b<i> called get on key "k" and was answered "1" (4 to 5). No order of the operations called by then ' +
-        'allows that answer. In the order shown, the key held "2" after the operations numbered 1 to 2.',
+      'Client b<i> called get on key "k" and received "1" (4 to 5). No ordering of the operations started by then ' +
+        'allows that response. In the order shown, the key held "2" after operations 1 to 2.',
     );
-    expect(explain(b.get('1', 4, 5))).to.contain('the key was missing before anything had run');
-    expect(explain(a.put('1', 0, 1), b.get(undefined, 4, 5))).to.contain('was answered missing');
+    expect(explain(b.get('1', 4, 5))).to.contain('the key was missing before the first operation');
+    expect(explain(a.put('1', 0, 1), b.get(undefined, 4, 5))).to.contain('received missing');
     expect(explain(a.put('1', 0, 1), b.putHash('x', '2', 4, 5))).to.contain(
-      'put-hash "x" on key "k" and was answered before: "2"',
+      'put-hash "x" on key "k" and received before: "2"',
     );
   });
 
   it('names what was not proven', () => {
     const violation = violationIn([b.get('1', 4, 5)]);
     expect(explainViolation({ ...violation, narrowed: false })).to.contain(
-      'An earlier answer may be impossible as well',
+      'An earlier response may also be impossible',
     );
-    expect(explainViolation({ ...violation, unlessHashesCollide: true })).to.contain('by a collision');
+    expect(explainViolation({ ...violation, unlessHashesCollide: true })).to.contain(
+      'depend on a hash collision',
+    );
   });
 });

@@ -116,7 +116,7 @@ describe('synod sim with several seeds', () => {
     const { exitCode, stdout } = await harness.run({ seeds: 3 });
     expect(exitCode).to.equal(4);
     expect(lines(stdout)[0]).to.match(
-      /^synod sim --engine paxos --seed 1 {2}# determinism: not deterministic: line 1 of the trace is "run \d" at first, then "run \d"/,
+      /^synod sim --engine paxos --seed 1 {2}# determinism: not deterministic: line 1 of the trace is "run \d" in one run and "run \d" in the other/,
     );
     expect(stdout).not.to.contain('fails the same check');
   });
@@ -148,7 +148,7 @@ describe('synod sim with several seeds', () => {
     const { exitCode, stdout } = await harness.run({ seeds: minSeedsForCoverage });
     expect(exitCode).to.equal(5);
     expect(stdout).to.contain(
-      'insufficient coverage:\n  torn writes: in 0.0 % of the seeds; at least 10 %\n',
+      'insufficient coverage:\n  torn writes: in 0.0 % of the seeds; expected at least 10 %\n',
     );
     expect((await new SimHarness().run({ seeds: minSeedsForCoverage, operations: 100 })).exitCode).to.equal(
       0,
@@ -240,7 +240,7 @@ describe('synod sim with --seed', () => {
       const { exitCode, stdout } = await harness.run({ seed: 9, picture });
       expect(exitCode).to.equal(4);
       expect(stdout).to.match(/^failed: it is so$/m);
-      expect(stdout).to.match(/^ {2}Client 2 called get on key "the-key" and was answered "y"/m);
+      expect(stdout).to.match(/^ {2}Client 2 called get on key "the-key" and received "y"/m);
       expect(stdout).to.contain(`  diagram of the violation written to ${picture}\n`);
       expect(await readFile(picture, 'utf8')).to.contain('the-key');
       expect(harness.requests.at(-1)).to.deep.include({ onlyFaults: [2], operations: 1, isExplained: true });

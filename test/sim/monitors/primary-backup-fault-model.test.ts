@@ -99,21 +99,21 @@ describe('the fault model of primary/backup', () => {
   });
 
   it('is exceeded if the second data holder fails before that, by a crash or by missing pings', () => {
-    const exceeded = 'a1 ended, and then b1 ended in view 3';
+    const exceeded = 'a1 exited, and then b1 exited in view 3';
     expect(Scenario.replicated().end('a1').view('3 b c').end('b1').exceeded).to.equal(exceeded);
     expect(Scenario.replicated().end('a1').view('3 b c !').ping('b1').end('b1').exceeded).to.equal(exceeded);
     expect(Scenario.replicated().end('a1').end('b1').exceeded).to.equal(
-      'a1 ended, and then b1 ended in view 2',
+      'a1 exited, and then b1 exited in view 2',
     );
     expect(Scenario.replicated().end('a1').view('3 b c').pass(600, 'c1').exceeded).to.equal(
-      'a1 ended, and then b1 stopped pinging in view 3',
+      'a1 exited, and then b1 stopped pinging in view 3',
     );
   });
 
   it('counts missing pings as a failure only after the ping timeout', () => {
     expect(Scenario.replicated().pass(500, 'a1').ping('b1').end('a1').exceeded).to.equal(undefined);
     expect(Scenario.replicated().pass(600, 'a1').end('a1').exceeded).to.equal(
-      'b1 stopped pinging, and then a1 ended in view 2',
+      'b1 stopped pinging, and then a1 exited in view 2',
     );
     // Both timeouts passed before any update.
     expect(Scenario.replicated().pass(600, 'c1').ping('a1', 'b1').exceeded).to.be.a('string');
@@ -123,7 +123,7 @@ describe('the fault model of primary/backup', () => {
     // The view service ticks later than the last ping.
     expect(
       Scenario.replicated().pass(500, 'b1', 'c1').passWithoutUpdate(10).view('3 b c').end('b1').exceeded,
-    ).to.equal('a1 stopped pinging, and then b1 ended in view 3');
+    ).to.equal('a1 stopped pinging, and then b1 exited in view 3');
   });
 
   it('ignores servers without data', () => {

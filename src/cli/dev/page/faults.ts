@@ -52,7 +52,13 @@ export class Faults {
       const process = processes.get(member.id)?.state;
       return process === undefined || process === 'running'
         ? { ...member, process }
-        : { ...member, process, state: process, health: 'down', isLeader: false };
+        : {
+            ...member,
+            process,
+            state: process === 'ended' ? 'exited' : process,
+            health: 'down',
+            isLeader: false,
+          };
     });
     const links = view.links.map((link) =>
       this.#cuts.has(nameOf(link.ends)) ? { ...link, state: 'cut' as const } : link,

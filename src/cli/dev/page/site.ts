@@ -30,7 +30,7 @@ const factsOf = ({ members, headline, majority }: ClusterView): Fact[] => [
     ...healthFact(
       `replica ${id}`,
       health !== 'down',
-      `Replica ${id} is back.`,
+      `Replica ${id} is responding again.`,
       `Replica ${id} is not responding.`,
     ),
     isReported: process === 'killed' || process === 'paused',
