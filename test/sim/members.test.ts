@@ -81,7 +81,7 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       const { reason, message } = await rejection(remove(3), CallError);
       expect([reason, message]).to.deep.equal([
         'MEMBERS_REFUSED',
-        'replica 5 is silent and has never registered its data directory; start, remove or replace replica 5 first',
+        'replica 5 is not responding and has never registered its data directory; start, remove or replace replica 5 first',
       ]);
       await settled(cluster, 1, await remove(5));
       expect((await rejection(remove(3), CallError)).reason, 'the others are late, not silent').to.equal(
@@ -96,7 +96,7 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       await cluster.pass(5000);
       const request = cluster.replica(1).memberOperations.change({ add: [], remove: [replicaId(6)] }, never);
       const { message } = await rejection(cluster.run(request), CallError);
-      expect(message).to.match(/^replicas 6 and 7 are silent .* remove them together$/);
+      expect(message).to.match(/^replicas 6 and 7 are not responding .* remove them together$/);
     });
 
     it('is refused while another one is under way', async () => {
@@ -106,7 +106,7 @@ for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
       );
       const { message } = await rejection(cluster.run(Promise.all(requests)), CallError);
       expect(message).to.equal(
-        'another change of the members is under way; `synod member list` shows when it has ended',
+        'another membership change is in progress; `synod member list` shows when it has completed',
       );
     });
 

@@ -21,7 +21,9 @@ describe('simulated clusters of primary-backup', () => {
       expect(verdict.kind, `seed ${plan.seed}`).not.to.equal('failed');
       if (verdict.kind !== 'dead-end') continue;
       expect(tally[outsideFaultModel]).to.equal(1);
-      expect(verdict.message).to.match(/^view \d+(: its only holders? of the data| waits for its primary)/);
+      expect(verdict.message).to.match(
+        /^view \d+(: the only servers? with the data| is waiting for its primary)/,
+      );
       return;
     }
     expect.fail(`no dead end in ${seedLimit} seeds`);
