@@ -169,7 +169,7 @@ build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '
 	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
-	cd bench/etcd && go build -o $(CURDIR)/build/interop/etcd/etcd .
+	cd bench/etcd && go build -o $(CURDIR)/build/interop/etcd/etcd . && go build -o $(CURDIR)/build/go/load ./load
 	cp -R test/interop/node build/interop/ && npm ci --silent --prefix build/interop/node
 	mvn --quiet --file test/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
 	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/interop/java/src/*.java
