@@ -230,18 +230,32 @@ export function testReplicatedLog(engine: EngineName): void {
     });
 
     it('completes what other replicas have accepted when a proposer fails', async () => {
-      for (let seed = firstSeed; seed < firstSeed + 5; seed += 1) {
+      // With the last seed, a follower notices the closed connection long before the next election.
+      for (const seed of [0, 1, 2, 3].map((offset) => firstSeed + offset).concat(99491361)) {
         const cluster = await SimulatedCluster.start({ engine, seed });
         const session = await Session.open(cluster);
         const { proposer } = cluster;
         const others = cluster.ids.filter((id) => id !== proposer);
         const calls: Promise<string>[] = [];
+        const rejected: (() => Promise<unknown>)[] = [];
         for (let number = 0; number < 40; number += 1) {
-          const { log } = cluster.replica(others[number % others.length]!).engine;
-          calls.push(outcomeOf(session.propose(log, `${number}`)), outcomeOf(log.readBarrier(never())));
+          const { log, leader } = cluster.replica(others[number % others.length]!).engine;
+          // A follower rejects new requests while it knows that its leader is unreachable. They succeed after the election.
+          const followsCrashed = number > 20 && leader?.replica === proposer;
+          for (const call of [() => session.propose(log, `${number}`), () => log.readBarrier(never())]) {
+            const outcome = outcomeOf(call());
+            await cluster.pass(0);
+            const isRejected = (await Promise.race([outcome, Promise.resolve('pending')])) === 'not-leader';
+            if (followsCrashed && isRejected) rejected.push(call);
+            else calls.push(outcome);
+          }
           if (number === 20) cluster.crash(proposer);
           await cluster.pass(3);
         }
+        await cluster.until(() =>
+          others.every((id) => cluster.replica(id).engine.leader?.replica !== proposer),
+        );
+        calls.push(...rejected.map((call) => outcomeOf(call())));
         expect(new Set(await cluster.run(Promise.all(calls)))).to.deep.equal(new Set(['put-hash', 'passed']));
       }
     });
