@@ -15,6 +15,8 @@ const callsAfter = 30;
 
 type ClaimedKill = KillAt & { readonly claimPath: string };
 
+const untilHang: Workload['until'] = (what, look) => until(what, hangLimitMs, look);
+
 /** Kills one replica at a point, and returns when all replicas serve again. */
 export async function killAndRestart(
   kill: PointKill,
@@ -35,7 +37,9 @@ export async function killAndRestart(
   if (situation === 'after a restart' || situation === 'after its absence') cluster.start(chosen, killAt);
   else for (const id of cluster.runningIds) cluster.replica(id).arm(killAt);
   const provoke = situation === 'in an election' ? leaderKiller(cluster, killAt) : undefined;
-  const killed = await until(`a replica passes ${point}`, hangLimitMs, async () => {
+  // Snapshots and truncations need many writes. Elections interrupt them, and the other points need few.
+  const wait = situation === 'under load' ? workload.until.bind(workload) : untilHang;
+  const killed = await wait(`a replica passes ${point}`, async () => {
     const claimant = claimantOf(killAt.claimPath);
     if (claimant !== undefined) return claimant;
     workload.expectNoFailure();
@@ -64,8 +68,7 @@ function leaderKiller(cluster: ProcessCluster, killAt: ClaimedKill): () => Promi
 /** Waits until the others have truncated slots that a killed replica lacks. */
 async function waitUntilTruncated(id: number, cluster: ProcessCluster, workload: Workload): Promise<void> {
   const lacked = (await highestSlotIn(cluster.dataDirectory(id))) + 1;
-  await until(`the others have truncated slot ${lacked}`, hangLimitMs, async () => {
-    workload.expectNoFailure();
+  await workload.until(`the others have truncated slot ${lacked}`, async () => {
     const statuses = await Promise.all(cluster.runningIds.map((other) => cluster.endpoint(other).status()));
     return statuses.every((status) => (status?.slots?.floor ?? 0) > lacked) ? true : undefined;
   });

@@ -1,8 +1,7 @@
 import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
 import { segmentName } from '../../../src/storage/wal/segment-names.js';
-import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
-import { until } from '../../support/until.js';
+import { isExhaustive } from '../../support/run-settings.js';
 import { onEachEngine } from './engines.js';
 import { cutPower, repeated, runWithFaults, type Fault } from './faults.js';
 import type { ProcessCluster } from './process-cluster.js';
@@ -31,10 +30,9 @@ const cutPowerTwice: Fault = async (cluster) => {
 
 /** Waits until a replica has deleted its first segment, after which it depends on a snapshot. */
 async function waitForDeletedSegment(cluster: ProcessCluster, workload: Workload): Promise<void> {
-  await until('the first segment is deleted', hangLimitMs, () => {
-    workload.expectNoFailure();
-    return readdirSync(cluster.dataDirectory(1)).includes(segmentName(1)) ? undefined : true;
-  });
+  await workload.until('the first segment is deleted', () =>
+    readdirSync(cluster.dataDirectory(1)).includes(segmentName(1)) ? undefined : true,
+  );
 }
 
 describe('durability', () => {

@@ -73,6 +73,9 @@ class Writer {
   }
 }
 
+/** Enough for several checkpoints, even if each slot has a call of every clerk. */
+const untilLimitCalls = 100_000;
+
 /** 16 clerks that write and read while faults occur. No call may fail. */
 export class Workload {
   readonly #writers: readonly Writer[];
@@ -143,6 +146,24 @@ export class Workload {
       }
       await sleep(5);
     }
+  }
+
+  /**
+   * Waits for a state that takes many writes to reach. The wait is bounded by their number, because a busy machine completes fewer of
+   * them in any given time; `progress` guards against a hang.
+   */
+  async until<Value>(
+    what: string,
+    look: () => Value | undefined | Promise<Value | undefined>,
+  ): Promise<Value> {
+    const lastCall = this.cluster.operationCount + untilLimitCalls;
+    while (this.cluster.operationCount < lastCall) {
+      const value = await look();
+      if (value !== undefined) return value;
+      await this.runFor(20);
+      await this.progress(1);
+    }
+    throw new Error(`${what}: not within ${untilLimitCalls} calls`);
   }
 
   async runFor(ms: number): Promise<void> {
