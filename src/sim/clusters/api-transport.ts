@@ -82,7 +82,12 @@ export class ApiTransport {
             onEnd: () => signal.abort(),
           };
         },
-      })({ onMessage: (frame) => void ('response' in frame && onMessage(frame.response)), onEnd });
+      })({
+        onMessage: (frame) => {
+          if ('response' in frame) onMessage(frame.response);
+        },
+        onEnd,
+      });
       return {
         send: (request) => stream.send({ request }),
         pendingBytes: 0,

@@ -31,9 +31,9 @@ function connection(ends: ClientEnds, prefersEtcd: boolean): ReplicaConnection {
   const transport = new ApiTransport(ends);
   const call = transport.remote('execute', async (request: Request, context) => {
     const { table, replica } = ends.api();
-    const usesEtcd = prefersEtcd && replica.view().isAvailable;
-    const result = await ((usesEtcd && executeWithEtcd(table, request, context)) ||
-      execute(table, request, context));
+    const ofEtcd =
+      prefersEtcd && replica.view().isAvailable ? executeWithEtcd(table, request, context) : undefined;
+    const result = await (ofEtcd ?? execute(table, request, context));
     return { result, leader: replica.leaderAddress };
   });
   return {

@@ -8,8 +8,7 @@ import { AccessControl } from '../../../src/api/access/access-control.js';
 import { AccessFile } from '../../../src/api/access/access-file.js';
 import { parsePolicy } from '../../../src/api/access/policy-document.js';
 import { unary } from '../../../src/api/method.js';
-import type { MethodHandler } from '../../../src/grpc-server/call.js';
-import type { Server as RpcServer } from '../../../src/rpc/server.js';
+import { Server as RpcServer } from '../../../src/rpc/server.js';
 import { mount } from '../../../src/server/services/mount.js';
 import { GrpcServer } from '../../../src/grpc-server/server.js';
 import { CallError } from '../../../src/rpc/call-error.js';
@@ -36,9 +35,7 @@ describe('the certificate of a client', () => {
     file = new AccessFile('access.json', fileWith('localhost'), silentLogger);
     grpc = new GrpcServer({ receiveLimitBytes: 1000, maxConcurrentStreams: 10 });
     const reply = Buffer.from('welcome');
-    const server = {
-      add: (method: string, handler: MethodHandler) => grpc.add(method, handler),
-    } as RpcServer;
+    const server = Object.assign(new RpcServer(), { add: grpc.add.bind(grpc) });
     const welcome = unary(
       { ...rawMethod(path), readKnown: (bytes) => bytes },
       { permission: 'user' },

@@ -107,7 +107,11 @@ describe('The flags of synod check', () => {
     ['no rate', ['--rate', '0'], /'0' is invalid.*1 to 100000/],
     ['no keys', ['--keys', '0'], /'0' is invalid.*1 to 10000/],
     ['a seed past 32 bits', ['--seed', '4294967296'], /'4294967296' is invalid.*0 to 4294967295/],
-    ['a prefix that is too long', ['--prefix', 'x'.repeat(longest + 1)], /is 4083 bytes long; the limit is 4082/],
+    [
+      'a prefix that is too long',
+      ['--prefix', 'x'.repeat(longest + 1)],
+      /is 4083 bytes long; the limit is 4082/,
+    ],
     ['no picture', ['--picture', ''], /'' is invalid.*path of a file/],
     [
       'too many requests',
