@@ -237,17 +237,16 @@ export function testReplicatedLog(engine: EngineName): void {
         const { proposer } = cluster;
         const others = cluster.ids.filter((id) => id !== proposer);
         const calls: Promise<string>[] = [];
-        const rejected: (() => Promise<unknown>)[] = [];
+        let onElected!: () => void;
+        const elected = new Promise<void>((resolve) => (onElected = resolve));
         for (let number = 0; number < 40; number += 1) {
           const { log, leader } = cluster.replica(others[number % others.length]!).engine;
           // A follower rejects new requests while it knows that its leader is unreachable. They succeed after the election.
           const followsCrashed = number > 20 && leader?.replica === proposer;
           for (const call of [() => session.propose(log, `${number}`), () => log.readBarrier(never())]) {
-            const outcome = outcomeOf(call());
-            await cluster.pass(0);
-            const isRejected = (await Promise.race([outcome, Promise.resolve('pending')])) === 'not-leader';
-            if (followsCrashed && isRejected) rejected.push(call);
-            else calls.push(outcome);
+            const retry = (outcome: string) =>
+              followsCrashed && outcome === 'not-leader' ? elected.then(() => outcomeOf(call())) : outcome;
+            calls.push(outcomeOf(call()).then(retry));
           }
           if (number === 20) cluster.crash(proposer);
           await cluster.pass(3);
@@ -255,7 +254,7 @@ export function testReplicatedLog(engine: EngineName): void {
         await cluster.until(() =>
           others.every((id) => cluster.replica(id).engine.leader?.replica !== proposer),
         );
-        calls.push(...rejected.map((call) => outcomeOf(call())));
+        onElected();
         expect(new Set(await cluster.run(Promise.all(calls)))).to.deep.equal(new Set(['put-hash', 'passed']));
       }
     });
