@@ -42,7 +42,8 @@ CORES = $(shell node -p 'os.availableParallelism()')
 LAB_JOBS ?= 4
 REAL_JOBS ?= 3
 MOCHA = $(BIN)/mocha --parallel --reporter build/test/progress-reporter.js
-ISOLATED = unshare -rmn $(SHELL) -c 'ip link set lo up && exec "$$@"' -
+# A private /run keeps the names of network namespaces apart from those of other runs on this machine.
+ISOLATED = unshare -rmn $(SHELL) -c 'mount -t tmpfs tmpfs /run && ip link set lo up && exec "$$@"' -
 
 # `make scenarios`: runs of each suite, one suite (default: all), and runs side by side.
 RUNS ?= 20
