@@ -126,7 +126,7 @@ describe('the package', () => {
 
   it('loads only the client and two libraries for synod/client', () => {
     const loaded = modulesOf('build/src/client/index.js').filter((name) => !name.startsWith('node:'));
-    const ofClient = /^build\/(gen|src\/(client|kv|rpc|tls|nodejs|runtime))\//;
+    const ofClient = /^build\/(gen|src\/(client|state(?!\/(mvcc|snapshot|legacy))|rpc|tls|nodejs|runtime))\//;
     expect(loaded.filter((name) => !ofClient.test(name))).to.have.members([
       '@bufbuild/protobuf/wire',
       '@grpc/grpc-js',

@@ -30,7 +30,7 @@ describe('synod dev --in-memory', () => {
     const get = await runCommand(['get', 'greeting', ...hangLimitFlags], { environment });
     expect(get).to.deep.equal({ exit: 0, stdout: 'hello\n', stderr: '' });
     const status = await runCommand(['status', ...hangLimitFlags], { environment });
-    expect(status.stdout).to.match(new RegExp(`^1 +${victim.address} +\\S+ +no `, 'm'));
+    expect(status.stdout).to.match(new RegExp(`^1 +${victim.address} +\\S+ +unreachable `, 'm'));
     expect(isRunning(victim.pid)).to.equal(false);
     expect(replicasIn(dev.stdout)).to.have.length(3);
 
