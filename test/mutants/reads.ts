@@ -313,15 +313,9 @@ export const readMutants: readonly Mutant[] = [
   {
     name: 'broken-stream-means-not-executed',
     rule: 'client: an operation whose stream broke may have been executed',
-    // "Not the leader" often follows a broken stream, and a call with a short deadline ends there.
+    // A simulation rarely shows it: a later attempt of the call either succeeds or has an unknown outcome itself.
     engine: 'omnipaxos',
-    setting: [
-      {
-        file: 'sim/clients.js',
-        find: 'shortDeadlineMs = [20, 4000]',
-        replace: 'shortDeadlineMs = [20, 500]',
-      },
-    ],
+    detectedBy: 'client/pipeline',
     edits: [
       {
         file: 'client/pipeline.js',
