@@ -1,8 +1,6 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Random } from '../../../src/runtime/random.js';
-import { hangLimitMs } from '../../support/run-settings.js';
-import { until } from '../../support/until.js';
 import { claimantOf } from './kill-switch.js';
 import { highestSlotIn } from './killed-directory.js';
 import { titleOf, type PointKill } from './point-kills.js';
@@ -14,8 +12,6 @@ import type { Workload } from './workload.js';
 const callsAfter = 30;
 
 type ClaimedKill = KillAt & { readonly claimPath: string };
-
-const untilHang: Workload['until'] = (what, look) => until(what, hangLimitMs, look);
 
 /** Kills one replica at a point, and returns when all replicas serve again. */
 export async function killAndRestart(
@@ -37,9 +33,7 @@ export async function killAndRestart(
   if (situation === 'after a restart' || situation === 'after its absence') cluster.start(chosen, killAt);
   else for (const id of cluster.runningIds) cluster.replica(id).arm(killAt);
   const provoke = situation === 'in an election' ? leaderKiller(cluster, killAt) : undefined;
-  // Snapshots and truncations need many writes. Elections interrupt them, and the other points need few.
-  const wait = situation === 'under load' ? workload.until.bind(workload) : untilHang;
-  const killed = await wait(`a replica passes ${point}`, async () => {
+  const killed = await workload.until(`a replica passes ${point}`, async () => {
     const claimant = claimantOf(killAt.claimPath);
     if (claimant !== undefined) return claimant;
     workload.expectNoFailure();
@@ -69,6 +63,7 @@ function leaderKiller(cluster: ProcessCluster, killAt: ClaimedKill): () => Promi
 async function waitUntilTruncated(id: number, cluster: ProcessCluster, workload: Workload): Promise<void> {
   const lacked = (await highestSlotIn(cluster.dataDirectory(id))) + 1;
   await workload.until(`the others have truncated slot ${lacked}`, async () => {
+    workload.expectNoFailure();
     const statuses = await Promise.all(cluster.runningIds.map((other) => cluster.endpoint(other).status()));
     return statuses.every((status) => (status?.slots?.floor ?? 0) > lacked) ? true : undefined;
   });

@@ -30,9 +30,10 @@ const cutPowerTwice: Fault = async (cluster) => {
 
 /** Waits until a replica has deleted its first segment, after which it depends on a snapshot. */
 async function waitForDeletedSegment(cluster: ProcessCluster, workload: Workload): Promise<void> {
-  await workload.until('the first segment is deleted', () =>
-    readdirSync(cluster.dataDirectory(1)).includes(segmentName(1)) ? undefined : true,
-  );
+  await workload.until('the first segment is deleted', () => {
+    workload.expectNoFailure();
+    return readdirSync(cluster.dataDirectory(1)).includes(segmentName(1)) ? undefined : true;
+  });
 }
 
 describe('durability', () => {

@@ -5,6 +5,7 @@ import { Clerk, type CallLimits } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { chainedHash } from '../../support/reference-fnv.js';
 import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 import { ownStream, shuffled } from '../random-choices.js';
 import type { ProcessCluster } from './process-cluster.js';
 
@@ -149,8 +150,8 @@ export class Workload {
   }
 
   /**
-   * Waits for a state that takes many writes to reach. The wait is bounded by their number, because a busy machine completes fewer of
-   * them in any given time; `progress` guards against a hang.
+   * Waits for a state that can take many writes to reach. The wait is bounded by their number, because a busy machine completes fewer of
+   * them in any given time. It counts as a hang if no call completes.
    */
   async until<Value>(
     what: string,
@@ -158,10 +159,13 @@ export class Workload {
   ): Promise<Value> {
     const lastCall = this.cluster.operationCount + untilLimitCalls;
     while (this.cluster.operationCount < lastCall) {
-      const value = await look();
+      const callsBefore = this.cluster.operationCount;
+      const { value } = await until(`${what}, or a call completes`, hangLimitMs, async () => {
+        const value = await look();
+        return value === undefined && this.cluster.operationCount === callsBefore ? undefined : { value };
+      });
       if (value !== undefined) return value;
-      await this.runFor(20);
-      await this.progress(1);
+      await sleep(20);
     }
     throw new Error(`${what}: not within ${untilLimitCalls} calls`);
   }
