@@ -161,7 +161,8 @@ async function runUnder(fault: Fault, options: SimulatedClusterOptions): Promise
   const cluster = await SimulatedCluster.start(options);
   const random = seededRandom(options.seed ?? 1);
   const clients = new Clients(cluster, random);
-  for (let operation = 0; operation < 150; operation += 1) {
+  // With some seeds the faults last so long that few writes succeed, which would leave little to check.
+  for (let operation = 0; operation < (clients.counts.writes > 20 ? 150 : 600); operation += 1) {
     clients.start(random.below(3) === 0 ? 'write' : 'read');
     if (random.below(12) === 0) {
       repair(cluster);
