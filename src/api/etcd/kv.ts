@@ -17,6 +17,7 @@ import type {
 import type { Clock } from '../../runtime/clock.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { Caller } from '../caller.js';
+import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
 import { checkRange, checkStreamedRange, rangeOf, Selection } from './range.js';
@@ -28,7 +29,7 @@ import {
   type EncodedReply,
   type RangeReply,
 } from './range-encoding.js';
-import { checkDuplicates, checkOperations, checkPut } from './transaction-check.js';
+import { checkOperations, checkPut } from './transaction-check.js';
 import {
   encodeDeletionReply,
   encodePutReply,

@@ -118,19 +118,15 @@ export const isSerializable = ({ success, failure }: TxnRequest): boolean =>
   );
 
 /** The keys whose former values the reply contains. */
-export function revealedKeys({ success, failure }: TxnRequest): KeyRange[] {
-  return [...success, ...failure].flatMap(({ request }) => {
-    switch (request?.$case) {
-      case 'requestPut':
-        return request.value.prevKv ? [rangeOf({ key: request.value.key, rangeEnd: noBytes })] : [];
-      case 'requestDeleteRange':
-        return request.value.prevKv ? [rangeOf(request.value)] : [];
-      case 'requestTxn':
-        return revealedKeys(request.value);
-      default:
-        return [];
-    }
-  });
+export function revealedKeys({ success, failure }: TxnRequest, found: KeyRange[] = []): KeyRange[] {
+  for (const { request } of [...success, ...failure]) {
+    if (request?.$case === 'requestTxn') revealedKeys(request.value, found);
+    else if (request?.$case === 'requestDeleteRange' && request.value.prevKv)
+      found.push(rangeOf(request.value));
+    else if (request?.$case === 'requestPut' && request.value.prevKv)
+      found.push(rangeOf({ key: request.value.key, rangeEnd: noBytes }));
+  }
+  return found;
 }
 
 const noBytes = Buffer.alloc(0);

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { KVService, TxnRequest, TxnResponse, type ResponseOp } from '../../../gen/etcdserverpb/rpc.js';
-import { checkDuplicates, checkOperations } from '../../../src/api/etcd/transaction-check.js';
+import { checkDuplicates } from '../../../src/api/etcd/duplicate-keys.js';
+import { checkOperations } from '../../../src/api/etcd/transaction-check.js';
 import { encodeReplyOfPuts, encodeTransactionReply } from '../../../src/api/etcd/transaction-encoding.js';
 import { readTransactionRequest } from '../../../src/api/etcd/transaction-request.js';
 import { keyValueOf, select } from '../../../src/api/etcd/range.js';
