@@ -8,7 +8,9 @@ interface Batch {
   readonly renewed: Promise<ReadonlySet<LeaseId>>;
 }
 
-const intervalMs = 50;
+/** The next batch waits this long for each other renewal in a batch, so a single client never waits and many share a command. */
+const delayPerRenewalMs = 1;
+const delayLimitMs = 50;
 /** Keeps a command far below its limit, and its apply short. */
 const batchLimitIds = 4096;
 
@@ -44,7 +46,11 @@ export class LeaseRenewals {
     const batch = { ids, renewed };
     this.#next = batch;
     const settled = renewed.catch(() => undefined);
-    this.#turn = Promise.all([settled, this.#turn.then(() => this.#clock.sleep(intervalMs))]);
+    const delayed = this.#turn.then(() => {
+      const delayMs = Math.min(delayLimitMs, (ids.size - 1) * delayPerRenewalMs);
+      return delayMs === 0 ? undefined : this.#clock.sleep(delayMs);
+    });
+    this.#turn = Promise.all([settled, delayed]);
     return batch;
   }
 }

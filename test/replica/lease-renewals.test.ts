@@ -26,17 +26,24 @@ describe('LeaseRenewals', () => {
     });
   });
 
-  it('proposes the first at once, and all that follow within 50 ms together', async () => {
-    expect(await renewals.renew('2')).to.equal(true);
+  it('proposes the renewals of one sequential client without a delay', async () => {
+    for (const id of ['2', '4', '6']) {
+      const renewed = renewals.renew(id);
+      await turns();
+      expect(proposed.at(-1)).to.deep.equal({ kind: 'renew-leases', ids: [id] });
+      expect(await renewed).to.equal(true);
+    }
+  });
+
+  it('collects renewals for up to 50 ms after a large batch', async () => {
+    await Promise.all(Array.from({ length: 1000 }, (_, id) => renewals.renew(String(id))));
     const later = ['4', '5', '4'].map((id) => renewals.renew(id));
+    clock.advance(49);
     await turns();
     expect(proposed).to.have.length(1);
-    clock.advance(50);
+    clock.advance(1);
     expect(await Promise.all(later)).to.deep.equal([true, false, true]);
-    expect(proposed).to.deep.equal([
-      { kind: 'renew-leases', ids: ['2'] },
-      { kind: 'renew-leases', ids: ['4', '5'] },
-    ]);
+    expect(proposed.slice(1)).to.deep.equal([{ kind: 'renew-leases', ids: ['4', '5'] }]);
   });
 
   it('has one proposal under way, and goes on after one that failed', async () => {
