@@ -36,20 +36,23 @@ export class Caller {
   /**
    * @param writes `one` for a call that makes at most one write, to which its request id applies; `many` for a stream; `uncancelled`
    * for a call whose writes must complete even if the client gives up
+   * @param waitsForLeader see `Origin`; it does not apply to a clerk, which names its cluster and fails over by itself
    */
   static of(
     replica: CalledReplica,
     access: AccessControl | undefined,
     context: MethodContext,
     writes: 'one' | 'many' | 'uncancelled',
+    waitsForLeader = false,
   ): Caller {
     const { metadata, connection, intercept } = context;
     const signal = writes === 'uncancelled' ? new Cancellation() : context.signal;
+    const clusterId = requestedCluster(metadata);
     return new Caller(
       replica,
       intercept?.(replica.frontend) ?? replica.frontend,
-      access?.rightsOf(context),
-      { signal, clusterId: requestedCluster(metadata), client: connection },
+      context.rights ?? access?.rightsOf(context),
+      { signal, clusterId, client: connection, waitsForLeader: waitsForLeader && clusterId === undefined },
       writes === 'one' ? metadata.get(requestIdKey) : undefined,
     );
   }

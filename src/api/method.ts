@@ -3,6 +3,7 @@ import type { Frontend } from '../replica/service-backend.js';
 import { checkedDecoder } from '../rpc/decoding.js';
 import type { SendReply, StreamHandler } from '../rpc/handlers.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
+import type { Rights } from './access/rights.js';
 
 /** What a method knows of its call, whichever transport has received it. */
 export interface MethodContext {
@@ -11,6 +12,8 @@ export interface MethodContext {
   readonly connection: object;
   /** Aborts when the client cancels or disconnects, or the deadline expires. */
   readonly signal: CancelSignal;
+  /** The rights of the client, if the table has already identified it. */
+  readonly rights?: Rights;
   /** Wraps the requests that the call makes to the replica, for tracing. */
   readonly intercept?: ((frontend: Frontend) => Frontend) | undefined;
 }
@@ -28,7 +31,7 @@ export type Encode<Bytes = Uint8Array> = () => Bytes;
  * - `none`: not even credentials
  * - `user`: the credentials of any user
  * - `admin`: the role `root`
- * - `keys`: rights to the keys of each request, which `Caller` checks
+ * - `keys`: credentials, and rights to the keys of each request, which `Caller` checks
  */
 export type Permission = 'none' | 'user' | 'admin' | 'keys';
 
@@ -39,8 +42,6 @@ export interface Traits {
   readonly receiveLimitBytes?: number;
   /** Whether each unary response names the leader, if that is another replica. */
   readonly namesLeader?: boolean;
-  /** Runs before the handler of a unary method or a response stream. What it throws is not translated. */
-  readonly check?: (context: MethodContext) => void;
   /** Translates what the handler of a unary method or a response stream throws. */
   readonly toError?: (error: unknown) => unknown;
 }
@@ -87,11 +88,10 @@ export function unary<Request, Response, Known = never>(
   handler: (request: Request | Known, context: MethodContext) => Response | Promise<Response>,
 ): Method {
   const { path, responseSerialize } = definition;
-  const { check, toError } = traits;
+  const { toError } = traits;
   const decode = decoderOf(definition);
   const handle = async (bytes: Buffer, context: MethodContext) => {
     const request = decode(bytes);
-    check?.(context);
     try {
       const response = await handler(request, context);
       return () => responseSerialize(response);
@@ -109,11 +109,10 @@ export function responseStream<Request, Response>(
   handler: (request: Request, context: MethodContext) => AsyncIterable<Response>,
 ): Method {
   const { path, responseSerialize } = definition;
-  const { check, toError } = traits;
+  const { toError } = traits;
   const decode = checkedDecoder(definition);
   async function* handle(bytes: Buffer, context: MethodContext): AsyncGenerator<Uint8Array> {
     const request = decode(bytes);
-    check?.(context);
     try {
       for await (const response of handler(request, context)) yield responseSerialize(response);
     } catch (error) {

@@ -69,10 +69,16 @@ const unknownMethod = (path: string): CallError =>
 /** Rejects a client without the permission before its request is decoded. */
 function guarded(method: Method, access: AccessControl): Method {
   const { path, permission } = method;
-  if (permission === 'none' || permission === 'keys') return method;
+  // Watch and Pipeline report a refusal in the response to each request, and stay open.
+  if (permission === 'none' || (permission === 'keys' && method.kind === 'duplex')) return method;
   const admitted = <Context extends MethodContext>(context: Context): Context => {
-    access.rightsOf(context).checkMethod(path, permission);
-    return context;
+    const rights = access.rightsOf(context);
+    try {
+      rights.checkMethod(path, permission === 'admin' ? 'admin' : 'user');
+    } catch (error) {
+      throw method.toError?.(error) ?? error;
+    }
+    return { rights, ...context };
   };
   switch (method.kind) {
     case 'unary':

@@ -25,6 +25,7 @@ const votingOnly = new Map([
   ['logLimitSlots', 'it keeps no log; omit the flag'],
   ['logLimitBytes', 'it keeps no log; omit the flag'],
   ['reads', 'it has a single read path, through the backup; omit the flag'],
+  ['watchProgressNotifyInterval', 'it has no watches; omit the flag'],
   ['electionTimeout', 'it has no elections; set the failure detection interval with --ping-interval'],
 ]);
 

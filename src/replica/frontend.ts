@@ -20,6 +20,7 @@ import {
   throwIfRefused,
   wrongCluster,
 } from './call-errors.js';
+import { LeaderWait, leaderWaitLimitMs } from './leader-wait.js';
 import { LeaseRenewals } from './lease-renewals.js';
 import type { ReadPath } from './replica-options.js';
 import { RequestQueue } from './request-queue.js';
@@ -38,6 +39,8 @@ export interface KeyValueFrontendOptions {
   /** Reads a text from the local state. */
   readonly read: (operation: GetOperation) => Result;
   readonly view: () => ReadView;
+  /** Whether requests that wait for a leader can be tried again. Default: always. */
+  readonly hasLeader?: () => boolean;
   /** Whether the replica is being removed from the cluster. Default: never. */
   readonly isLeaving?: () => boolean;
   /** This replica's cluster; undefined while it belongs to none. */
@@ -48,6 +51,14 @@ export interface KeyValueFrontendOptions {
   readonly closing: CancelSignal;
 }
 
+/** Whether a request was rejected before it was proposed, because there is no leader. */
+const lacksLeader = (error: unknown): boolean =>
+  error instanceof LogError && error.failure.kind === 'not-leader';
+
+/** A second renewal does no harm, so one that was lost with its leader can be retried too. */
+const isRenewalLost = (error: unknown): boolean =>
+  lacksLeader(error) || (error instanceof LogError && error.failure.kind === 'outcome-unknown');
+
 /** Admits the requests of clients in turn, gives each write a session, and proposes it. A read waits for a read barrier. */
 export class KeyValueFrontend implements Frontend {
   readonly #options: KeyValueFrontendOptions;
@@ -55,6 +66,7 @@ export class KeyValueFrontend implements Frontend {
   readonly #serverSession: ServerSession;
   readonly #leaseRenewals: LeaseRenewals;
   readonly #queue: RequestQueue;
+  readonly #leaderWait: LeaderWait;
 
   constructor(options: KeyValueFrontendOptions) {
     this.#options = options;
@@ -64,11 +76,19 @@ export class KeyValueFrontend implements Frontend {
       options.log.propose(encodeCommand(command), options.closing),
     );
     this.#queue = new RequestQueue(options.clock);
+    this.#leaderWait = new LeaderWait(options.hasLeader ?? (() => true), options.clock, options.closing);
   }
 
   propose(proposal: Proposal, origin: Origin): Promise<Result> {
     const bytes = proposal.kind === 'write' ? proposal.write.fields.length : 0;
-    return this.#inTurn(origin, bytes, () => this.#propose(proposal, origin.signal), throwIfRefused);
+    const isRetryable = proposal.kind === 'renew-lease' ? isRenewalLost : lacksLeader;
+    return this.#inTurn(
+      origin,
+      bytes,
+      () => this.#propose(proposal, origin.signal),
+      throwIfRefused,
+      isRetryable,
+    );
   }
 
   read(isSerializable: boolean, origin: Origin): Promise<ReadView> {
@@ -86,21 +106,30 @@ export class KeyValueFrontend implements Frontend {
   }
 
   async #inTurn<Done, Response>(
-    { signal, clusterId, client = signal }: Origin,
+    { signal, clusterId, client = signal, waitsForLeader = false }: Origin,
     bytes: number,
     run: () => Promise<Done>,
     respond: (done: Done) => Response,
+    isRetryable = lacksLeader,
   ): Promise<Response> {
-    if (this.#options.isLeaving?.() === true) throw leavingCluster();
-    const own = this.#options.clusterId();
-    if (clusterId !== undefined && own !== undefined && clusterId !== own) throw wrongCluster(own, clusterId);
-    if (!this.#queue.tryStart()) await this.#queue.wait(client, bytes, signal);
-    try {
-      return respond(await run());
-    } catch (error) {
-      throw logCallError(error);
-    } finally {
-      this.#queue.end();
+    let endMs: number | undefined;
+    for (;;) {
+      if (this.#options.isLeaving?.() === true) throw leavingCluster();
+      const own = this.#options.clusterId();
+      if (clusterId !== undefined && own !== undefined && clusterId !== own)
+        throw wrongCluster(own, clusterId);
+      if (!this.#queue.tryStart()) await this.#queue.wait(client, bytes, signal);
+      let failure: unknown;
+      try {
+        return respond(await run());
+      } catch (error) {
+        failure = error;
+      } finally {
+        this.#queue.end();
+      }
+      endMs ??= this.#options.clock.now() + leaderWaitLimitMs;
+      const mayWait = waitsForLeader && isRetryable(failure) && !this.#options.closing.aborted;
+      if (!mayWait || !(await this.#leaderWait.wait(bytes, endMs, signal))) throw logCallError(failure);
     }
   }
 

@@ -139,6 +139,7 @@ export class Replica<Opened extends Engine = Engine> {
       parameters: settings.sessionParameters,
       reads: () => settings.reads,
       view: () => this.view(),
+      hasLeader: () => this.hasLeader,
       isLeaving: () => this.#membership.isLeaving,
       read: (operation) => state.store.get(operation),
       clusterId: () => registry.clusterId,

@@ -13,9 +13,9 @@ const refusalsPerAnswer = 0.25;
 /** Part of the waiting requests that may be refused in each check in any case. */
 const refusedPart = 0.025;
 
-const waitingLimitBytes = 64 * 1024 * 1024;
+export const waitingLimitBytes = 64 * 1024 * 1024;
 /** Estimated memory of a waiting request without its key and value. */
-const requestOverheadBytes = 1024;
+export const requestOverheadBytes = 1024;
 
 interface WaitingRequest {
   readonly sinceMs: number;
@@ -149,7 +149,7 @@ const cancelled = new CallError({
 });
 
 /** Created once, because many calls get it when there is no time to spare. */
-const tooBusy = new CallError({
+export const tooBusy = new CallError({
   code: 'RESOURCE_EXHAUSTED',
   reason: 'QUEUE_FULL',
   message: 'not executed: too many requests are queued at this replica; retry later',

@@ -34,6 +34,8 @@ export interface Origin {
   readonly clusterId?: string | undefined;
   /** Identifies the client, so that clients take turns while too many requests run. Default: the signal. */
   readonly client?: object;
+  /** Whether a request waits up to 7 s for a leader. Default: it is rejected as not executed. */
+  readonly waitsForLeader?: boolean;
 }
 
 /** Executes the requests of clients. All methods reject with `CallError`. */

@@ -6,7 +6,11 @@ import { formatAddress, isHttpUrl, parseAddress, type Address } from '../rpc/add
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
 import { freePortBeside, peerAddressBeside, peerAddressOf } from './addresses.js';
-import { defaultElectionTimeoutMs, defaultPingIntervalMs } from './defaults.js';
+import {
+  defaultElectionTimeoutMs,
+  defaultPingIntervalMs,
+  defaultWatchProgressIntervalMs,
+} from './defaults.js';
 import { planListeners, planPrimaryBackupListeners, type ListenerPlan } from './listeners.js';
 import { checkAddress, checkMembers, checkPositive, OptionsError, type Given } from './members.js';
 import type {
@@ -27,6 +31,8 @@ export interface NodeConfig extends Given<NodeOptions>, DirectoryOptions {
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
   readonly peerInterceptors?: StartReplicaOptions['peerInterceptors'];
+  /** Undefined for an engine without the etcd API. */
+  readonly watches?: { readonly progressIntervalMs: number };
 }
 
 /** A process whose replica votes, with the engine `paxos` or `omnipaxos`. */
@@ -97,6 +103,12 @@ export function replicaConfig(
     cluster,
     peerAddress,
     advertise: optionalAddress(options.advertise),
+    watches: {
+      progressIntervalMs: checkPositive(
+        'watchProgressIntervalMs',
+        options.watchProgressIntervalMs ?? defaultWatchProgressIntervalMs,
+      ),
+    },
     settings: {
       helloIntervalMs: checkPositive('helloIntervalMs', options.helloIntervalMs ?? 500),
       electionTimeoutMs: checkPositive(

@@ -1,9 +1,12 @@
+import { defaultWatchSettings } from '../api/etcd/watch-settings.js';
 import type { EngineName } from '../replica/engine.js';
 
 /** The engine of new clusters. */
 export const defaultEngine: EngineName = 'omnipaxos';
 /** After a leader fails, a new one is elected within two to three election timeouts. */
 export const defaultElectionTimeoutMs = 100;
+/** Interval between the progress notifications of an idle watch. */
+export const defaultWatchProgressIntervalMs = defaultWatchSettings.progressIntervalMs;
 /** Interval between a server's pings to the view service. */
 export const defaultPingIntervalMs = 100;
 /** Number of missed pings after which the view service considers a server dead. */

@@ -87,11 +87,11 @@ export class Node {
   /** Returns the health services that must report whether the replica is serving. */
   async #addServices(backend: ServiceBackend): Promise<Health[]> {
     const { config, clientServer, peerServer, monitoring, access, tls } = this;
-    const { listeners, logger, dataDirectory, peerInterceptors } = config;
+    const { listeners, dataDirectory, peerInterceptors } = config;
     const channelTo = (address: string, id: number): Client =>
       openPeerChannel(address, peerInterceptors?.(id), tls.toPeers);
     const page = { peerServer, dataDirectory, channelTo, isOff: hasInterceptors(config) };
-    const health = await serveClientServices(clientServer, backend, logger, monitoring, access, tls, page);
+    const health = await serveClientServices(clientServer, backend, config, monitoring, access, tls, page);
     const { services } = peerServer;
     const peerHealth = await serveHealthAndReflection(peerServer, undefined);
     for (const service of services) peerHealth.setStatus(service, 'SERVING');

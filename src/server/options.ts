@@ -83,6 +83,8 @@ interface ReplicaProcessOptions extends NodeOptions {
   /** A log larger than either limit is truncated even if a peer is down; default 16,384 slots and 16 MiB of values. */
   readonly logLimitSlots?: number;
   readonly logLimitBytes?: number;
+  /** Interval between the progress notifications of an idle watch that asked for them; default 5,000. */
+  readonly watchProgressIntervalMs?: number;
   /** Makes reads linearizable by a quorum read barrier or by a log entry; default `barrier`. */
   readonly reads?: ReadPath;
   /** For tests: size of a log segment; default 4 MiB. */

@@ -19,6 +19,7 @@ const votingOnly: readonly (readonly [readonly string[], RegExp])[] = [
   [['--log-limit-slots', '5'], /keeps no log; omit the flag/],
   [['--log-limit-bytes', '5'], /keeps no log; omit the flag/],
   [['--reads', 'barrier'], /omit the flag/],
+  [['--watch-progress-notify-interval', '1s'], /has no watches; omit the flag/],
   [['--election-timeout', '100ms'], /has no elections; .*--ping-interval/],
 ];
 /** Flags that apply to primary/backup only. */

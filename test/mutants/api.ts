@@ -90,8 +90,6 @@ export const apiMutants: readonly Mutant[] = [
     name: 'any-user-is-an-administrator',
     rule: 'access control: the table rejects a user without the permission of a method',
     engine,
-    edits: [
-      { file: 'api/table.js', find: 'checkMethod(path, permission)', replace: "checkMethod(path, 'user')" },
-    ],
+    edits: [{ file: 'api/table.js', find: "permission === 'admin' ? 'admin' : 'user'", replace: "'user'" }],
   },
 ];

@@ -6,6 +6,7 @@ import {
 import { ElectionService as electionService } from '../../../gen/v3electionpb/v3election.js';
 import { LockService as lockService } from '../../../gen/v3lockpb/v3lock.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import { requestIdKey } from '../../rpc/metadata.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import type { AccessControl } from '../access/access-control.js';
@@ -15,7 +16,7 @@ import type { UrlSchemes } from './cluster.js';
 import { ElectionApi } from './election.js';
 import { toEtcdError, toLockError } from './errors.js';
 import { KeyValueApi } from './kv.js';
-import { LeaderRequirement } from './leader-requirement.js';
+import { LeaderRequirement, requiresLeader } from './leader-requirement.js';
 import { KeepAliveStream, LeaseApi } from './lease.js';
 import { LockQueue } from './lock-queue.js';
 import { LockApi } from './lock.js';
@@ -25,15 +26,15 @@ import { readKeyRequest, readPutRequest } from './short-requests.js';
 import { readTransactionRequest } from './transaction-request.js';
 import type { WatchFeed } from './watch-feed.js';
 import { encodeWatchReply } from './watch-wire.js';
-import { WatchApi, type WatchSettings } from './watch.js';
+import { defaultWatchSettings, type WatchSettings } from './watch-settings.js';
+import { WatchApi } from './watch.js';
 
 export interface EtcdSettings {
   readonly clock: Clock;
   readonly random: Random;
   readonly schemes: UrlSchemes;
-  /** Default: the settings of etcd. */
-  readonly watches?: WatchSettings;
-  /** The number of election timeouts without a leader after which watches end. Default: as in etcd. */
+  readonly watches?: Partial<WatchSettings>;
+  /** The number of election timeouts without a leader after which streams end. Default: as many as last 3 s. */
   readonly toleratedTimeouts?: number;
 }
 
@@ -47,7 +48,12 @@ interface Setting {
 /** The largest message that etcd accepts by default. */
 const receiveLimitBytes = 2 * 1024 * 1024;
 
-const requiresLeader = ({ metadata }: MethodContext): boolean => metadata.get('hasleader') === 'true';
+/**
+ * A client with `hasleader` or a request id tries another replica by itself. An open stream always waits, because `LeaderRequirement`
+ * decides when it ends.
+ */
+const waitsForLeader = (context: MethodContext, isStream: boolean): boolean =>
+  isStream || (!requiresLeader(context) && context.metadata.get(requestIdKey) === undefined);
 
 /** The methods of the etcd API, and its watches for their number. */
 export function etcdMethods(
@@ -56,25 +62,23 @@ export function etcdMethods(
   { clock, random, schemes, ...settings }: EtcdSettings,
 ): { readonly methods: Method[]; readonly watches: Pick<WatchApi, 'count'> } {
   const leader = new LeaderRequirement(replica, clock, settings.toleratedTimeouts);
-  const check = (context: MethodContext): void => {
-    if (requiresLeader(context)) leader.check();
-  };
   const traits = { receiveLimitBytes, toError: toEtcdError };
   const setting: Setting = {
     replica,
-    traits: { ...traits, permission: 'keys', check },
-    callerOf: (context, writes) => Caller.of(replica, access, context, writes),
+    traits: { ...traits, permission: 'keys' },
+    callerOf: (context, writes) =>
+      Caller.of(replica, access, context, writes, waitsForLeader(context, writes === 'many')),
   };
-  const watches = new WatchApi(replica, clock, settings.watches);
+  const watches = new WatchApi(replica, clock, { ...defaultWatchSettings, ...settings.watches });
   const leases = new LeaseApi(replica, random);
   const methods = [
     ...keyMethods(setting, clock),
-    watchMethod(setting, watches, leader),
+    watchMethod(setting, watches),
     ...leaseMethods(setting, leases),
     ...lockMethods(setting, leases, watches.feed, clock),
     ...operatorMethods(replica, access, schemes, traits),
   ];
-  return { methods, watches };
+  return { methods: methods.map((method) => leader.apply(method)), watches };
 }
 
 /** A response up to this length is sent in one piece, which is faster. */
@@ -116,9 +120,8 @@ function keyMethods({ replica, traits, callerOf }: Setting, clock: Clock): Metho
   ];
 }
 
-const watchMethod = ({ traits, callerOf }: Setting, watches: WatchApi, leader: LeaderRequirement): Method =>
+const watchMethod = ({ traits, callerOf }: Setting, watches: WatchApi): Method =>
   duplex({ ...watchService.watch, responseSerialize: encodeWatchReply }, traits, (send, context) => {
-    if (requiresLeader(context)) leader.follow(context.signal, context.end);
     const stream = watches.open(send, callerOf(context, 'many'));
     context.signal.addEventListener('abort', () => stream.close());
     return {

@@ -15,22 +15,10 @@ import { refusalError, toEtcdError } from './errors.js';
 import { Headers } from './header.js';
 import { rangeOf } from './range.js';
 import { WatchFeed, type Watcher } from './watch-feed.js';
+import { defaultWatchSettings } from './watch-settings.js';
 import { eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
 
 type WatchingCaller = Pick<Caller, 'run' | 'checkRead'>;
-
-export interface WatchSettings {
-  /** A watch that asked for progress receives it this often while it has no events. */
-  readonly progressIntervalMs: number;
-  /** A stream whose client has not taken this much receives no more events for the present. */
-  readonly unsentLimitBytes: number;
-}
-
-/** The interval is that of etcd. */
-export const defaultWatchSettings: WatchSettings = {
-  progressIntervalMs: 10 * 60 * 1000,
-  unsentLimitBytes: 1024 * 1024,
-};
 
 /** The service `etcdserverpb.Watch`, without its transport. */
 export class WatchApi {

@@ -54,6 +54,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly logLimitSlots: number;
   readonly logLimitBytes: number;
   readonly reads: ReadPath;
+  readonly watchProgressNotifyInterval: number;
   readonly insecure?: boolean;
   readonly access?: string;
   readonly traceEndpoint?: string;
@@ -121,6 +122,7 @@ const replicaOptions = (flags: ServeFlags) => ({
   logLimitSlots: flags.logLimitSlots,
   logLimitBytes: flags.logLimitBytes,
   reads: flags.reads,
+  watchProgressIntervalMs: flags.watchProgressNotifyInterval,
 });
 
 function founderConfig(flags: ServeFlags, engine: EngineName | undefined): ReplicaConfig {

@@ -5,6 +5,7 @@ import {
   defaultElectionTimeoutMs,
   defaultPingIntervalMs,
   defaultTraceRatio,
+  defaultWatchProgressIntervalMs,
 } from '../../server/defaults.js';
 import {
   dataDirOption,
@@ -150,6 +151,11 @@ export const serveOptions = (): Option[] => [
   )
     .default('barrier')
     .choices(readPaths),
+  durationOption(
+    '--watch-progress-notify-interval',
+    'interval between the progress notifications of an idle watch that asked for them',
+    defaultWatchProgressIntervalMs,
+  ),
   valueOption('--trace-endpoint <url>', 'export traces to this OTLP/HTTP endpoint', parseUrl).env(
     'SYNOD_TRACE_ENDPOINT',
   ),

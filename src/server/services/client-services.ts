@@ -2,6 +2,7 @@ import type { AccessControl } from '../../api/access/access-control.js';
 import type { Health } from '../../api/admin/health.js';
 import { statusMethod } from '../../api/admin/methods.js';
 import type { UrlScheme } from '../../api/etcd/cluster.js';
+import type { EtcdSettings } from '../../api/etcd/methods.js';
 import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 import { storeMethods } from '../../api/store-methods.js';
 import { realClock } from '../../nodejs/clock.js';
@@ -66,7 +67,10 @@ const schemeOf = (tls: ListenerTls | undefined): UrlScheme => (tls === undefined
 export async function serveClientServices(
   server: Server,
   replica: ServiceBackend,
-  logger: Logger,
+  {
+    logger,
+    watches: watchSettings = {},
+  }: { readonly logger: Logger; readonly watches?: EtcdSettings['watches'] },
   monitoring: Monitoring,
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
@@ -79,7 +83,10 @@ export async function serveClientServices(
   const schemes = { clients: schemeOf(tls.clients), peers: schemeOf(tls.peers) };
   const { methods, watches } = storeMethods({
     ...{ replica, access, operations: calls.addPipeline(pipelineMethod.path) },
-    etcd: engine === 'primary-backup' ? undefined : { clock: realClock, random: realRandom, schemes },
+    etcd:
+      engine === 'primary-backup'
+        ? undefined
+        : { clock: realClock, random: realRandom, schemes, watches: watchSettings },
   });
   const table = mount(server, methods, {
     ...handlerHooks(logger),

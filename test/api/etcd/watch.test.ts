@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { WatchCreateRequest_FilterType as FilterType } from '../../../gen/etcdserverpb/rpc.js';
 import { permissionDenied } from '../../../src/api/access/rights.js';
 import { transactionOf } from '../../../src/api/etcd/transaction-wire.js';
-import { defaultWatchSettings } from '../../../src/api/etcd/watch.js';
+import { defaultWatchSettings } from '../../../src/api/etcd/watch-settings.js';
 import { oneKey, withPrefix } from '../../../src/state/mvcc/key-range.js';
 import { puts, removes, txn } from './etcd-client.js';
 import { summary, WatchedStore, type WatchingClient } from './watched-store.js';

@@ -1,7 +1,8 @@
 import { WatchResponse, type WatchCreateRequest, type WatchRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { Event_EventType as EventType, type Event } from '../../../gen/mvccpb/kv.js';
 import { encodeWatchReply, type WatchReply } from '../../../src/api/etcd/watch-wire.js';
-import { defaultWatchSettings, WatchApi, type WatchStream } from '../../../src/api/etcd/watch.js';
+import { defaultWatchSettings } from '../../../src/api/etcd/watch-settings.js';
+import { WatchApi, type WatchStream } from '../../../src/api/etcd/watch.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { emptyStore } from '../../../src/state/mvcc/store.js';

@@ -1,0 +1,12 @@
+export interface WatchSettings {
+  /** A watch that asked for progress receives it this often while it has no events. */
+  readonly progressIntervalMs: number;
+  /** A stream whose client has not taken this much receives no more events for the present. */
+  readonly unsentLimitBytes: number;
+}
+
+/** An idle watch resumes from the last revision that it was told, so progress must come more often than compactions. */
+export const defaultWatchSettings: WatchSettings = {
+  progressIntervalMs: 5000,
+  unsentLimitBytes: 1024 * 1024,
+};
