@@ -10,7 +10,7 @@ import { killCommands, RunningCommand } from './command.js';
 describe('synod serve --watch-progress-notify-interval', () => {
   afterEach(killCommands);
 
-  it('sets how often an idle watch is told the revision', async () => {
+  it('sets how often an idle watch is notified of the revision', async () => {
     const [port] = await freePorts(1);
     const address = `127.0.0.1:${port}`;
     const flags = ['--id', '1', '--peers', `1=${peerAddressOf(address)}`, '--in-memory'];

@@ -5,7 +5,7 @@ export interface WatchSettings {
   readonly unsentLimitBytes: number;
 }
 
-/** An idle watch resumes from the last revision that it was told, so progress must come more often than compactions. */
+/** An idle watch resumes from the last revision that it received, so progress must come more often than compactions. */
 export const defaultWatchSettings: WatchSettings = {
   progressIntervalMs: 5000,
   unsentLimitBytes: 1024 * 1024,
