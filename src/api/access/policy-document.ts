@@ -23,6 +23,7 @@ const document = z
   .strictObject({
     users: z.record(z.string().min(1), user),
     roles: z.record(z.string().min(1), role).default({}),
+    compact: z.enum(['root', 'writers'], { error: 'expected "root" or "writers"' }).default('writers'),
   })
   .superRefine(({ users, roles }, context) => {
     const problem = (path: (string | number)[], message: string) =>
@@ -68,7 +69,7 @@ const everything: Role = { read: [withPrefix('')], write: [withPrefix('')], isAd
  * @throws Error that names the path of each problem within the file. It contains no values, which could be tokens.
  */
 export function parsePolicy(text: string): Policy {
-  const { users, roles } = checked(parseJson(text));
+  const { users, roles, compact } = checked(parseJson(text));
   const permissions = new Map<string, Role>([[rootRole, everything]]);
   for (const [name, { read, write }] of Object.entries(roles))
     permissions.set(name, { read: read.map(toRange), write: write.map(toRange), isAdmin: false });
@@ -81,6 +82,7 @@ export function parsePolicy(text: string): Policy {
         read: new KeySet(granted.flatMap(({ read }) => read)),
         write: new KeySet(granted.flatMap(({ write }) => write)),
         isAdmin: granted.some(({ isAdmin }) => isAdmin),
+        needsAdminToCompact: compact === 'root',
       };
     }),
   );

@@ -8,6 +8,8 @@ export interface User {
   readonly write: KeySet;
   /** Snapshots of the whole state. */
   readonly isAdmin: boolean;
+  /** Default: every user that may write can compact the history. */
+  readonly needsAdminToCompact?: boolean;
   /** SHA-256 hashes of the tokens that identify the user. */
   readonly tokenHashes: readonly Uint8Array[];
 }

@@ -119,7 +119,8 @@ function permitsOperation(user: User, operation: StoreOperation, keysOf: KeysOfL
       return permitsLease(user, operation.id, keysOf);
     // They belong to no key.
     case 'grant-lease':
-    case 'compact':
       return !user.write.isEmpty;
+    case 'compact':
+      return user.needsAdminToCompact === true ? user.isAdmin : !user.write.isEmpty;
   }
 }

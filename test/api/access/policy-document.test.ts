@@ -62,6 +62,25 @@ describe('an access file', () => {
     expect(names).to.deep.equal(['shop', 'shop', undefined, undefined, undefined]);
   });
 
+  it('lets every writer compact, unless it reserves that for root', () => {
+    const compacting = (setting: object): readonly string[] => {
+      const policy = parsePolicy(JSON.stringify({ ...valid, ...setting }));
+      return Object.keys(valid.users).filter((name) => {
+        try {
+          const rights = new Rights(() => policy.userNamed(name)!);
+          rights.checkOperation({ kind: 'compact', revision: 1 }, [], () => []);
+          return true;
+        } catch (error) {
+          expect(error).to.include({ code: 'PERMISSION_DENIED' });
+          return false;
+        }
+      });
+    };
+    expect(compacting({})).to.deep.equal(['shop', 'operator']);
+    expect(compacting({ compact: 'writers' })).to.deep.equal(['shop', 'operator']);
+    expect(compacting({ compact: 'root' })).to.deep.equal(['operator']);
+  });
+
   const secret = 'a-token-in-the-wrong-place';
   const invalid: readonly (readonly [title: string, value: unknown, problem: string])[] = [
     ['no users', {}, 'users: Invalid input: expected record, received undefined'],
@@ -76,6 +95,7 @@ describe('an access file', () => {
       { users: { ann: { roles: ['constructor'] } } },
       'users.ann.roles[0]: role "constructor" does not exist',
     ],
+    ['an unknown rule for Compact', { users: {}, compact: secret }, 'compact: expected "root" or "writers"'],
     ['a role root', { users: {}, roles: { root: {} } }, 'roles.root: the role is built in'],
     [
       'a token in place of its hash',
@@ -121,6 +141,7 @@ describe('docs/security.md', () => {
   it('has a valid access file', async () => {
     const policy = parsePolicy(await codeBlock('json'));
     expect(policy.userNamed('operator')?.isAdmin).to.equal(true);
+    expect(policy.userNamed('shop')?.needsAdminToCompact).to.equal(true);
   });
 
   it('has commands that create a token and print its hash', async () => {
