@@ -75,6 +75,11 @@ export class ReadView {
     return this.#pin().historyBytes;
   }
 
+  /** Bytes of the current keys and values. */
+  get liveBytes(): number {
+    return this.#pin().liveBytes;
+  }
+
   get keyCount(): number {
     return this.#unchanged().keyCount;
   }
@@ -133,7 +138,7 @@ export class ReadView {
     return replyOf(this.#pin(), transaction, outcome);
   }
 
-  /** Hashes everything that reads from `compactRevision` to `revision` can see. */
+  /** Hashes what a read at `revision` can see. */
   async hash(revision: number): Promise<Hash64> {
     const { kept, others } = this.#at(revision).contentAt(revision);
     const sum = new HashSum();

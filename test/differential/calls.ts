@@ -49,7 +49,7 @@ const methods = {
     return { ...rest, TTL: roundedUp, keys: keys.toSorted((one, other) => one.compare(other)) };
   },
 
-  /** The leases have no order. */
+  /** The order of leases that expire at almost the same time depends on the clock. */
   leaseLeases: async (client: EtcdClient, request: object) => {
     const { leases, ...rest } = await client.leaseLeases(request);
     return { ...rest, leases: leases.toSorted((one, other) => Number(one.ID - other.ID)) };

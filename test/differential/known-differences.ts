@@ -4,6 +4,7 @@ import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
   type DeleteRangeRequest,
+  type TxnRequest,
 } from '../../gen/etcdserverpb/rpc.js';
 import { compareNumber, put, puts, range, reads, removes, txn } from '../api/etcd/etcd-client.js';
 import { operationsOf, type Call } from './calls.js';
@@ -18,7 +19,28 @@ export interface KnownDifference {
   readonly example: { readonly call: Call; readonly etcd: string; readonly synod: string };
 }
 
-export const examplePuts = [put('a', '3'), put('b', '2'), put('c', '1')];
+/** One key more than the first chunk of etcd's RangeStream holds, with values in the opposite order. */
+const streamedPuts = Array.from({ length: 11 }, (_, index) => put(`0/${10 + index}`, `${99 - index}`));
+
+export const examplePuts = [put('a', '3'), put('b', '2'), put('c', '1'), ...streamedPuts];
+
+export const nestingLimit = 49;
+
+/** The number of transactions within each other, this one included. */
+const depthOf = ({ success, failure }: TxnRequest): number =>
+  1 +
+  Math.max(
+    0,
+    ...[...success, ...failure].map(({ request }) =>
+      request?.$case === 'requestTxn' ? depthOf(request.value) : 0,
+    ),
+  );
+
+/** The nested transactions are in the branch that is not taken, so that the test can decode the response. */
+export const transactionOfDepth = (depth: number): TxnRequest =>
+  depth === 1
+    ? txn([], [reads('a')])
+    : txn([], [], [{ $case: 'requestTxn', value: transactionOfDepth(depth - 1) }]);
 
 const compacted = 'required revision has been compacted';
 
@@ -51,6 +73,32 @@ export const knownDifferences: readonly KnownDifference[] = [
       call: { method: 'range', request: range('a', 'z', { limit: 1n, sortTarget: SortTarget.VALUE }) },
       etcd: '"key":"b"',
       synod: '"key":"c"',
+    },
+  },
+  {
+    // etcd sorts each chunk, and continues behind its last key, so it repeats or skips keys.
+    name: 'a RangeStream of more than 10 keys with a sort target, but no sort order',
+    applies: ({ method, request }) =>
+      method === 'rangeStream' &&
+      request.sortOrder === SortOrder.NONE &&
+      request.sortTarget !== SortTarget.KEY &&
+      // Of the ranges of the random test, only that of all keys can have so many.
+      request.key.toString() === '\0' &&
+      request.rangeEnd.toString() === '\0',
+    example: {
+      call: { method: 'rangeStream', request: range('0/', '00', { sortTarget: SortTarget.VALUE }) },
+      etcd: '"count":"19"',
+      synod: '"count":"11"',
+    },
+  },
+  {
+    // The decoder accepts 100 messages within each other, and each transaction takes two.
+    name: 'a deeply nested transaction',
+    applies: (call) => call.method === 'txn' && depthOf(call.request) > nestingLimit,
+    example: {
+      call: { method: 'txn', request: transactionOfDepth(nestingLimit + 1) },
+      etcd: '"succeeded":true',
+      synod: 'recursion limit exceeded',
     },
   },
   {
@@ -111,7 +159,7 @@ export const knownDifferences: readonly KnownDifference[] = [
       call.method === 'compact' && call.request.revision === 0n && compactRevision === 0n,
     example: {
       call: { method: 'compact', request: { revision: 0n, physical: false } },
-      etcd: '"revision":"4"',
+      etcd: '"revision":"15"',
       synod: compacted,
     },
   },

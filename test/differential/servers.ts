@@ -1,9 +1,10 @@
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import type { StartReplicaOptions } from '../../src/server/start-replica.js';
 import { EtcdClient, failure, range } from '../api/etcd/etcd-client.js';
 import { freePorts } from '../support/free-ports.js';
@@ -15,6 +16,8 @@ export const memberCount = 3;
 
 /** An empty store on loopback ports. */
 export interface Server {
+  /** The client address of the first member. */
+  readonly address: string;
   /** Returns the client of a member, counted from 0. */
   client(member: number): EtcdClient;
   close(): Promise<void>;
@@ -22,8 +25,15 @@ export interface Server {
 
 const etcdProgram = 'build/interop/etcd/etcd';
 
+/** Runs the pinned etcdctl, and returns its output. Rejects if it fails. */
+export async function etcdctl(address: string, command: string): Promise<string> {
+  const timeouts = ['--dial-timeout', '--command-timeout'].map((flag) => `${flag}=${hangLimitMs}ms`);
+  const flags = ['--endpoints', address, ...timeouts];
+  return (await promisify(execFile)(`${etcdProgram}ctl`, [...flags, ...command.split(' ')])).stdout;
+}
+
 /** Starts etcd as a single member, which stands for all members. */
-export async function startEtcd(): Promise<Server> {
+export async function startEtcd(flags: readonly string[] = []): Promise<Server> {
   if (!existsSync(etcdProgram)) throw new Error(`${etcdProgram} is missing; make interop builds it`);
   const [clientAddress, peerAddress] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const [clientUrl, peerUrl] = [`http://${clientAddress}`, `http://${peerAddress}`];
@@ -35,6 +45,7 @@ export async function startEtcd(): Promise<Server> {
       ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
       ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
       ...['--initial-cluster', `etcd=${peerUrl}`],
+      ...flags,
     ],
     { stdio: ['ignore', 'ignore', 'inherit'] },
   );
@@ -56,18 +67,19 @@ export async function startEtcd(): Promise<Server> {
       client.close();
       return stop();
     };
-    return { client: () => client, close };
+    return { address: clientAddress!, client: () => client, close };
   } catch (error) {
     await stop();
     throw error;
   }
 }
 
-export async function startSynod(options: Pick<StartReplicaOptions, 'engine'>): Promise<Server> {
+export async function startSynod(options: Pick<StartReplicaOptions, 'engine' | 'access'>): Promise<Server> {
   // The test is not about elections, so a busy machine should not cause one.
   const cluster = await startLocalCluster(memberCount, { ...options, electionTimeoutMs: 2000 });
   const clients = cluster.endpoints.map((endpoint) => new EtcdClient(endpoint));
   return {
+    address: cluster.endpoints[0]!,
     client: (member) => clients[member]!,
     close: () => {
       for (const client of clients) client.close();

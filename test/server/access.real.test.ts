@@ -98,7 +98,8 @@ const codesInMessages = new Map<string, (message: Buffer) => number>([
     (message) => {
       const { cancelReason } = WatchResponse.decode(message);
       if (cancelReason === 'etcdserver: permission denied') return status.PERMISSION_DENIED;
-      return cancelReason === 'etcdserver: invalid auth token' ? status.UNAUTHENTICATED : status.OK;
+      const isUnidentified = /^etcdserver: (invalid auth token|user name is empty)$/.test(cancelReason);
+      return isUnidentified ? status.UNAUTHENTICATED : status.OK;
     },
   ],
 ]);

@@ -5,6 +5,7 @@ import { openAccessFile, type AccessFile } from './access-file.js';
 import { certificateName } from './certificate.js';
 import type { Policy, User } from './policy.js';
 import { Rights } from './rights.js';
+import { Unidentified, type CredentialsProblem } from './unidentified.js';
 
 /** The parts of a call that identify its client. */
 export type Credentials = Pick<MethodContext, 'metadata' | 'connection'>;
@@ -54,12 +55,12 @@ function identify(policy: Policy, { metadata, connection }: Credentials): User |
     return user ?? unauthenticated('invalid token');
   }
   const name = certificateName(connection);
-  if (name === undefined) return unauthenticated('a token or a client certificate is required');
+  if (name === undefined) return unauthenticated('a token or a client certificate is required', 'missing');
   return (
     policy.userNamed(name) ??
-    unauthenticated(`user ${JSON.stringify(name)} of the client certificate does not exist`)
+    unauthenticated(`user ${JSON.stringify(name)} of the client certificate does not exist`, 'unknown-user')
   );
 }
 
-export const unauthenticated = (message: string): CallError =>
-  new CallError({ code: 'UNAUTHENTICATED', reason: 'INVALID_CREDENTIALS', message });
+export const unauthenticated = (message: string, problem: CredentialsProblem = 'invalid-token'): CallError =>
+  new Unidentified(problem, message);

@@ -9,7 +9,7 @@ import { addressFromWire } from '../../replica/membership/handshake-wire.js';
 import type { VoterChange } from '../../replica/membership/operations.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { PeerStatus, VotersStatus } from '../../replica/status.js';
+import type { VotersStatus } from '../../replica/status.js';
 import type { Caller } from '../caller.js';
 import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
@@ -122,8 +122,8 @@ export class ClusterApi {
   }
 }
 
-const isLearner = (voters: VotersStatus | undefined, id: PeerStatus['id']): boolean =>
-  voters !== undefined && ![...voters.ids, ...voters.leaving].includes(id);
+export const isLearner = (voters: VotersStatus | undefined, id: number): boolean =>
+  voters !== undefined && ![...voters.ids, ...voters.leaving].some((voter) => voter === id);
 
 /** A replica has one address for its peers. @throws CallError */
 function addressOf([url = '', ...others]: readonly string[]): string {

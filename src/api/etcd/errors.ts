@@ -1,6 +1,7 @@
 import type { StoreRefusal } from '../../state/mvcc/transaction.js';
 import { StoreRefused } from '../../state/read-view.js';
 import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
+import { Unidentified, type CredentialsProblem } from '../access/unidentified.js';
 
 const invalid = (message: string): CallError =>
   new CallError({ code: 'INVALID_ARGUMENT', reason: 'BAD_REQUEST', message });
@@ -102,6 +103,15 @@ export const noLeader = (): CallError =>
  */
 const notExecuted = 'there is no connection available';
 
+const permissionDenied = 'etcdserver: permission denied';
+
+/** The official Go client logs in again after the first two. */
+const credentialsTexts: Record<CredentialsProblem, string> = {
+  missing: 'etcdserver: user name is empty',
+  'invalid-token': 'etcdserver: invalid auth token',
+  'unknown-user': permissionDenied,
+};
+
 /** Translates an error of the replica into what clients of etcd expect. Code and reason stay, except where these clients need others. */
 export function toEtcdError(error: unknown): unknown {
   if (error instanceof StoreRefused) return refusalError(error.refusal);
@@ -113,6 +123,7 @@ export function toEtcdError(error: unknown): unknown {
       ...(error.leader === undefined ? {} : { leader: error.leader }),
       ...details,
     });
+  if (error instanceof Unidentified) return translated({ message: credentialsTexts[error.problem] });
   switch (error.reason) {
     case 'OUTCOME_UNKNOWN':
       return translated({ code: 'UNAVAILABLE', message: outcomeUnknownText });
@@ -130,9 +141,7 @@ export function toEtcdError(error: unknown): unknown {
     case 'DISK_FULL':
       return translated({ message: 'etcdserver: mvcc: database space exceeded' });
     case 'ACCESS_DENIED':
-      return translated({ message: 'etcdserver: permission denied' });
-    case 'INVALID_CREDENTIALS':
-      return translated({ message: 'etcdserver: invalid auth token' });
+      return translated({ message: permissionDenied });
     default:
       return error;
   }

@@ -10,6 +10,8 @@ import type {
   LeaseTimeToLiveResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
+import type { Lease } from '../../state/mvcc/leases.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
@@ -104,8 +106,18 @@ export class LeaseApi {
   async leases(caller: Caller): Promise<LeaseLeasesResponse> {
     const { revision, leases } = await caller.read([], false);
     caller.checkRead(rangesOf(leases.allKeys()));
-    const ids = Array.from(leases.view().entries(), ({ id }) => ({ ID: BigInt(id) }));
+    const ids = this.#byExpiry(leases.view().entries()).map((id) => ({ ID: BigInt(id) }));
     return { header: this.#headers.at(revision), leases: ids };
+  }
+
+  /** The ids of the leases, beginning with the one that expires first. */
+  #byExpiry(leases: Iterable<Lease>): LeaseId[] {
+    // The clock runs meanwhile. Reading the last renewal first keeps leases with equal TTLs in the order of their renewals.
+    return [...leases]
+      .sort((one, other) => other.renewal - one.renewal)
+      .map(({ id, renewal }) => ({ id, renewal, remainingMs: this.backend.leaseRemainingMs(id) ?? 0 }))
+      .sort((one, other) => one.remainingMs - other.remainingMs || one.renewal - other.renewal)
+      .map(({ id }) => id);
   }
 }
 

@@ -18,6 +18,8 @@ import {
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import { Hasher } from '../../runtime/hash.js';
+import type { ReadView } from '../../state/read-view.js';
+import { isLearner } from './cluster.js';
 import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
@@ -40,9 +42,17 @@ function leaderOf({ id, leader, peers, serving }: ReplicaStatus): number | undef
   return peers.find((peer) => peer.id === id || (peer.lastHeardMsAgo ?? Infinity) <= contactLimitMs)?.id;
 }
 
-/** Data on disk, or of a replica in memory, its log and history. All of it is in use: nothing waits for `Defragment`. */
-const dataBytes = ({ storage, log }: ReplicaStatus, historyBytes: number): bigint =>
-  BigInt(storage === undefined ? log.heldBytes + historyBytes : storage.logBytes + storage.snapshotBytes);
+/** Data on disk, or of a replica in memory, its log, keys and history. All of it is in use: nothing waits for `Defragment`. */
+function dataBytes({ storage, log }: ReplicaStatus, view: ReadView): number {
+  if (storage !== undefined) return storage.logBytes + storage.snapshotBytes;
+  return log.heldBytes + (view.isAvailable ? view.liveBytes + view.historyBytes : 0);
+}
+
+/** What etcd reports when its quota is disabled. */
+const noQuota = -1n;
+
+/** What etcd reports before its first compaction. */
+const noCompaction = -1n;
 
 /** Slots count from 0, and 0 means "none" to clients of etcd. */
 const indexOf = (slot: number | undefined): bigint => BigInt((slot ?? -1) + 1);
@@ -60,14 +70,14 @@ export class MaintenanceApi {
     const status = this.backend.status();
     const header = this.#headers.current;
     const leader = leaderOf(status);
-    const view = this.backend.view();
-    const size = dataBytes(status, view.isAvailable ? view.historyBytes : 0);
+    // The size is never 0, because etcdctl divides by it.
+    const size = BigInt(Math.max(1, dataBytes(status, this.backend.view())));
     return {
       header,
       version: apiVersion,
       dbSize: size,
       dbSizeInUse: size,
-      dbSizeQuota: 0n,
+      dbSizeQuota: noQuota,
       leader: leader === undefined ? 0n : memberNumber(status.clusterId, leader),
       raftIndex: indexOf(status.log.max),
       raftAppliedIndex: indexOf(status.log.applied),
@@ -76,8 +86,9 @@ export class MaintenanceApi {
         ...(leader === undefined ? ['etcdserver: no leader'] : []),
         ...this.#alarms().map(({ memberID }) => `memberID:${memberID} alarm:NOSPACE`),
       ],
-      isLearner: false,
-      storageVersion: '',
+      isLearner: isLearner(status.voters, status.id),
+      // Clients parse it as a semantic version.
+      storageVersion: `${status.stateVersion}.0.0`,
       downgradeInfo: { enabled: false, targetVersion: '' },
     };
   }
@@ -98,18 +109,18 @@ export class MaintenanceApi {
     return { header, hash };
   }
 
-  /** Costs little for recent revisions. Equal on all replicas with the same revision and compaction. */
+  /** Costs little for recent revisions. The hash of a revision is equal on all replicas, and no compaction changes it. */
   async hashKv({ revision }: HashKVRequest): Promise<HashKVResponse> {
     const view = this.backend.view();
     const at = revision > 0n ? Number(revision) : view.revision;
     const { compactRevision } = view;
     const header = this.#headers.current;
     const sum = await view.hash(at);
-    const { first } = new Hasher().hash64(sum).number(compactRevision).number(at).finish();
+    const { first } = new Hasher().hash64(sum).number(at).finish();
     return {
       header,
       hash: first >>> 0,
-      compactRevision: BigInt(compactRevision),
+      compactRevision: compactRevision === 0 ? noCompaction : BigInt(compactRevision),
       hashRevision: BigInt(at),
     };
   }

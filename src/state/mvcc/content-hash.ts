@@ -2,7 +2,7 @@ import type { Hash64 } from '../../runtime/hash.js';
 import type { Chunk } from './history.js';
 import { isTombstone, live } from './version.js';
 
-/** What reads at some revisions can see, as a sum of hashes: `kept` without `others`. */
+/** What a read at one revision can see, as a sum of hashes: `kept` without `others`. */
 export interface ContentHash {
   readonly kept: Hash64;
   /** Can be read while the store changes. */
@@ -10,23 +10,20 @@ export interface ContentHash {
 }
 
 /**
- * Everything kept that no read from revision `from` to `to` can see, except tombstones between them: what was superseded through
- * `from`, and what was written after `to`.
+ * Everything kept that a read at `revision` cannot see: what was superseded or deleted through it, and what was written after it.
  * @param last the last revision of the store
  */
-export function* hashesOutside(
-  chunks: readonly Chunk[],
-  from: number,
-  to: number,
-  last: number,
-): Generator<Hash64> {
-  for (const [number, { firstRevision, changes, superseded }] of chunks.entries()) {
+export function* hashesOutside(chunks: readonly Chunk[], revision: number, last: number): Generator<Hash64> {
+  for (const [number, { changes, superseded, released }] of chunks.entries()) {
     const nextRevision = chunks[number + 1]?.firstRevision ?? Infinity;
-    if (firstRevision > from && nextRevision <= to + 1) continue;
+    if (nextRevision <= revision + 1) {
+      yield released;
+      continue;
+    }
     for (const [position, change] of changes.entries()) {
       if (change.modRevision > last) return;
-      if (change.modRevision > to) yield change;
-      else if (change.modRevision <= from) {
+      if (change.modRevision > revision) yield change;
+      else {
         const before = live(superseded[position]);
         if (before !== undefined) yield before;
         if (isTombstone(change)) yield change;

@@ -3,7 +3,7 @@ import { HashSum, type Hash64 } from '../../runtime/hash.js';
 import { History, historyLimitRevisions, type HistoryLimits } from './history.js';
 import type { Leases } from './leases.js';
 import { compareKeys, VersionedStore, type StoreCounters, type StoreRevisions } from './store.js';
-import { isTombstone, type Version } from './version.js';
+import { isTombstone, liveBytesOf, type Version } from './version.js';
 
 /** Entries of a node in the B-tree. */
 const nodeSize = 32;
@@ -21,6 +21,7 @@ export class StoreBuilder implements StoreCounters {
   readonly #changes: (Version | Version[] | undefined)[];
   readonly #sum = new HashSum();
   #keyCount = 0;
+  #liveBytes = 0;
 
   constructor(
     { revision, compactRevision, historyRevision, limits }: StoreRevisions,
@@ -54,6 +55,7 @@ export class StoreBuilder implements StoreCounters {
       this.#keys.push(version.key);
       this.#newest.push(version);
       if (!isTombstone(version)) this.#keyCount += 1;
+      this.#liveBytes += liveBytesOf(version);
       if (version.lease !== undefined) this.leases.attach(version.lease, version.key);
     } else {
       this.#superseded.push(version);
@@ -70,6 +72,7 @@ export class StoreBuilder implements StoreCounters {
       newest: bulkLoad(this.#keys, this.#newest, nodeSize, compareKeys),
       history: this.#history(),
       keyCount: this.#keyCount,
+      liveBytes: this.#liveBytes,
     });
   }
 

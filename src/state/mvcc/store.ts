@@ -8,6 +8,7 @@ import {
   hashBytes,
   isTombstone,
   live,
+  liveBytesOf,
   noBytes,
   versionOf,
   type HashedBytes,
@@ -66,6 +67,7 @@ export interface RestoredStore {
   readonly history: History;
   readonly leases: Leases;
   readonly keyCount: number;
+  readonly liveBytes: number;
   readonly versionCount: number;
   readonly sum: Hash64;
 }
@@ -137,6 +139,7 @@ export class VersionedStore implements StoreCounters {
   #revision: number;
   #compactRevision: number;
   #keyCount: number;
+  #liveBytes: number;
   #versionCount: number;
   /** Changes since the last `commit`. */
   #changes = 0;
@@ -150,6 +153,7 @@ export class VersionedStore implements StoreCounters {
     this.#revision = restored.revision;
     this.#compactRevision = restored.compactRevision;
     this.#keyCount = restored.keyCount;
+    this.#liveBytes = restored.liveBytes;
     this.#versionCount = restored.versionCount;
     this.#sum.add(restored.sum);
   }
@@ -188,6 +192,11 @@ export class VersionedStore implements StoreCounters {
     return this.#keyCount;
   }
 
+  /** Bytes of the keys that exist now, and of their values. */
+  get liveBytes(): number {
+    return this.#liveBytes;
+  }
+
   /** Allows a longer history from now on. */
   raiseHistoryLimit(historyBytes: number): void {
     this.#history.raiseLimit(historyBytes);
@@ -219,16 +228,13 @@ export class VersionedStore implements StoreCounters {
     return this.#history.changes(revision, skipped, this.#compactRevision);
   }
 
-  /**
-   * Hashes everything that reads from `compactRevision` to `revision` can see. The result does not depend on how much history is
-   * kept beyond that.
-   */
+  /** Hashes what a read at `revision` can see. The result does not depend on compactions, or on how much history is kept. */
   contentAt(revision: number): ContentHash {
     const { first, second } = this.#sum;
     const chunks = this.#history.chunks();
     return {
       kept: { first, second },
-      others: hashesOutside(chunks, this.#compactRevision, revision, this.#revision),
+      others: hashesOutside(chunks, revision, this.#revision),
     };
   }
 
@@ -315,6 +321,7 @@ export class VersionedStore implements StoreCounters {
     const change = versionOf(name, key, value, createRevision, revision, this.#changes, version, lease);
     this.#changes += 1;
     this.#versionCount += 1;
+    this.#liveBytes += liveBytesOf(change) - liveBytesOf(newest);
     this.#sum.add(change);
     this.#history.add(change, newest);
     const leaseBefore = newest?.lease;
@@ -341,6 +348,7 @@ export const emptyStore = (limits: HistoryLimits): VersionedStore =>
     history: new History(initialCounters.historyRevision, limits),
     leases: new Leases(),
     keyCount: 0,
+    liveBytes: 0,
     versionCount: 0,
     sum: new HashSum(),
   });

@@ -95,3 +95,7 @@ export const isTombstone = ({ version }: Version): boolean => version === 0;
 /** Returns the argument unless it is a tombstone. */
 export const live = (version: Version | undefined): Version | undefined =>
   version === undefined || isTombstone(version) ? undefined : version;
+
+/** Bytes of key and value; 0 for a tombstone. */
+export const liveBytesOf = (version: Version | undefined): number =>
+  version === undefined || isTombstone(version) ? 0 : version.key.length + version.value.length;

@@ -7,6 +7,7 @@ import { createServer, type Server } from 'node:tls';
 import { AccessControl } from '../../../src/api/access/access-control.js';
 import { AccessFile } from '../../../src/api/access/access-file.js';
 import { parsePolicy } from '../../../src/api/access/policy-document.js';
+import { toEtcdError } from '../../../src/api/etcd/errors.js';
 import { unary } from '../../../src/api/method.js';
 import { Server as RpcServer } from '../../../src/rpc/server.js';
 import { mount } from '../../../src/server/services/mount.js';
@@ -24,6 +25,7 @@ const trusted = { cert: fixture('certificate'), key: fixture('key') };
 const untrusted = { cert: fixture('stranger-certificate'), key: fixture('stranger-key') };
 
 const path = '/synod.inspect.v1.InspectService/GetStatus';
+const etcdPath = '/etcdserverpb.Maintenance/Status';
 const fileWith = (name: string): string => JSON.stringify({ users: { [name]: { roles: [] } } });
 
 describe('the certificate of a client', () => {
@@ -41,7 +43,8 @@ describe('the certificate of a client', () => {
       { permission: 'user' },
       () => reply,
     );
-    mount(server, [welcome], { access: new AccessControl(file) });
+    const ofEtcd = { ...welcome, path: etcdPath, toError: toEtcdError };
+    mount(server, [welcome, ofEtcd], { access: new AccessControl(file) });
     const options = {
       ...trusted,
       ca: trusted.cert,
@@ -67,8 +70,8 @@ describe('the certificate of a client', () => {
       { 'grpc.use_local_subchannel_pool': 1 },
     );
   };
-  const call = (client: Client) =>
-    unaryCall(client, rawMethod(path))(Buffer.alloc(0), { timeoutMs: hangLimitMs }).then(String);
+  const call = (client: Client, called = path) =>
+    unaryCall(client, rawMethod(called))(Buffer.alloc(0), { timeoutMs: hangLimitMs }).then(String);
 
   it('names the user, until the user is removed', async () => {
     const client = connect(trusted);
@@ -77,6 +80,8 @@ describe('the certificate of a client', () => {
     const error = await rejection(call(client), CallError);
     expect([error.code, error.reason]).to.deep.equal(['UNAUTHENTICATED', 'INVALID_CREDENTIALS']);
     expect(error.message).to.include('"localhost"');
+    const { code, message } = await rejection(call(client, etcdPath), CallError);
+    expect([code, message]).to.deep.equal(['UNAUTHENTICATED', 'etcdserver: permission denied']);
     client.close();
   });
 

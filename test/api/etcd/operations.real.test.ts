@@ -207,13 +207,12 @@ describe('clients of etcd with an access file', () => {
       expect(await failure(shop.put(put('other', 'v')))).to.equal(
         'PERMISSION_DENIED etcdserver: permission denied',
       );
-      expect(await failure(shop.hash({}))).to.match(/^PERMISSION_DENIED /);
+      expect(await failure(shop.hash({}))).to.equal('PERMISSION_DENIED etcdserver: permission denied');
       expect((await shop.status({})).errors).to.deep.equal([]);
       shop.close();
-      expect(await failure(stranger.put(put('shop/1', 'v')))).to.equal(
-        'UNAUTHENTICATED etcdserver: invalid auth token',
-      );
-      expect(await failure(stranger.status({}))).to.match(/^UNAUTHENTICATED /);
+      const noUser = 'UNAUTHENTICATED etcdserver: user name is empty';
+      expect(await failure(stranger.put(put('shop/1', 'v')))).to.equal(noUser);
+      expect(await failure(stranger.status({}))).to.equal(noUser);
     } finally {
       stranger.close();
       await cluster.close();
