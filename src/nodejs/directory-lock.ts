@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import { link, mkdir, open, readdir, rm, stat, statfs } from 'node:fs/promises';
+import { link, mkdir, mkdtemp, open, readdir, rm, stat, statfs, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
-import { join } from 'node:path';
+import { join, resolve as absolutePath } from 'node:path';
 import { errorMessage } from '../runtime/errors.js';
 import { lacksDescriptors, whenDescriptorsAllow } from './descriptors.js';
 import { directoryMode, UnusableDirectory } from './directory.js';
@@ -24,6 +24,9 @@ export interface DirectoryLock {
   release(): Promise<void>;
 }
 
+/** FUSE serves local file systems as well as shared ones, and only the operator knows which kind this is. */
+export const allowFuseVariable = 'SYNOD_ALLOW_FUSE';
+
 /** Subdirectory for the lock. `Disk` lists only files, so it does not see it. */
 const lockFolder = 'lock';
 
@@ -42,7 +45,8 @@ export async function lockDirectory(
   fileSystemOf: (path: string) => Promise<{ readonly type: number }> = statfs,
 ): Promise<DirectoryLock> {
   const shared = sharedFileSystems.get((await fileSystemOf(directory)).type);
-  if (shared !== undefined) throw sharedDirectory(directory, shared);
+  const isAllowed = shared === 'FUSE' && process.env[allowFuseVariable] === '1';
+  if (shared !== undefined && !isAllowed) throw sharedDirectory(directory, shared);
   try {
     const sockets = await whenDescriptorsAllow(() => takeLock(directory));
     return {
@@ -75,16 +79,17 @@ const sharedDirectory = (directory: string, fileSystem: string): UnusableDirecto
   new UnusableDirectory(
     directory,
     `is on a file system that may be shared with other machines (${fileSystem}), so it cannot be locked. Use a directory on a ` +
-      'local disk (in a container, a volume on a local disk). To move a replica, stop it and copy its whole directory',
+      'local disk (in a container, a volume on a local disk). To move a replica, stop it and copy its whole directory' +
+      (fileSystem === 'FUSE'
+        ? `. If no other machine uses this file system, set ${allowFuseVariable}=1`
+        : ''),
     undefined,
   );
 
 /** Returns the sockets that hold the lock. @throws DirectoryInUse */
 async function takeLock(directory: string): Promise<readonly Server[]> {
   await mkdir(join(directory, lockFolder), { recursive: true, mode: directoryMode });
-  const handle = await open(join(directory, lockFolder), 'r');
-  // The address of a socket has about 100 bytes. On Linux, a descriptor stands for a path of any length.
-  const folder = process.platform === 'linux' ? `/proc/self/fd/${handle.fd}` : join(directory, lockFolder);
+  const { path: folder, close } = await shortPathTo(join(directory, lockFolder));
   const draft = join(folder, randomUUID());
   const sockets: Server[] = [];
   try {
@@ -97,8 +102,25 @@ async function takeLock(directory: string): Promise<readonly Server[]> {
     throw error;
   } finally {
     await rm(draft, { force: true });
-    await handle.close();
+    await close();
   }
+}
+
+/** The address of a socket has at most 103 bytes on macOS, of which a slash and a UUID take 37. */
+const folderLimitBytes = 66;
+
+/** Returns a path to a folder that is short enough for the address of a socket in it, and is valid until `close`. */
+async function shortPathTo(folder: string): Promise<{ path: string; close: () => Promise<void> }> {
+  if (process.platform === 'linux') {
+    const handle = await open(folder, 'r');
+    return { path: `/proc/self/fd/${handle.fd}`, close: () => handle.close() };
+  }
+  if (Buffer.byteLength(folder) <= folderLimitBytes) return { path: folder, close: () => Promise.resolve() };
+  // TMPDIR is itself too long on macOS.
+  const temporary = await mkdtemp('/tmp/synod-');
+  const path = join(temporary, lockFolder);
+  await symlink(absolutePath(folder), path);
+  return { path, close: () => rm(temporary, { recursive: true }) };
 }
 
 /**

@@ -1,4 +1,4 @@
-import { mkdir, open, rm } from 'node:fs/promises';
+import { mkdir, open, readdir, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { errorMessage } from '../runtime/errors.js';
 import type { Disk } from '../storage/disk.js';
@@ -37,6 +37,21 @@ function problemOf(error: unknown): string {
 
 /** Only the user of the replica may read what clients store. Existing directories keep their mode. */
 export const directoryMode = 0o700;
+
+/** What file systems, and macOS, keep in the root of a volume. */
+const volumeFolders: ReadonlySet<string> = new Set([
+  'lost+found',
+  '.zfs',
+  '.fseventsd',
+  '.Spotlight-V100',
+  '.TemporaryItems',
+  '.Trashes',
+]);
+
+/** Returns the sorted names in a directory. The root of a new volume counts as empty. */
+export async function directoryContent(path: string): Promise<string[]> {
+  return (await readdir(path)).filter((name) => !volumeFolders.has(name)).sort();
+}
 
 /**
  * Opens a directory, and creates it and its parents if they are missing.

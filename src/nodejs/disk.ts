@@ -78,12 +78,14 @@ export function nodeDisk(directory: string, access = constants.O_RDWR): Disk {
       // A link of another user could lead the writes of a new file elsewhere.
       if (create) await rm(path, { force: true });
       const creation = create ? constants.O_CREAT | constants.O_EXCL : 0;
-      const flags = access | creation | (syncsEachWrite ? constants.O_DSYNC : 0);
+      // On macOS, O_DSYNC leaves the data in the cache of the drive. `datasync` flushes it there, with F_FULLFSYNC.
+      const usesDsync = syncsEachWrite && process.platform === 'linux';
+      const flags = access | creation | (usesDsync ? constants.O_DSYNC : 0);
       const handle = await orNoSpaceError(path, () =>
         whenDescriptorsAllow(() => open(path, flags, fileMode)),
       );
       const file = fileOver(handle, path);
-      return syncsEachWrite ? withSyncedWrites(file) : file;
+      return usesDsync ? withSyncedWrites(file) : file;
     },
     rename: (from, to) => rename(join(directory, from), join(directory, to)),
     remove: (name) => rm(join(directory, name)),

@@ -1,11 +1,11 @@
-import { mkdir, readdir } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { SnapshotServiceService as definition } from '../../gen/synod/snapshot/v1/snapshot.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { realClock } from '../nodejs/clock.js';
-import { directoryMode, openDirectory } from '../nodejs/directory.js';
+import { directoryContent, directoryMode, openDirectory } from '../nodejs/directory.js';
 import { lockDirectory } from '../nodejs/directory-lock.js';
 import { nodeDisk } from '../nodejs/disk.js';
 import { realRandom } from '../nodejs/random.js';
@@ -163,7 +163,7 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
   state.beginCluster();
   const { dataDirectory } = options;
   await mkdir(dataDirectory, { recursive: true, mode: directoryMode });
-  if ((await readdir(dataDirectory)).length > 0) {
+  if ((await directoryContent(dataDirectory)).length > 0) {
     throw new SnapshotError(`${dataDirectory} is not empty; choose an empty or new directory`);
   }
   const lock = await lockDirectory(dataDirectory);

@@ -5,6 +5,7 @@ import { exitCodes, failureKinds } from '../../src/cli/errors.js';
 import { logLevels } from '../../src/cli/logger.js';
 import { synodProgram } from '../../src/cli/program.js';
 import { readyLine, replicaLine, serverLine, viewServiceLine } from '../../src/cli/serve/startup-lines.js';
+import { allowFuseVariable } from '../../src/nodejs/directory-lock.js';
 import { leafCommands, pathOf } from './command-tree.js';
 import { FakeTerminal } from './fake-terminal.js';
 import {
@@ -86,7 +87,11 @@ describe('docs/interface.md', () => {
       row.flatMap(quoted).join(),
     );
     const actual = options.flatMap(({ envVar, long }) => (envVar === undefined ? [] : `${envVar},${long}`));
-    expect(documented).to.have.members([...new Set(actual), `${tokenVariable},--token-file`]);
+    expect(documented).to.have.members([
+      ...new Set(actual),
+      `${tokenVariable},--token-file`,
+      allowFuseVariable,
+    ]);
     for (const { long } of options.filter((option) => option.envVar === undefined))
       expect(
         actual.some((pair) => pair.endsWith(`,${long}`)),

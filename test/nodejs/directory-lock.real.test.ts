@@ -5,7 +5,9 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DirectoryInUse, lockDirectory } from '../../src/nodejs/directory-lock.js';
+import { UnusableDirectory } from '../../src/nodejs/directory.js';
 import { nodeDisk } from '../../src/nodejs/disk.js';
+import { onPlatform } from '../support/platform.js';
 import { rejection } from '../support/rejection.js';
 import { DirectoryHolders, firstLine, killHard } from './directory-holders.js';
 
@@ -100,6 +102,36 @@ describe('lockDirectory', () => {
     const lock = await lockDirectory(path);
     await rejection(lockDirectory(path), DirectoryInUse);
     await lock.release();
+  });
+
+  it('locks such a directory also without /proc, and leaves only the lock in it', async () => {
+    const path = join(directory, 'x'.repeat(120), 'y'.repeat(120));
+    await mkdir(path, { recursive: true });
+    await onPlatform('darwin', async () => {
+      const lock = await lockDirectory(path);
+      await rejection(lockDirectory(path), DirectoryInUse);
+      await lock.release();
+      await (await lockDirectory(path)).release();
+    });
+    expect(await readdir(join(path, 'lock'))).to.deep.equal(['2']);
+  });
+
+  it('locks a directory on FUSE only with SYNOD_ALLOW_FUSE=1, which allows no network file system', async () => {
+    const fuse = () => Promise.resolve({ type: 0x65735546 });
+    const nfs = () => Promise.resolve({ type: 0x6969 });
+    try {
+      process.env['SYNOD_ALLOW_FUSE'] = '0';
+      const { message } = await rejection(lockDirectory(directory, fuse), UnusableDirectory);
+      expect(message).to.match(/\(FUSE\).* set SYNOD_ALLOW_FUSE=1/);
+      process.env['SYNOD_ALLOW_FUSE'] = '1';
+      const lock = await lockDirectory(directory, fuse);
+      await rejection(lockDirectory(directory, fuse), DirectoryInUse);
+      await lock.release();
+      const refusal = await rejection(lockDirectory(directory, nfs), UnusableDirectory);
+      expect(refusal.message).to.not.include('SYNOD_ALLOW_FUSE');
+    } finally {
+      delete process.env['SYNOD_ALLOW_FUSE'];
+    }
   });
 
   it('keeps one name after any number of owners', async () => {

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
+import { mkdir, mkdtemp, open, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDiskFull, nodeDisk } from '../../src/nodejs/disk.js';
 import { NoSpaceError, type Disk } from '../../src/storage/disk.js';
+import { onPlatform } from '../support/platform.js';
 import { rejection } from '../support/rejection.js';
 
 /** The file behind a descriptor of this process. */
@@ -62,6 +63,26 @@ describe('nodeDisk', () => {
       constants.O_DSYNC,
     ]);
     await file.close();
+  });
+
+  it('leaves no sync to O_DSYNC outside Linux, where it may not flush the cache of the drive', async () => {
+    const file = await onPlatform('darwin', () => disk.open('log', { create: true, syncsEachWrite: true }));
+    const other = await open(join(directory, 'log'));
+    const handles = Object.getPrototypeOf(other) as { datasync: () => Promise<void> };
+    const { datasync } = handles;
+    let syncs = 0;
+    handles.datasync = function () {
+      syncs += 1;
+      return datasync.call(this);
+    };
+    try {
+      await file.write(0, Buffer.from('x'));
+      await file.datasync();
+    } finally {
+      handles.datasync = datasync;
+      await Promise.all([file.close(), other.close()]);
+    }
+    expect(syncs).to.equal(1);
   });
 
   it('does not convert other errors', async () => {

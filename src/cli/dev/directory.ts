@@ -1,8 +1,8 @@
-import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { DirectoryInUse, lockDirectory, type DirectoryLock } from '../../nodejs/directory-lock.js';
-import { openDirectory, UnusableDirectory } from '../../nodejs/directory.js';
+import { directoryContent, openDirectory, UnusableDirectory } from '../../nodejs/directory.js';
 import { fileMode } from '../../nodejs/disk.js';
 import type { EngineName } from '../../replica/engine.js';
 import { defaultEngine } from '../../server/defaults.js';
@@ -113,7 +113,7 @@ async function readOrCreateConfig(
 /** Returns the sorted file names; empty if the directory does not exist. @throws CommandFailure */
 export async function listDirectory(directory: string): Promise<string[]> {
   try {
-    return (await readdir(directory)).sort();
+    return await directoryContent(directory);
   } catch (error) {
     if (isSystemError(error, 'ENOENT')) return [];
     throw directoryRefused(`${directory} cannot be read: ${describeSystemError(error)}`);

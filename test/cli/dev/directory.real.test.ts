@@ -42,6 +42,11 @@ describe('The data directory of synod dev', () => {
     expect(await clusterIdOf('another')).to.equal('drawn');
   });
 
+  it('can be the root of a new volume', async () => {
+    for (const name of ['lost+found', '.fseventsd']) await mkdir(join(directory, name), { recursive: true });
+    expect(await clusterIdOf('drawn')).to.equal('drawn');
+  });
+
   it('is created again after an interrupted start', async () => {
     await mkdir(directory, { recursive: true });
     await writeFile(join(directory, 'dev.json.new'), '{"form');

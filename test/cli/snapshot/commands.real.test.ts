@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SnapshotServiceService as definition } from '../../../gen/synod/snapshot/v1/snapshot.js';
@@ -244,6 +244,22 @@ describe('synod snapshot', () => {
         );
       }
       expect(await readdir(directory)).to.deep.equal(['backup']);
+    });
+
+    it('restores into the root of a new volume, and keeps its lost+found', async () => {
+      const file = inDirectory('backup');
+      await save(file);
+      const [single, whole] = [inDirectory('single'), inDirectory('whole')];
+      for (const [volume, flags] of [
+        [single, one(single)],
+        [whole, ['--data-dir', whole, '--replicas', '1']],
+      ] as const) {
+        await mkdir(join(volume, 'lost+found'), { recursive: true });
+        const { exitCode, stderr } = await restore(file, ...flags);
+        expect(exitCode, stderr).to.equal(0);
+        expect(await readdir(volume)).to.include('lost+found');
+        await expectFailure(restore(file, ...flags), failed(78, /is not empty/));
+      }
     });
 
     it('rejects peers without the id of the replica', async () => {
