@@ -156,13 +156,12 @@ export class Replica<Opened extends Engine = Engine> {
     this.#membership = new MembershipManager({
       ...{ ...shared, ...turns, settings },
       ...{ engine: this.#engineName, initialStateVersion: this.#initialStateVersion },
-      closing: this.#closing.signal,
+      ...{ closing: this.#closing.signal, onRemoved: this.fail },
       isDiskFull: (id) => this.#isDiskFull(id),
-      onRemoved: this.fail,
+      unreachableReason: (id) => this.helloProtocol.unreachableReason(id),
     });
     this.#snapshots = new SnapshotManager({
-      ...settings,
-      ...shared,
+      ...{ ...settings, ...shared },
       storage: membershipStore?.compactorStorage(() => this.engine.liveRecords()),
       limits: settings.logLimits,
       missingThrough,

@@ -23,6 +23,8 @@ export interface PeerStatus {
   /** Whether it counts as reached; true for the replica itself. */
   readonly inContact: boolean;
   readonly refusal: string;
+  /** The address and the cause, if its messages arrive but calls to it keep failing; otherwise empty. */
+  readonly unreachableReason: string;
 }
 
 /** The members that decide; all others are learners. */
@@ -116,7 +118,7 @@ export interface StatusSources {
   readonly engine: EngineName;
   readonly leader: LeaderStatus | undefined;
   readonly log: Pick<ReplicatedLog<unknown>, 'lastSlot' | 'applied' | 'status'>;
-  readonly helloProtocol: Pick<HelloProtocol, 'lastHello'>;
+  readonly helloProtocol: Pick<HelloProtocol, 'lastHello' | 'unreachableReason'>;
   readonly serving: boolean;
   readonly inContact: readonly ReplicaId[];
   readonly directory: DataDirectory | undefined;
@@ -200,5 +202,6 @@ function peerStatus(
     lastHeardMsAgo: peer.lastContactMsAgo,
     inContact: inContact.includes(id),
     refusal: peer.refusal,
+    unreachableReason: helloProtocol.unreachableReason(id),
   };
 }

@@ -24,6 +24,18 @@ export function mergeLogPosition(known: LogPosition, bootCounter: number, durabl
   };
 }
 
+/**
+ * Returns the position of a log in the start that `header` names. `claimed` comes from messages that named later starts than
+ * `known`. It counts only if the log has reached its start.
+ */
+export function logPositionAt(header: Header, known: LogPosition, claimed: LogPosition): LogPosition {
+  const { bootCounter, durableLsn } = header;
+  if (claimed.bootCounter <= known.bootCounter || claimed.bootCounter > bootCounter)
+    return mergeLogPosition(known, bootCounter, durableLsn);
+  const earlierDurableLsn = Math.max(claimed.earlierDurableLsn, known.earlierDurableLsn, known.durableLsn);
+  return mergeLogPosition({ ...claimed, earlierDurableLsn }, bootCounter, durableLsn);
+}
+
 /** Whether a report exceeds the known position by more than a log grows between two Hellos. */
 export const isFarAhead = (known: LogPosition, { bootCounter, durableLsn }: Header): boolean =>
   durableLsn > Math.max(known.durableLsn, known.earlierDurableLsn) + limits.leadFrames ||

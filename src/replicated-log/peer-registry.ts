@@ -4,7 +4,8 @@ import { AddressBook, type AddressSource } from './address-book.js';
 import { groupId, protocolVersion, type Envelope, type Header } from './header.js';
 import type { Incarnation, ReplicaId, Slot } from './ids.js';
 import { limits } from './limits.js';
-import { isFarAhead, mergeLogPosition, unknownLogPosition, type LogPosition } from './log-position.js';
+import { isFarAhead, logPositionAt, mergeLogPosition, unknownLogPosition } from './log-position.js';
+import type { LogPosition } from './log-position.js';
 import { countVoters, fixedEpochs, includesMajority, type Epochs, type Membership } from './membership.js';
 import { TruncationWatermarks, type TruncationWatermark } from './truncation-watermarks.js';
 
@@ -41,6 +42,8 @@ interface PeerRecord {
   incarnation: Incarnation | undefined;
   isRecorded: boolean;
   log: LogPosition;
+  /** From messages that name a later start than `log`, until the next answer to a Hello confirms or refutes it. Never stored. */
+  claimedLog: LogPosition;
   lastContactMs: number | undefined;
   /** When the peer last answered a Hello of this replica. */
   lastAnswerMs: number | undefined;
@@ -165,6 +168,7 @@ export class PeerRegistry {
       incarnation: recorded?.incarnation,
       isRecorded: recorded !== undefined,
       log: recorded?.log ?? unknownLogPosition,
+      claimedLog: unknownLogPosition,
       lastContactMs: undefined,
       lastAnswerMs: undefined,
       isReached: false,
@@ -333,10 +337,17 @@ export class PeerRegistry {
     if (isAnswer) {
       record.isReached = true;
       record.lastAnswerMs = this.#clock.now();
-      record.log = mergeLogPosition(record.log, header.bootCounter, header.durableLsn);
+      record.log = this.logPositionOf(header);
+      record.claimedLog = unknownLogPosition;
     }
     this.#update(record, header);
     record.behindSlots = Math.max(0, (this.decidedThrough ?? -1) - (header.decidedThrough ?? -1));
+  }
+
+  /** The known position of the sender's log, if the header names its start correctly. Changes nothing. */
+  logPositionOf(header: Header): LogPosition {
+    const { log, claimedLog } = this.#records.get(header.from) ?? this.#newRecord();
+    return logPositionAt(header, log, claimedLog);
   }
 
   #update(record: PeerRecord, header: Header): void {
@@ -345,9 +356,12 @@ export class PeerRegistry {
     record.epoch = header.configEpoch;
     record.decidedThrough = header.decidedThrough;
     if (!record.refusesCalls) record.refusal = '';
+    // A wrong boot counter in the record would suspend a healthy peer, so only its answer to a Hello raises it (R6).
+    const isClaim = this.#handshake === 'required' && header.bootCounter > record.log.bootCounter;
+    const field = isClaim ? 'claimedLog' : 'log';
     // After a long silence the log may be far ahead. The next answer to a Hello shows its position.
     if (!isFarAhead(record.log, header))
-      record.log = mergeLogPosition(record.log, header.bootCounter, header.durableLsn);
+      record[field] = mergeLogPosition(record[field], header.bootCounter, header.durableLsn);
     // A watermark far above the own one has no effect yet. Later messages repeat it.
     const highest =
       Math.max(this.decidedThrough ?? -1, this.watermarks.throughOf(this.me) ?? -1) + limits.leadSlots;

@@ -58,8 +58,13 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
   for (;;) {
     const answer = await askMembers(endpoints, request, options.tls);
     if (answer.kind === 'joined') return withOwnAddress(answer.cluster, address);
-    if (found !== undefined) return withOwnAddress({ ...found, founders: found.members }, address);
-    if (realClock.now() >= deadlineMs) throw new JoinError(problemOf(endpoints, answer.failures));
+    const postponed = [...answer.failures.values()].find(isPostponed);
+    if (found !== undefined && postponed === undefined)
+      return withOwnAddress({ ...found, founders: found.members }, address);
+    if (realClock.now() >= deadlineMs)
+      throw postponed === undefined
+        ? new JoinError(problemOf(endpoints, answer.failures))
+        : refusalOf(postponed, request);
     await realClock.sleep(retryMs);
   }
 }
@@ -120,6 +125,8 @@ async function askMembers(
     } catch (error) {
       if (isRefusal(error)) throw refusalOf(error, request);
       failures.set(endpoint, error);
+      // The next member may merely have no contact with the replica that has the address.
+      if (isPostponed(error)) break;
     }
   }
   return { kind: 'failed', failures };
@@ -135,6 +142,10 @@ const refusals: ReadonlySet<CallReason> = new Set([
 /** Whether the cluster has answered, so that another member would answer the same. */
 const isRefusal = (error: unknown): error is CallError =>
   error instanceof CallError && refusals.has(error.reason);
+
+/** Whether the cluster refuses the replica for now: its address belongs to a member that may just have stopped. */
+const isPostponed = (error: unknown): error is CallError =>
+  error instanceof CallError && error.reason === 'MEMBERS_NOT_READY';
 
 function refusalOf({ reason, message, clusterId }: CallError, { joined }: JoinRequest): Error {
   if (reason === 'MEMBER_REMOVED') return new RemovedFromCluster(message);
@@ -156,9 +167,9 @@ async function askMember(
     return await ask(endpoint, request, tls);
   } catch (error) {
     const beside = peerAddressBeside(endpoint);
-    if (isRefusal(error) || beside === undefined) throw error;
+    if (isRefusal(error) || isPostponed(error) || beside === undefined) throw error;
     return await ask(beside, request, tls).catch((other: unknown) => {
-      throw isRefusal(other) || isUnimplemented(other) ? other : error;
+      throw isRefusal(other) || isPostponed(other) || isUnimplemented(other) ? other : error;
     });
   }
 }

@@ -32,6 +32,19 @@ export const isInMemory = (all: readonly MemberState[]): boolean =>
 
 type Check = (members: readonly MemberState[], all: readonly MemberState[]) => Finding | undefined;
 
+/** A member that runs, but cannot be called, would otherwise look as if it were down, cut off or catching up. */
+const oneWay: Check = (members, all) => {
+  for (const { id, report } of all) {
+    const peer = report?.peers.find(
+      (other) => other.unreachableReason !== '' && members.some((member) => member.id === other.id),
+    );
+    if (peer === undefined) continue;
+    const detail = `Replica ${peer.id} ${peer.unreachableReason} from replica ${id}. Correct the address, or restore the network.`;
+    return { state: 'link-cut', detail };
+  }
+  return undefined;
+};
+
 const down: Check = (members, all) => {
   const found = members.filter((member) => !isRunning(member, all));
   const [first] = found;
@@ -104,7 +117,7 @@ const catchingUp: Check = (members) => {
 export function worstFinding(all: readonly MemberState[]): Finding | undefined {
   for (const isVoter of [true, false]) {
     const members = all.filter((member) => member.isVoter === isVoter);
-    for (const check of [down, unreachable, cutOff, diskFull, trouble, linkCut, catchingUp]) {
+    for (const check of [oneWay, down, unreachable, cutOff, diskFull, trouble, linkCut, catchingUp]) {
       const finding = check(members, all);
       if (finding !== undefined) return finding;
     }

@@ -26,6 +26,7 @@ const peerReport = (peer: Peer) => ({
   lastHeardMsAgo: peer.lastHeardMsAgo ?? null,
   inContact: peer.inContact,
   refusal: peer.refusal,
+  unreachableReason: peer.unreachableReason,
 });
 
 const storageReport = (storage: Storage) => ({

@@ -12,6 +12,7 @@ export const peerReport = (id: number, changes: Partial<PeerReport> = {}): PeerR
   lastHeardMsAgo: 250,
   inContact: true,
   refusal: '',
+  unreachableReason: '',
   ...changes,
 });
 

@@ -7,6 +7,7 @@ import { DirectoryMismatch } from '../../src/replica/directory/identity.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { EtcdClient } from '../api/etcd/etcd-client.js';
+import { FakeTerminal, runCommandLine } from '../cli/fake-terminal.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { rejection } from '../support/rejection.js';
@@ -118,6 +119,69 @@ describe('A replica that joins a cluster', () => {
     expect(founders.replicas[0]?.status().peers.map(({ id }) => id)).to.deep.equal([1]);
     expect(existsSync(dataDirectory)).to.equal(false);
   });
+
+  const freeAddress = async () => `127.0.0.1:${(await freePorts(1))[0]}`;
+  /** Starts a replica that listens at another address than the one that it advertises. */
+  const advertising = async (peerAddress: string, cluster: LocalCluster, dataDirectory?: string) =>
+    open(
+      startReplica({
+        ...{ join: peersOf(cluster), peerAddress, peerListen: await freeAddress() },
+        ...(dataDirectory !== undefined && { dataDirectory }),
+      }),
+    );
+
+  it('is refused with the address of the member that it asks, also when it moves there', async () => {
+    const founders = await open(startLocalCluster(1));
+    const taken = peersOf(founders)[0]!;
+    const data = join(directory.path, 'data');
+    const refusal = `the cluster rejected the new replica: its peer address ${taken} is in use by replica 1`;
+    expect((await rejection(advertising(taken, founders, data), JoinError)).message).to.include(refusal);
+    expect(founders.replicas[0]?.status().peers.map(({ id }) => id)).to.deep.equal([1]);
+    await (await joining(peersOf(founders), data)).close();
+    expect((await rejection(advertising(taken, founders, data), JoinError)).message).to.include(refusal);
+  });
+
+  it('is refused with the address of another member, until that one has stopped', async () => {
+    const founders = await open(startLocalCluster(1));
+    const other = await joining(peersOf(founders));
+    await until('it is in contact', hangLimitMs, () =>
+      founders.replicas[0]?.status().peers.find(({ id, inContact }) => id === 2 && inContact),
+    );
+    const { message } = await rejection(advertising(other.peerAddress, founders), JoinError);
+    expect(message).to.include(`its peer address ${other.peerAddress} is in use by replica 2`);
+    await other.close();
+    expect((await joining(peersOf(founders), undefined, other.address)).id).to.equal(3);
+  });
+
+  for (const engine of ['omnipaxos', 'paxos'] as const) {
+    it(`${engine}: is reported with its address, and not promoted, if the voters cannot reach it`, async () => {
+      const founders = await open(startLocalCluster(1, { engine }));
+      const wrong = await freeAddress();
+      await advertising(wrong, founders);
+      const endpoints = ['--endpoints', founders.endpoints.join(',')];
+      const problem = `cannot be reached at its peer address ${wrong} (connection refused)`;
+      await until('the list names the address', hangLimitMs, async () => {
+        const { stdout } = await runClient(['member', 'list', ...endpoints]);
+        return stdout.includes(`replica 2 ${problem}`) || undefined;
+      });
+      await until('the status names the address', hangLimitMs, async () => {
+        const { stdout } = await runClient(['status', '--json', ...endpoints]);
+        return stdout.includes(`Replica 2 ${problem}`) || undefined;
+      });
+      const { exitCode, stderr } = await runClient(['member', 'add', '2', '--no-wait', ...endpoints]);
+      expect([exitCode, stderr]).to.deep.equal([3, `synod: replica 2 ${problem}\n`]);
+
+      const terminal = new FakeTerminal();
+      const waiting = runCommandLine(['member', 'add', '2', ...endpoints], terminal);
+      await until(
+        'the command names the address',
+        hangLimitMs,
+        () => terminal.stderr.includes(problem) || undefined,
+      );
+      terminal.interrupt();
+      await waiting;
+    });
+  }
 
   it('reports that no member answers', async () => {
     const [port] = await freePorts(1);

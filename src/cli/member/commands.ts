@@ -10,6 +10,7 @@ import {
   namesOf,
   policyText,
   toleranceText,
+  unreachableLines,
   type MemberReport,
   type MembersReport,
 } from './members.js';
@@ -95,8 +96,15 @@ async function follow(
   terminal: Terminal,
 ): Promise<ExitCode> {
   let printed: ChangeStep['kind'] | undefined;
+  const noted = new Set<string>();
   try {
     for await (const step of changeMembers(goal, first, flags, terminal)) {
+      const awaited = step.members.members.filter(({ id }) => goal.add.includes(id));
+      for (const line of unreachableLines(awaited).filter((text) => !noted.has(text))) {
+        noted.add(line);
+        terminal.progress('');
+        terminal.note(line);
+      }
       if (step.kind === printed) {
         if (step.kind === 'catching-up') terminal.progress(behindText(goal, step.members));
         continue;

@@ -17,6 +17,8 @@ export interface MemberReport {
   readonly lastHeardMsAgo: number | null;
   /** Slots that it has not applied; null if that is not known. */
   readonly behindSlots: number | null;
+  /** The address and the cause, if its messages arrive but calls to it keep failing; otherwise empty. */
+  readonly unreachableReason: string;
 }
 
 /** The members of a cluster, as one of its replicas sees them. */
@@ -49,7 +51,7 @@ export function membersIn(statuses: readonly EndpointStatus[]): MembersReport | 
 function memberOf(
   { id: observer, applied }: ReachableStatus,
   { ids, leaving }: VotersReport,
-  { id, address, peerAddress, lastHeardMsAgo, applied: appliedThere }: PeerReport,
+  { id, address, peerAddress, lastHeardMsAgo, applied: appliedThere, unreachableReason }: PeerReport,
 ): MemberReport {
   const isObserver = id === observer;
   const isUnknown = lastHeardMsAgo === null && !isObserver;
@@ -61,11 +63,20 @@ function memberOf(
     inContact: isObserver || (lastHeardMsAgo ?? Infinity) <= silentAfterMs,
     lastHeardMsAgo: isObserver ? 0 : lastHeardMsAgo,
     behindSlots: isUnknown ? null : Math.max(0, (applied ?? -1) - (appliedThere ?? -1)),
+    unreachableReason,
   };
 }
 
-export const hasCaughtUp = ({ inContact, behindSlots }: MemberReport): boolean =>
-  inContact && (behindSlots ?? Infinity) <= caughtUpSlots;
+export const hasCaughtUp = ({ inContact, behindSlots, unreachableReason }: MemberReport): boolean =>
+  inContact && unreachableReason === '' && (behindSlots ?? Infinity) <= caughtUpSlots;
+
+/** One line for each member that runs, but cannot be called. */
+export const unreachableLines = (members: readonly MemberReport[]): string[] =>
+  members
+    .filter(({ unreachableReason }) => unreachableReason !== '')
+    .map(({ id, unreachableReason }) =>
+      printable(`replica ${id} ${unreachableReason}; correct the address, or restore the network`),
+    );
 
 /** `replica 3`, or `replicas 1, 2 and 3`. */
 export function namesOf(ids: readonly number[]): string {
@@ -107,12 +118,19 @@ export function membersText(report: MembersReport): string {
   ].map((row) => row.map(printable));
   const policy = report.replaceAfterMs === 0 ? [] : [policyText(report.replaceAfterMs)];
   const summary = `epoch ${report.epoch}; ${toleranceText(report)}`;
-  return joinLines([...alignColumns(rows), summary, ...policy, ...adviceFor(report)]);
+  return joinLines([
+    ...alignColumns(rows),
+    summary,
+    ...policy,
+    ...unreachableLines(report.members),
+    ...adviceFor(report),
+  ]);
 }
 
 function stateOf(member: MemberReport): string {
   if (member.lastHeardMsAgo === null) return 'never contacted';
   if (!member.inContact) return `unreachable for ${formatDuration(member.lastHeardMsAgo)}`;
+  if (member.unreachableReason !== '') return 'cannot be reached';
   if (member.part !== 'learner') return 'serving';
   return hasCaughtUp(member) ? 'caught up' : 'catching up';
 }

@@ -4,8 +4,10 @@ import type { Incarnation, ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { LogPosition } from '../../replicated-log/log-position.js';
 import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { Call } from '../../rpc/call.js';
+import { describeCallError } from '../../rpc/describe-error.js';
 import { anySignal } from '../../runtime/abort.js';
 import type { Clock } from '../../runtime/clock.js';
+import { errorMessage } from '../../runtime/errors.js';
 
 /** Configuration that must be equal on all replicas of a cluster (R11). */
 export interface ClusterIdentity {
@@ -91,6 +93,16 @@ const addressMismatch = (ours: Hello, theirs: Hello): string | undefined => {
 /** Delay after the first failed Hello. It doubles up to the interval: the peer may be starting. */
 const firstRetryMs = 50;
 
+/** A peer that has just started, or whose network has just healed, sends fewer Hellos before it answers one. */
+const oneWayHellos = 4;
+
+/** The Hellos to a peer fail. */
+interface HelloFailure {
+  readonly reason: string;
+  /** Hellos of the peer since the first failure. */
+  receivedHellos: number;
+}
+
 export interface HelloProtocolOptions {
   readonly registry: PeerRegistry;
   readonly links: ReadonlyMap<ReplicaId, HelloLink>;
@@ -113,6 +125,7 @@ export interface HelloProtocolOptions {
 export class HelloProtocol {
   readonly #options: HelloProtocolOptions;
   readonly #lastHellos = new Map<ReplicaId, Hello>();
+  readonly #failures = new Map<ReplicaId, HelloFailure>();
   /** Cancels the delay after a failed Hello. */
   readonly #retryWaits = new Map<ReplicaId, AbortController>();
   readonly #closing = new AbortController();
@@ -143,13 +156,29 @@ export class HelloProtocol {
     return this.#lastHellos.get(peer);
   }
 
+  /** The address and the cause, if a peer keeps sending Hellos but answers none; otherwise empty. */
+  unreachableReason(peer: ReplicaId): string {
+    const { registry, intervalMs } = this.#options;
+    const { reason = '', receivedHellos = 0 } = this.#failures.get(peer) ?? {};
+    const isRunning = (registry.peer(peer).lastContactMsAgo ?? Infinity) <= oneWayHellos * intervalMs;
+    return isRunning && receivedHellos >= oneWayHellos ? reason : '';
+  }
+
   /** @throws PeerRefusal */
   async handleHello(request: Envelope<Hello>): Promise<Envelope<Hello>> {
     const { from } = request.header;
     await this.#receive(request, false);
     // The peer is reachable, so a pending retry need not wait.
     this.#retryWaits.get(from)?.abort();
-    return this.#options.registry.envelope(from, this.#options.ownHello());
+    const failure = this.#failures.get(from);
+    if (failure !== undefined) failure.receivedHellos += 1;
+    const { registry, ownHello } = this.#options;
+    const own = ownHello();
+    // A restarted peer compares its recovered log with the report for its new start, which is not recorded yet (R6).
+    const reportedPeers = own.reportedPeers.map((peer) =>
+      peer.replica === from ? { ...peer, ...registry.logPositionOf(request.header) } : peer,
+    );
+    return registry.envelope(from, { ...own, reportedPeers });
   }
 
   /** Ends when the peer is no longer a member. */
@@ -158,15 +187,21 @@ export class HelloProtocol {
     let retryMs = firstRetryMs;
     this.#greeted.add(peer);
     for (let link; !this.#isClosed() && (link = links.get(peer)) !== undefined;) {
+      const address = registry.addressOf(peer);
       try {
         const answer = await link.hello(registry.envelope(peer, ownHello()), { timeoutMs: 2 * intervalMs });
         await this.#receive(answer, true);
+        this.#failures.delete(peer);
         onOutcome(peer, answer.body);
         retryMs = firstRetryMs;
         await clock.sleep(intervalMs, this.#closing.signal);
       } catch (error) {
         if (this.#isClosed()) break;
         onOutcome(peer, error instanceof Error ? error : new Error(String(error)));
+        this.#failures.set(peer, {
+          reason: `cannot be reached at its peer address ${address} (${describeCallError(errorMessage(error))})`,
+          receivedHellos: this.#failures.get(peer)?.receivedHellos ?? 0,
+        });
         registry.onHelloFailed(peer);
         await this.#waitBeforeRetry(peer, Math.min(retryMs, intervalMs));
         retryMs *= 2;
@@ -174,6 +209,7 @@ export class HelloProtocol {
     }
     this.#greeted.delete(peer);
     this.#lastHellos.delete(peer);
+    this.#failures.delete(peer);
   }
 
   /** Sleeps, but not beyond the next Hello of the peer. */

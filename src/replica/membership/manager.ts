@@ -41,6 +41,7 @@ export interface MembershipManagerOptions {
   readonly precedence: () => number;
   readonly isServing: () => boolean;
   readonly isDiskFull: (id: ReplicaId) => boolean;
+  readonly unreachableReason: (id: ReplicaId) => string;
   readonly clock: Clock;
   readonly closing: CancelSignal;
   /** Called when this replica is no longer a member. */
@@ -73,6 +74,7 @@ export class MembershipManager {
       membership: () => state.membership,
       isAvailable: () => state.version.hasMembership,
       isDiskFull: options.isDiskFull,
+      unreachableReason: options.unreachableReason,
       changedAt: () => this.#changedAt,
       propose,
       readBarrier: (signal) => log.readBarrier(signal),

@@ -46,6 +46,8 @@ export interface MemberOperationsOptions {
   readonly readBarrier: (signal: CancelSignal) => Promise<void>;
   readonly identity: Omit<JoinedCluster, 'replica' | 'members'>;
   readonly isDiskFull: (id: ReplicaId) => boolean;
+  /** Empty unless a running replica cannot be called. */
+  readonly unreachableReason: (id: ReplicaId) => string;
   /** A replica without contact for longer than this is silent. */
   readonly silentAfterMs: number;
 }
@@ -94,6 +96,25 @@ export class MemberOperations {
 
   constructor(options: MemberOperationsOptions) {
     this.#options = options;
+  }
+
+  /**
+   * Refuses the address of another member that is running. That of a stopped member is free, because its replacement often starts
+   * on the same machine. @throws CallError
+   */
+  requireFreeAddress(directory: Incarnation, address: string): void {
+    const { registry, silentAfterMs } = this.#options;
+    const running = [
+      ...registry.activeReplicas(silentAfterMs),
+      ...registry.reachedMembers.map(({ id }) => id),
+    ];
+    const directoryOf = (id: ReplicaId) =>
+      id === registry.me ? registry.incarnation : registry.peer(id).incarnation;
+    const holder = running.find((id) => registry.addressOf(id) === address && directoryOf(id) !== directory);
+    if (holder === undefined) return;
+    const message = `its peer address ${address} is in use by replica ${holder}; check --peer-listen and --advertise`;
+    // A peer may have stopped a moment ago.
+    throw (holder === registry.me ? membersRefused : membersNotReady)(message);
   }
 
   /** Registers a new directory as a learner. A copy of the call returns the same id. @throws CallError */
@@ -158,7 +179,7 @@ export class MemberOperations {
     const next = [...new Set([...voters, ...add])].filter((id) => !remove.includes(id));
     if (add.length === 0 && next.length === voters.length) return;
     if (next.length === 0) throw membersRefused(refusalTexts['no-voter']);
-    const { registry, silentAfterMs } = this.#options;
+    const { registry, silentAfterMs, unreachableReason } = this.#options;
     if (!registry.hasActiveMajority(silentAfterMs)) throw noMajority();
     const behind = add.filter((id) => !this.isPromotable(id));
     const silent = voters.filter((id) => !this.isCurrent(id));
@@ -166,6 +187,9 @@ export class MemberOperations {
     const serving = next.filter((id) => add.includes(id) || this.isCurrent(id));
     if (isHarmless && includesMajority({ number: 0, firstSlot: 0, voters: next }, serving)) {
       if (behind.length === 0) return;
+      const unreachable = behind.find((id) => unreachableReason(id) !== '');
+      if (unreachable !== undefined)
+        throw membersNotReady(`replica ${unreachable} ${unreachableReason(unreachable)}`);
       throw membersNotReady(`${named(behind)} has not caught up yet; it can become a voter once it has`);
     }
     // A voter that is in contact needs a moment to apply the registration of a learner.
@@ -196,9 +220,10 @@ export class MemberOperations {
     );
   }
 
-  /** A learner with a full disk may follow in memory, but could not vote. */
+  /** A learner with a full disk may follow in memory, but could not vote. Neither could one that only calls the others. */
   isPromotable(id: ReplicaId): boolean {
-    return this.isCurrent(id) && !this.#options.isDiskFull(id);
+    const { isDiskFull, unreachableReason } = this.#options;
+    return this.isCurrent(id) && !isDiskFull(id) && unreachableReason(id) === '';
   }
 
   /** Whether a replica was in contact lately, knows the present members, and has nearly everything that is decided. */

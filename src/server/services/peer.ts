@@ -38,11 +38,10 @@ export function servePeer(
   );
   const handleJoin = async (message: JoinRequest, { signal }: CallContext): Promise<JoinResponse> => {
     const { directory, address, joined } = checkedJoin(registry, message);
-    return joinedClusterToWire(
-      joined === undefined
-        ? await memberOperations.join(directory, address, signal)
-        : memberOperations.rejoin(joined),
-    );
+    // A removed replica must learn of its removal, also if its successor has its address.
+    const known = joined && memberOperations.rejoin(joined);
+    memberOperations.requireFreeAddress(directory, address);
+    return joinedClusterToWire(known ?? (await memberOperations.join(directory, address, signal)));
   };
   serveUnary(server, join, handleJoin, countMalformed(registry));
 }

@@ -243,6 +243,11 @@ export interface Peer {
    * calls. True for this replica.
    */
   inContact: boolean;
+  /**
+   * The address and the cause, if messages of the peer arrive but calls to it keep
+   * failing; otherwise empty.
+   */
+  unreachableReason: string;
 }
 
 export interface Instance {
@@ -1513,6 +1518,7 @@ function createBasePeer(): Peer {
     refusal: "",
     peerAddress: "",
     inContact: false,
+    unreachableReason: "",
   };
 }
 
@@ -1547,6 +1553,9 @@ export const Peer: MessageFns<Peer> = {
     }
     if (message.inContact !== false) {
       writer.uint32(80).bool(message.inContact);
+    }
+    if (message.unreachableReason !== "") {
+      writer.uint32(90).string(message.unreachableReason);
     }
     return writer;
   },
@@ -1642,6 +1651,14 @@ export const Peer: MessageFns<Peer> = {
             }
 
             message.inContact = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.unreachableReason = reader.string();
             continue;
           }
         }
