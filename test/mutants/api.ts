@@ -78,7 +78,7 @@ export const apiMutants: readonly Mutant[] = [
     name: 'only-the-failure-branch-is-checked',
     rule: 'access control: a transaction needs the rights for both of its branches',
     engine,
-    edits: [{ file: 'api/access/rights.js', find: '[...success, ...failure].map(', replace: 'failure.map(' }],
+    edits: [{ file: 'api/access/rights.js', find: 'of [...success, ...failure]', replace: 'of failure' }],
   },
   {
     name: 'reads-are-not-checked',

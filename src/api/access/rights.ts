@@ -18,27 +18,26 @@ interface Use {
 export type KeysOfLease = (id: LeaseId) => Iterable<string>;
 
 /** All branches count, whichever is taken. */
-function useOfTransaction({ compares, success, failure }: Transaction, keysOf: KeysOfLease): Use {
-  const uses = [...success, ...failure].map((operation): Use => {
-    switch (operation.kind) {
-      case 'put': {
-        const { key, lease } = operation;
-        // A lease shares its end with all of its keys.
-        const leased = lease === undefined ? [] : Array.from(keysOf(lease), oneKey);
-        return { reads: [], writes: [oneKey(key), ...leased] };
+function useOfTransaction(transaction: Transaction, keysOf: KeysOfLease): Use {
+  const reads: KeyRange[] = [];
+  const writes: KeyRange[] = [];
+  const leases = new Set<LeaseId>();
+  const visit = ({ compares, success, failure }: Transaction): void => {
+    for (const { range } of compares) reads.push(range);
+    for (const operation of [...success, ...failure]) {
+      if (operation.kind === 'transaction') visit(operation.transaction);
+      else if (operation.kind === 'read') reads.push(operation.range);
+      else if (operation.kind === 'delete') writes.push(operation.range);
+      else {
+        writes.push(oneKey(operation.key));
+        if (operation.lease !== undefined) leases.add(operation.lease);
       }
-      case 'delete':
-        return { reads: [], writes: [operation.range] };
-      case 'read':
-        return { reads: [operation.range], writes: [] };
-      case 'transaction':
-        return useOfTransaction(operation.transaction, keysOf);
     }
-  });
-  return {
-    reads: [...compares.map(({ range }) => range), ...uses.flatMap(({ reads }) => [...reads])],
-    writes: uses.flatMap(({ writes }) => [...writes]),
   };
+  visit(transaction);
+  // A lease shares its end with all of its keys.
+  for (const lease of leases) for (const key of keysOf(lease)) writes.push(oneKey(key));
+  return { reads, writes };
 }
 
 function isCovered(set: KeySet, ranges: Iterable<KeyRange>): boolean {
