@@ -1,4 +1,21 @@
-import type { Clock } from '../runtime/clock.js';
+import type { Clock, Timer } from '../runtime/clock.js';
+
+/** `setTimeout` fires at once for a longer delay. */
+const timeoutLimitMs = 2 ** 31 - 1;
+
+/** A timer of any length. */
+function startTimer(ms: number, callback: () => void, keepsProcessRunning = true): Timer {
+  let handle: NodeJS.Timeout;
+  const wait = (leftMs: number): void => {
+    handle =
+      leftMs > timeoutLimitMs
+        ? setTimeout(wait, timeoutLimitMs, leftMs - timeoutLimitMs)
+        : setTimeout(callback, leftMs);
+    if (!keepsProcessRunning) handle.unref();
+  };
+  wait(ms);
+  return { cancel: () => clearTimeout(handle) };
+}
 
 /** Monotonic clock and event-loop timers of Node.js. */
 export const realClock: Clock = {
@@ -10,11 +27,11 @@ export const realClock: Clock = {
         return;
       }
       const finish = () => {
-        clearTimeout(handle);
+        timer.cancel();
         signal?.removeEventListener('abort', finish);
         resolve();
       };
-      const handle = setTimeout(finish, ms);
+      const timer = startTimer(ms, finish);
       signal?.addEventListener('abort', finish);
     }),
   timer: (ms, callback) => {
@@ -23,16 +40,12 @@ export const realClock: Clock = {
       const immediate = setImmediate(callback);
       return { cancel: () => clearImmediate(immediate) };
     }
-    const handle = setTimeout(callback, ms);
-    return { cancel: () => clearTimeout(handle) };
+    return startTimer(ms, callback);
   },
 };
 
 /** As `realClock`, but its timers do not keep the process running. */
 export const backgroundClock: Pick<Clock, 'now' | 'timer'> = {
   now: () => realClock.now(),
-  timer: (ms, callback) => {
-    const handle = setTimeout(callback, ms).unref();
-    return { cancel: () => clearTimeout(handle) };
-  },
+  timer: (ms, callback) => startTimer(ms, callback, false),
 };

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { setImmediate } from 'node:timers/promises';
-import { realClock } from '../../src/nodejs/clock.js';
+import { backgroundClock, realClock } from '../../src/nodejs/clock.js';
 
 /** Node.js may fire a timer up to 1 ms early. */
 const earlyMs = 1;
@@ -69,6 +69,20 @@ describe('realClock', () => {
     realClock.timer(1, () => (fired += 1));
     await realClock.sleep(30);
     expect(fired).to.equal(1);
+  });
+
+  it('waits for longer than a timer of Node.js can', async () => {
+    for (const ms of [2 ** 31, Number.MAX_SAFE_INTEGER, Infinity]) {
+      let fired = 0;
+      const abort = new AbortController();
+      const timers = [realClock, backgroundClock].map((clock) => clock.timer(ms, () => (fired += 1)));
+      void realClock.sleep(ms, abort.signal).then(() => (fired += 1));
+      await realClock.sleep(30);
+      const firedEarly = fired;
+      for (const timer of timers) timer.cancel();
+      abort.abort();
+      expect(firedEarly, `${ms} ms`).to.equal(0);
+    }
   });
 
   it('never fires a cancelled timer and accepts a second cancel', async () => {
