@@ -9,6 +9,8 @@ export type LogEvent =
   | 'connection-limit-reached'
   | 'handler-failed'
   | 'traces-dropped'
+  | 'trace-variable-ignored'
+  | 'leases-not-exported'
   | 'peer-message-refused'
   | 'replica-stopped'
   | 'replica-suspended'

@@ -58,7 +58,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly insecure?: boolean;
   readonly access?: string;
   readonly traceEndpoint?: string;
-  readonly traceRatio: number;
+  readonly traceRatio: number | undefined;
   readonly logLevel: LogLevel;
 }
 
@@ -80,7 +80,10 @@ interface ConfiguredServer extends ServerDefinition {
 }
 
 /** Checks the flags, and starts nothing. @throws CommandFailure */
-export function serverOf(flags: ServeFlags, given: GivenFlags, terminal: Terminal): ConfiguredServer {
+export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Terminal): ConfiguredServer {
+  // The default of the flag must not override OTEL_TRACES_SAMPLER.
+  const hasRatio = given.has('traceRatio') || process.env['SYNOD_TRACE_RATIO'] !== undefined;
+  const flags = hasRatio ? parsed : { ...parsed, traceRatio: undefined };
   const { engine, join } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
   try {

@@ -3,17 +3,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { CallObserver } from '../../grpc-server/call.js';
 import { silentLogger, type Logger } from '../../runtime/logger.js';
 import type { Given } from '../members.js';
-import { defaultTraceRatio } from '../defaults.js';
 import { CallCounters } from './call-counters.js';
 import { LogTimes } from './log-times.js';
 import type { MetricSources } from './metrics.js';
+import { samplingOf } from './trace-sampler.js';
 import type { Tracing } from './tracing.js';
 
 export interface TracingOptions {
   /** URL of a receiver of OTLP over HTTP, such as `http://localhost:4318`. Without a path, `/v1/traces` is used. */
   readonly endpoint: string;
-  /** Share of the calls without a `traceparent` that are traced; default 0.01. */
-  readonly ratio?: number;
+  /** Share of the calls without a `traceparent` that are traced. Default: as `OTEL_TRACES_SAMPLER` specifies, or else 0.01. */
+  readonly ratio?: number | undefined;
 }
 
 interface MonitoringOptions {
@@ -46,13 +46,10 @@ export class Monitoring {
   async startTracing(instance: string): Promise<Tracing | undefined> {
     const { tracing, logger = silentLogger } = this.options;
     if (tracing === undefined) return undefined;
+    const sampling = samplingOf(tracing.ratio, logger);
+    if (sampling === undefined) return undefined;
     const library = await import('./tracing.js');
-    return (this.#tracing = new library.Tracing(
-      tracing.endpoint,
-      tracing.ratio ?? defaultTraceRatio,
-      instance,
-      logger,
-    ));
+    return (this.#tracing = new library.Tracing(tracing.endpoint, sampling, instance, logger));
   }
 
   readonly observerFor = (path: string, request: 'single' | 'stream'): CallObserver => {

@@ -10,6 +10,7 @@ import {
   type Span,
   type Tracer,
 } from '@opentelemetry/api';
+import { SamplingDecision, TraceIdRatioBasedSampler } from '@opentelemetry/sdk-trace';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CallObserver, RequestMetadata } from '../../grpc-server/call.js';
 import type { MethodContext } from '../../api/method.js';
@@ -17,13 +18,14 @@ import type { Frontend, Origin } from '../../replica/service-backend.js';
 import { toCallError } from '../../rpc/call-error.js';
 import type { CallContext } from '../../rpc/handlers.js';
 import { requestedCluster } from '../../rpc/metadata.js';
-import { parseTraceparent, traceparentKey } from '../../rpc/traceparent.js';
+import { parseTraceparent, traceparentKey, type TraceParent } from '../../rpc/traceparent.js';
 import type { Logger } from '../../runtime/logger.js';
 import { version } from '../defaults.js';
 import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 import { operationNames } from './call-counters.js';
 import { TracedSignal, type CommandTimes, type Interval } from './log-times.js';
 import { exportingProvider } from './trace-export.js';
+import type { Sampling } from './trace-sampler.js';
 
 /** A receiver that is down must not delay the stop of a replica for longer. */
 const flushLimitMs = 800;
@@ -122,14 +124,16 @@ const isOperation = (kind: string): kind is keyof typeof operationNames => kind 
 export class Tracing {
   readonly #provider;
   readonly #tracer: Tracer;
+  readonly #byTraceId: TraceIdRatioBasedSampler;
   readonly #calls = new WeakMap<object, CallTrace>();
 
   constructor(
     endpoint: string,
-    private readonly ratio: number,
+    private readonly sampling: Sampling,
     instance: string,
     logger: Logger,
   ) {
+    this.#byTraceId = new TraceIdRatioBasedSampler(sampling.ratio);
     this.#provider = exportingProvider(endpoint, instance, logger);
     this.#tracer = this.#provider.getTracer('synod', version);
   }
@@ -179,10 +183,17 @@ export class Tracing {
     return response;
   }
 
+  #isSampled(parent: TraceParent | undefined): boolean {
+    if (parent === undefined) return Math.random() < this.sampling.ratio;
+    if (this.sampling.followsParent) return parent.isSampled;
+    const { decision } = this.#byTraceId.shouldSample(ROOT_CONTEXT, parent.traceId);
+    return decision === SamplingDecision.RECORD_AND_SAMPLED;
+  }
+
   /** Returns the parent for the span of a call; undefined if the call is not traced. */
   #sample(metadata: RequestMetadata): Context | undefined {
     const parent = parseTraceparent(metadata.get(traceparentKey));
-    if (!(parent?.isSampled ?? Math.random() < this.ratio)) return undefined;
+    if (!this.#isSampled(parent)) return undefined;
     // A new clerk asks for the id of the cluster with a call that always fails.
     if (requestedCluster(metadata) === '') return undefined;
     if (parent === undefined) return ROOT_CONTEXT;
