@@ -3,6 +3,7 @@ import { parseAddress } from '../rpc/address.js';
 import { bearerToken } from '../rpc/bearer-token.js';
 import { clientFiles, type ClientCredentials, type ClientTls } from '../rpc/client-channel.js';
 import { errorMessage } from '../runtime/errors.js';
+import { decodeText } from '../runtime/text.js';
 import { wrongUsage } from './errors.js';
 import { describeSystemError } from './format.js';
 
@@ -58,7 +59,7 @@ function tokenFrom(
 
 function readToken(file: string): string {
   try {
-    return readFileSync(file, 'utf8').trim();
+    return decodeText(readFileSync(file)).trim();
   } catch (error) {
     throw wrongUsage(`--token-file ${file}: ${describeSystemError(error)}`);
   }

@@ -59,6 +59,8 @@ export interface FailureDetails {
   /** The reason code of the store. */
   readonly reason?: string;
   readonly endpoints?: readonly EndpointFailure[];
+  /** The number of keys that a failed `import` has certainly written. */
+  readonly imported?: number;
 }
 
 /** An error that ends the command with an exit code and a message. */

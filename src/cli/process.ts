@@ -33,7 +33,9 @@ function processTerminal(): Terminal {
       return isOutputClosed;
     },
     isInteractive: process.stderr.isTTY,
+    isOutputTerminal: process.stdout.isTTY,
     readInput,
+    openInput: () => process.stdin,
     interrupted: interruption.signal,
     parentProcess: parentChannel(),
   };

@@ -1,3 +1,4 @@
+import type { Readable } from 'node:stream';
 import type { Clerk } from '../client/clerk.js';
 import { printable } from '../runtime/printable.js';
 import { exitCodes, type ExitCode } from './errors.js';
@@ -13,6 +14,8 @@ export interface Terminal {
   progress(text: string): void;
   /** Whether standard error is a terminal. */
   readonly isInteractive: boolean;
+  /** Whether standard output is a terminal, also one that reports no size. */
+  readonly isOutputTerminal?: boolean;
   /** The present size of standard output; undefined unless it is a terminal. */
   readonly screen?: { readonly columns: number; readonly rows: number } | undefined;
   /** Whether the reader of standard output has ended. */
@@ -22,6 +25,8 @@ export interface Terminal {
    * @throws RangeError if it is longer than `limitBytes`
    */
   readInput(limitBytes: number): Promise<Uint8Array>;
+  /** Standard input as a stream. @throws RangeError if it is in use */
+  openInput(): Readable;
   /** Aborts at the first Ctrl-C or SIGTERM. */
   readonly interrupted: AbortSignal;
   /** The parent process, if there is an IPC channel to it. */
@@ -40,8 +45,12 @@ export interface ParentProcess {
   readonly disconnected: AbortSignal;
 }
 
+/** Escapes what could control a terminal, except tabs and line endings. A pipe or file gets the exact text. */
+const forOutput = (terminal: Terminal, text: string): string =>
+  terminal.isOutputTerminal ? text.replaceAll(/[^\t\r\n]+|\r(?!\n)/g, printable) : text;
+
 export const printJson = (terminal: Terminal, value: unknown): void =>
-  terminal.out(`${JSON.stringify(value)}\n`);
+  terminal.out(forOutput(terminal, `${JSON.stringify(value)}\n`));
 
 /** Prints the result of a command that succeeded: `value` with `--json`, otherwise `text`. */
 export function printResult(
@@ -51,7 +60,7 @@ export function printResult(
   text = '',
 ): ExitCode {
   if (json) printJson(terminal, value);
-  else if (text !== '') terminal.out(text);
+  else if (text !== '') terminal.out(forOutput(terminal, text));
   return exitCodes.done;
 }
 

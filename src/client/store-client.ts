@@ -102,13 +102,22 @@ export class StoreClient {
   async *list(keys: Keys, options: ListOptions = {}): AsyncGenerator<Entry> {
     const { keysOnly = false, pageSize = 1000, ...limits } = options;
     let { revision } = options;
-    for (let rest = keys; ;) {
-      const page = await this.query({ keys: rest, limit: pageSize, revision, keysOnly }, limits);
+    let after: Bytes | undefined;
+    for (let limit = pageSize; ;) {
+      let page: Page;
+      try {
+        page = await this.query({ keys, after, limit, revision, keysOnly }, limits);
+      } catch (error) {
+        if (limit <= 1 || !isResponseTooLarge(error)) throw error;
+        limit = Math.ceil(limit / 4);
+        continue;
+      }
       yield* page.entries;
       const last = page.entries.at(-1);
       if (!page.hasMore || last === undefined || typeof keys === 'string') return;
       revision ??= page.revision;
-      rest = behind(last.key, keys);
+      after = last.binaryKey ?? last.key;
+      if (limit < pageSize && bytesIn(page) < smallPageBytes) limit = Math.min(2 * limit, pageSize);
     }
   }
 
@@ -180,8 +189,12 @@ export class StoreClient {
 const refused = ({ message, reason }: CallError, { failures }: EndpointSelector): ClerkError =>
   new ClerkError({ kind: 'refused', message, outcome: 'not-executed', reason, failures: failures.all });
 
-/** The keys of a range that follow one of them. */
-function behind(key: string, keys: Exclude<Keys, string>): Keys {
-  const from = `${key}\0`;
-  return 'prefix' in keys ? { ...keys, from } : { from, to: keys.to };
-}
+/** Only its message distinguishes this error of grpc-js from the limits of a replica. */
+const isResponseTooLarge = (error: unknown): boolean =>
+  error instanceof ClerkError && error.message.startsWith('Received message larger than max');
+
+/** After a page below this size, a list that had to shorten its pages lengthens them again. */
+const smallPageBytes = 1024 * 1024;
+
+const bytesIn = ({ entries }: Page): number =>
+  entries.reduce((sum, { key, bytes }) => sum + key.length + bytes.length, 0);

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import {
   Compare_CompareResult as CompareResult,
   Compare_CompareTarget as CompareTarget,
@@ -57,17 +58,22 @@ function rangeOf(keys: Keys): { readonly key: Buffer; readonly rangeEnd: Buffer 
   return { key: start.length === 0 ? zero : start, rangeEnd };
 }
 
-const entryOf = ({ key, value, modRevision, createRevision, version }: KeyValue): Entry =>
+const keyOf = (key: Buffer): Pick<Entry, 'key' | 'binaryKey'> =>
+  isUtf8(key) ? { key: key.toString() } : { key: key.toString(), binaryKey: key };
+
+const entryOf = ({ key, value, lease, modRevision, createRevision, version }: KeyValue): Entry =>
   new Entry({
-    key: key.toString(),
+    ...keyOf(key),
+    ...(lease !== 0n && { leaseId: String(lease) }),
     bytes: value,
     revision: Number(modRevision),
     createRevision: Number(createRevision),
     version: Number(version),
   });
 
-export const queryToWire = ({ keys, limit, revision = 0, keysOnly }: Query): RangeRequest => ({
+export const queryToWire = ({ keys, after, limit, revision = 0, keysOnly }: Query): RangeRequest => ({
   ...rangeOf(keys),
+  ...(after !== undefined && { key: Buffer.concat([bytesOf(after), zero]) }),
   ...{ limit: BigInt(limit), revision: BigInt(revision), keysOnly },
   ...{ sortOrder: SortOrder.NONE, sortTarget: SortTarget.KEY, serializable: false, countOnly: false },
   ...{ minModRevision: 0n, maxModRevision: 0n, minCreateRevision: 0n, maxCreateRevision: 0n },
@@ -96,7 +102,11 @@ function conditionToWire(condition: Condition): Compare {
 function stepToWire(step: Step): RequestOp {
   if ('put' in step) {
     const value = {
-      ...{ key: Buffer.from(step.put), value: bytesOf(step.value), lease: BigInt(step.leaseId ?? 0) },
+      ...{
+        key: bytesOf(step.binaryKey ?? step.put),
+        value: bytesOf(step.value),
+        lease: BigInt(step.leaseId ?? 0),
+      },
       ...{ prevKv: false, ignoreValue: false, ignoreLease: false },
     };
     return { request: { $case: 'requestPut', value } };
@@ -148,7 +158,7 @@ function changeFromWire({ type, kv, prevKv }: Event): Change {
   const previous = prevKv && entryOf(prevKv);
   return type === EventType.PUT
     ? { kind: 'put', entry: entryOf(kv), previous }
-    : { kind: 'delete', key: kv.key.toString(), revision: Number(kv.modRevision), previous };
+    : { kind: 'delete', ...keyOf(kv.key), revision: Number(kv.modRevision), previous };
 }
 
 /** Why a replica has ended a watch, as the error that a call would have. */
@@ -188,5 +198,10 @@ export function renewalFromWire({ TTL }: Pick<LeaseKeepAliveResponse, 'TTL'>): n
 /** @throws CallError if there is no such lease */
 export function leaseFromWire({ TTL, grantedTTL, keys }: LeaseTimeToLiveResponse): LeaseStatus {
   if (TTL < 0n) throw leaseNotFound();
-  return { ttlSeconds: Number(grantedTTL), remainingSeconds: Number(TTL), keys: keys.map(String) };
+  return {
+    ttlSeconds: Number(grantedTTL),
+    remainingSeconds: Number(TTL),
+    keys: keys.map(String),
+    keyBytes: keys,
+  };
 }

@@ -12,6 +12,8 @@ export type Keys =
 
 interface EntryFields {
   readonly key: string;
+  readonly binaryKey?: Uint8Array;
+  readonly leaseId?: string;
   readonly bytes: Uint8Array;
   readonly revision: number;
   readonly createRevision: number;
@@ -23,6 +25,10 @@ const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** A key with its value, as of one revision of the store. */
 export class Entry implements EntryFields {
   readonly key: string;
+  /** The exact key, present only if it is not UTF-8. `key` then has U+FFFD in place of the invalid bytes. */
+  declare readonly binaryKey?: Uint8Array;
+  /** Present only if the key has a lease. */
+  declare readonly leaseId?: string;
   /** The value. */
   readonly bytes: Uint8Array;
   /** Of the last change of the key. Every change of the store has a higher one than those before. */
@@ -33,6 +39,8 @@ export class Entry implements EntryFields {
 
   constructor(fields: EntryFields) {
     this.key = fields.key;
+    if (fields.binaryKey !== undefined) this.binaryKey = fields.binaryKey;
+    if (fields.leaseId !== undefined) this.leaseId = fields.leaseId;
     this.bytes = fields.bytes;
     this.revision = fields.revision;
     this.createRevision = fields.createRevision;
@@ -59,7 +67,13 @@ export type Condition = { readonly key: string } & (
 );
 
 export type Step =
-  | { readonly put: string; readonly value: Bytes; readonly leaseId?: string }
+  | {
+      readonly put: string;
+      /** Replaces `put`, for a key that is not UTF-8. */
+      readonly binaryKey?: Uint8Array;
+      readonly value: Bytes;
+      readonly leaseId?: string;
+    }
   | { readonly delete: Keys }
   | { readonly get: Keys };
 
@@ -86,12 +100,16 @@ export type Change =
   | {
       readonly kind: 'delete';
       readonly key: string;
+      /** As in `Entry`. */
+      readonly binaryKey?: Uint8Array;
       readonly revision: number;
       readonly previous: Entry | undefined;
     };
 
 export interface Query {
   readonly keys: Keys;
+  /** Omits the keys of the range up to and including this one. */
+  readonly after?: Bytes | undefined;
   readonly limit: number;
   /** Undefined: the present one. */
   readonly revision: number | undefined;
@@ -119,6 +137,8 @@ export interface LeaseStatus {
   readonly ttlSeconds: number;
   readonly remainingSeconds: number;
   readonly keys: readonly string[];
+  /** The same keys as bytes, which are exact also if they are not UTF-8. */
+  readonly keyBytes: readonly Uint8Array[];
 }
 
 /** The versioned store of one replica. Its calls reject with `CallError`. */

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { exitCodes, type ExitCode } from '../../src/cli/errors.js';
 import { run } from '../../src/cli/program.js';
 import type { Terminal } from '../../src/cli/terminal.js';
@@ -32,6 +33,10 @@ export class FakeTerminal implements Terminal {
 
   readInput(): Promise<Uint8Array> {
     return Promise.resolve(Buffer.from(this.input));
+  }
+
+  openInput(): Readable {
+    return Readable.from([Buffer.from(this.input)]);
   }
 
   interrupt(): void {

@@ -1,6 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { errorMessage } from '../../runtime/errors.js';
+import { parseJson } from '../../runtime/json-parser.js';
 import type { Logger } from '../../runtime/logger.js';
+import { decodeText } from '../../runtime/text.js';
 import type { Policy } from './policy.js';
 import { parsePolicy } from './policy-document.js';
 
@@ -15,6 +17,12 @@ export class AccessFileError extends Error {
 }
 
 const checkIntervalMs = 1000;
+
+/** @throws Error */
+function policyOf(text: string): Policy {
+  // This parser names the line of a mistake, and rejects a user or role that is defined twice.
+  return parsePolicy(JSON.stringify(parseJson(text).value));
+}
 
 /**
  * The access file of a replica. It is read again every second, because notifications of the operating system miss replaced files
@@ -33,7 +41,7 @@ export class AccessFile {
     text: string,
     private readonly logger: Logger,
   ) {
-    this.policy = parsePolicy(text);
+    this.policy = policyOf(text);
     this.text = text;
   }
 
@@ -55,9 +63,9 @@ export class AccessFile {
     const before = this.text;
     try {
       this.text = undefined;
-      this.text = await readFile(this.path, 'utf8');
+      this.text = decodeText(await readFile(this.path));
       if (this.text === before) return;
-      this.policy = parsePolicy(this.text);
+      this.policy = policyOf(this.text);
       this.logger.info('access-changed', 'reloaded the access file', { path: this.path });
     } catch (error) {
       // Reported once for each version.
@@ -73,7 +81,7 @@ export class AccessFile {
 /** @throws AccessFileError */
 export async function openAccessFile(path: string, logger: Logger): Promise<AccessFile> {
   try {
-    return new AccessFile(path, await readFile(path, 'utf8'), logger);
+    return new AccessFile(path, decodeText(await readFile(path)), logger);
   } catch (error) {
     throw new AccessFileError(path, error);
   }

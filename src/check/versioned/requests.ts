@@ -32,7 +32,7 @@ function operationOf(step: Step): TransactionOperation {
   if ('get' in step) return { kind: 'read', range: rangeOf(step.get), revision: undefined };
   return {
     kind: 'put',
-    key: binary(step.put),
+    key: binary(step.binaryKey ?? step.put),
     value: binary(step.value),
     lease: step.leaseId,
     keepsLease: false,

@@ -2,6 +2,7 @@ import { Command, CommanderError, type Option } from 'commander';
 import { readFile } from 'node:fs/promises';
 import { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
 import { errorMessage } from '../../runtime/errors.js';
+import { decodeText, noBreakSpace, notUnicode } from '../../runtime/text.js';
 import { CommandFailure, toCommandFailure } from '../errors.js';
 import { serveOptions } from '../serve/flags.js';
 import { settings, takesList, takesValue } from './settings.js';
@@ -18,11 +19,12 @@ export function serveParser(): Command {
  * @throws CommandFailure
  */
 export async function withConfigFile(commandLine: Command, path: string): Promise<Command> {
-  const text = await readFile(path, 'utf8').catch((error: unknown) => {
+  const bytes = await readFile(path).catch((error: unknown) => {
     throw wrongUsage(`${path}: cannot be read: ${errorMessage(error)}`);
   });
   const merged = serveParser();
-  for (const [name, value] of parseConfig(text, path)) merged.setOptionValueWithSource(name, value, 'config');
+  for (const [name, value] of parseConfig(decodeText(bytes), path))
+    merged.setOptionValueWithSource(name, value, 'config');
   for (const [name, value] of Object.entries<unknown>(commandLine.opts())) {
     if (commandLine.getOptionValueSource(name) === 'cli') merged.setOptionValueWithSource(name, value, 'cli');
   }
@@ -40,7 +42,12 @@ function parseConfig(text: string, path: string): ReadonlyMap<string, unknown> {
   const place = (offset: number) => `${path}:${lineCounter.linePos(offset).line}`;
   const document = parseDocument(text, { lineCounter, prettyErrors: false });
   const [malformed] = [...document.errors, ...document.warnings];
-  if (malformed !== undefined) throw wrongUsage(`${place(malformed.pos[0])}: ${malformed.message}`);
+  if (malformed !== undefined) {
+    const [offset] = malformed.pos;
+    const line = text.split('\n')[lineCounter.linePos(offset).line - 1];
+    const hint = line?.includes('\u00a0') ? `; ${noBreakSpace}` : '';
+    throw wrongUsage(`${place(offset)}: ${malformed.message}${hint}`);
+  }
   if (!isMap(document.contents)) throw wrongUsage(`${path}: expected settings, such as "data-dir: data"`);
 
   const options = settings();
@@ -65,6 +72,7 @@ function parseConfig(text: string, path: string): ReadonlyMap<string, unknown> {
 function valueOf(option: Option, node: unknown): unknown {
   if (takesValue(option)) {
     const text = isSeq(node) && takesList(option) ? node.items.map(textOf).join(',') : textOf(node);
+    if (!text.isWellFormed()) throw new RangeError(notUnicode);
     return option.parseArg === undefined ? text : option.parseArg<unknown>(text, undefined);
   }
   if (!isScalar(node) || typeof node.value !== 'boolean') throw new RangeError('Expected true or false');

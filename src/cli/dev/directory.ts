@@ -6,6 +6,7 @@ import { directoryContent, openDirectory, UnusableDirectory } from '../../nodejs
 import { fileMode } from '../../nodejs/disk.js';
 import type { EngineName } from '../../replica/engine.js';
 import { defaultEngine } from '../../server/defaults.js';
+import { decodeText } from '../../runtime/text.js';
 import { directoryRefused, storageFailure, type CommandFailure } from '../errors.js';
 import { votingEngines } from '../flags.js';
 import { counted, describeSystemError, isSystemError } from '../format.js';
@@ -143,7 +144,7 @@ const describeConfig = ({ engine, replicas, port }: Omit<DevClusterConfig, 'clus
 async function readConfig(directory: string): Promise<DevClusterConfig> {
   const path = join(directory, configFile);
   try {
-    const { formatVersion: _, ...config } = configSchema.parse(JSON.parse(await readFile(path, 'utf8')));
+    const { formatVersion: _, ...config } = configSchema.parse(JSON.parse(decodeText(await readFile(path))));
     return config;
   } catch {
     throw directoryRefused(

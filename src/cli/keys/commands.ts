@@ -1,12 +1,14 @@
-import { open, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { z } from 'zod';
-import type { Change, Entry, Keys, Step, Transaction } from '../../client/store.js';
+import type { Change, Entry, Keys, Transaction } from '../../client/store.js';
 import { receiveLimitBytes } from '../../rpc/channel.js';
-import { errorMessage } from '../../runtime/errors.js';
-import { printable } from '../../runtime/printable.js';
+import { JsonError, parseJson } from '../../runtime/json-parser.js';
+import { decodeText } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { printJson, printResult, whenAborted, type Terminal } from '../terminal.js';
+import { checked, invalidInput, unreadable } from './input.js';
+import { bytesText, keyField, keyText, valueField } from './output.js';
 
 export interface GetFlags extends ClientFlags {
   readonly raw?: boolean;
@@ -81,9 +83,6 @@ async function readInput(terminal: Terminal): Promise<Uint8Array> {
   }
 }
 
-const invalidInput = (message: string): CommandFailure =>
-  new CommandFailure({ kind: 'invalid', message, outcome: 'not-executed' });
-
 export interface KeysFlags extends ClientFlags {
   readonly prefix?: boolean;
 }
@@ -98,16 +97,11 @@ export interface WatchFlags extends KeysFlags {
 
 const keysOf = (key: string, { prefix }: KeysFlags): Keys => (prefix ? { prefix: key } : key);
 
-/** The value as text, or else in base64. */
-function valueOf(entry: Entry): { readonly value: string } | { readonly base64: string } {
-  try {
-    return { value: entry.value };
-  } catch {
-    return { base64: Buffer.from(entry.bytes).toString('base64') };
-  }
-}
-
-const textOf = ({ bytes }: Entry): string => printable(Buffer.from(bytes).toString());
+const entryToJson = (entry: Entry, withValue = true): object => ({
+  ...keyField(entry),
+  revision: entry.revision,
+  ...(withValue && valueField(entry)),
+});
 
 /** @throws CommandFailure */
 export async function deleteCommand(key: string, flags: KeysFlags, terminal: Terminal): Promise<ExitCode> {
@@ -124,9 +118,8 @@ export async function listCommand(prefix: string, flags: ListFlags, terminal: Te
     const listed = clerk.list({ prefix }, { ...limits, keysOnly: !values });
     const entries: object[] = [];
     for await (const entry of listed) {
-      const { key, revision } = entry;
-      if (json) entries.push({ key, revision, ...(values && valueOf(entry)) });
-      else terminal.out(`${printable(key)}${values ? `\t${textOf(entry)}` : ''}\n`);
+      if (json) entries.push(entryToJson(entry, values === true));
+      else terminal.out(`${keyText(entry)}${values ? `\t${bytesText(entry.bytes)}` : ''}\n`);
     }
     if (json) printJson(terminal, { entries });
   });
@@ -135,13 +128,13 @@ export async function listCommand(prefix: string, flags: ListFlags, terminal: Te
 
 const changeToJson = (change: Change): object =>
   change.kind === 'put'
-    ? { kind: 'put', key: change.entry.key, revision: change.entry.revision, ...valueOf(change.entry) }
-    : { kind: 'delete', key: change.key, revision: change.revision };
+    ? { kind: 'put', ...entryToJson(change.entry) }
+    : { kind: 'delete', ...keyField(change), revision: change.revision };
 
 const describeChange = (change: Change): string =>
   change.kind === 'put'
-    ? `put ${printable(change.entry.key)}\t${textOf(change.entry)}\n`
-    : `delete ${printable(change.key)}\n`;
+    ? `put ${keyText(change.entry)}\t${bytesText(change.entry.bytes)}\n`
+    : `delete ${keyText(change)}\n`;
 
 /** Runs until it is interrupted. @throws CommandFailure */
 export async function watchCommand(key: string, flags: WatchFlags, terminal: Terminal): Promise<ExitCode> {
@@ -159,41 +152,42 @@ export async function watchCommand(key: string, flags: WatchFlags, terminal: Ter
   return exitCodes.done;
 }
 
-const KeysInput = z.union([
-  z.string(),
-  z.strictObject({ prefix: z.string() }),
-  z.strictObject({ from: z.string(), to: z.string() }),
-]);
-const ConditionInput = z.union([
-  z.strictObject({ key: z.string(), exists: z.boolean() }),
-  z.strictObject({ key: z.string(), value: z.string() }),
-  z.strictObject({ key: z.string(), revision: z.int() }),
-]);
-const StepInput = z.union([
-  z.strictObject({ put: z.string(), value: z.string() }),
-  z.strictObject({ delete: KeysInput }),
-  z.strictObject({ get: KeysInput }),
-]);
+const KeysInput = z.union(
+  [z.string(), z.strictObject({ prefix: z.string() }), z.strictObject({ from: z.string(), to: z.string() })],
+  'expected a key, or "prefix", or "from" with "to"',
+);
+const ConditionInput = z.union(
+  [
+    z.strictObject({ key: z.string(), exists: z.boolean() }),
+    z.strictObject({ key: z.string(), value: z.string() }),
+    z.strictObject({ key: z.string(), revision: z.int() }),
+  ],
+  'expected "key" with one of "exists", "value" and "revision"',
+);
+const StepInput = z.union(
+  [
+    z.strictObject({ put: z.string(), value: z.string() }),
+    z.strictObject({ delete: KeysInput }),
+    z.strictObject({ get: KeysInput }),
+  ],
+  'expected "put" with "value", or "delete", or "get"',
+);
 const TransactionInput = z.strictObject({
   if: z.array(ConditionInput).default([]),
   then: z.array(StepInput),
   else: z.array(StepInput).default([]),
 });
 
-function parseJson<Value>(schema: z.ZodType<Value>, text: string, what: string): Value {
+/** @throws CommandFailure */
+async function readTransaction(path: string, terminal: Terminal): Promise<Transaction> {
   try {
-    return schema.parse(JSON.parse(text));
+    const bytes = await (path === '-' ? terminal.readInput(receiveLimitBytes) : readFile(path));
+    return checked(TransactionInput, parseJson(decodeText(bytes)));
   } catch (error) {
-    const problem = error instanceof z.ZodError ? z.prettifyError(error) : errorMessage(error);
-    throw invalidInput(`${what} is invalid: ${problem.replaceAll(/\s*\n\s*/g, ' ')}`);
+    if (!(error instanceof JsonError)) throw unreadable(path, error);
+    throw invalidInput(`the transaction is invalid: ${error.message}`);
   }
 }
-
-const unreadable =
-  (path: string) =>
-  (error: unknown): never => {
-    throw invalidInput(`${path} cannot be read: ${errorMessage(error)}`);
-  };
 
 /** Runs the transaction in a file, or for `-` on standard input. @throws CommandFailure */
 export async function transactionCommand(
@@ -201,73 +195,15 @@ export async function transactionCommand(
   flags: ClientFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const input = path === '-' ? terminal.readInput(receiveLimitBytes) : readFile(path);
-  const text = Buffer.from(await input.catch(unreadable(path))).toString();
-  const transaction: Transaction = parseJson(TransactionInput, text, 'the transaction');
+  const transaction = await readTransaction(path, terminal);
   const { results, ...outcome } = await call('txn', flags, terminal, (clerk, limits) =>
     clerk.transaction(transaction, limits),
   );
-  const toJson = (entry: Entry) => ({ key: entry.key, revision: entry.revision, ...valueOf(entry) });
   const printed = results.map((result) =>
-    result === undefined || typeof result === 'number' ? (result ?? null) : result.map(toJson),
+    result === undefined || typeof result === 'number'
+      ? (result ?? null)
+      : result.map((entry) => entryToJson(entry)),
   );
   printJson(terminal, { ...outcome, results: printed });
   return exitCodes.done;
-}
-
-/** Prints entries as JSON lines. @throws CommandFailure */
-export async function exportCommand(
-  prefix: string,
-  flags: ClientFlags,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  await call('export', flags, terminal, async (clerk, limits) => {
-    for await (const entry of clerk.list({ prefix }, limits))
-      printJson(terminal, { key: entry.key, ...valueOf(entry) });
-  });
-  return exitCodes.done;
-}
-
-const EntryInput = z.union([
-  z.strictObject({ key: z.string().min(1), value: z.string() }),
-  z.strictObject({ key: z.string().min(1), base64: z.base64() }),
-]);
-
-/** Limits of a transaction. */
-const batchLimitEntries = 100;
-const batchLimitBytes = 512 * 1024;
-
-/** Puts the entries of a file with JSON lines. @throws CommandFailure */
-export async function importCommand(path: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
-  const file = await open(path).catch(unreadable(path));
-  const imported = await call('import', flags, terminal, async (clerk, limits) => {
-    let count = 0;
-    let batch: Step[] = [];
-    let bytes = 0;
-    const flush = async () => {
-      if (batch.length > 0) await clerk.transaction({ then: batch }, limits);
-      count += batch.length;
-      [batch, bytes] = [[], 0];
-    };
-    const keys = new Set<string>();
-    let lineNumber = 0;
-    for await (const line of file.readLines()) {
-      lineNumber += 1;
-      if (line.trim() === '') continue;
-      const entry = parseJson(EntryInput, line, `line ${lineNumber} of ${path}`);
-      const value = 'value' in entry ? entry.value : Buffer.from(entry.base64, 'base64');
-      // A transaction puts a key once.
-      const isFull = batch.length >= batchLimitEntries || bytes + line.length > batchLimitBytes;
-      if (isFull || keys.has(entry.key)) {
-        await flush();
-        keys.clear();
-      }
-      keys.add(entry.key);
-      batch.push({ put: entry.key, value });
-      bytes += line.length;
-    }
-    await flush();
-    return count;
-  });
-  return printResult(terminal, flags, { imported }, `${imported}\n`);
 }

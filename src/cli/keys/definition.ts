@@ -3,6 +3,7 @@ import { clientOptions, integer, valueOption, withUsageError } from '../flags.js
 import type { CommandDefinition, CommandGroup } from '../parser.js';
 
 const commands = () => import('./commands.js');
+const transfers = () => import('./export-import.js');
 const leases = () => import('./lease.js');
 
 /** The largest that etcd accepts. */
@@ -104,15 +105,15 @@ Input:
     arguments: [prefix],
     options: clientOptions(),
     example: 'synod export user/',
-    load: async () => (await commands()).exportCommand,
+    load: async () => (await transfers()).exportCommand,
   },
   {
     name: 'import',
     description: 'load a file written by export; print the number of entries',
-    arguments: [new Argument('<file>')],
+    arguments: [new Argument('<file>', 'the file, or - for standard input')],
     options: clientOptions(),
     example: 'synod import entries.jsonl',
-    load: async () => (await commands()).importCommand,
+    load: async () => (await transfers()).importCommand,
   },
 ];
 

@@ -1,10 +1,12 @@
+import { isUtf8 } from 'node:buffer';
 import { renewedMs } from '../../client/lease.js';
 import { realClock } from '../../nodejs/clock.js';
-import { printable } from '../../runtime/printable.js';
+import { decodeUtf8 } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import type { ExitCode } from '../errors.js';
 import { joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';
+import { base64Of, bytesText } from './output.js';
 
 export interface KeepAliveFlags extends ClientFlags {
   readonly once?: boolean;
@@ -57,9 +59,12 @@ export async function revokeCommand(id: string, flags: ClientFlags, terminal: Te
 /** @throws CommandFailure */
 export async function showCommand(id: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   const status = await call('lease show', flags, terminal, ({ leases }, limits) => leases.find(id, limits));
-  const { ttlSeconds, remainingSeconds, keys } = status;
-  const text = joinLines([`${remainingSeconds} of ${ttlSeconds} seconds left`, ...keys.map(printable)]);
-  return printResult(terminal, flags, { id: hexadecimal(id), ttlSeconds, remainingSeconds, keys }, text);
+  const { ttlSeconds, remainingSeconds, keyBytes } = status;
+  const keys = keyBytes.filter((key) => isUtf8(key)).map(decodeUtf8);
+  const keysBase64 = keyBytes.filter((key) => !isUtf8(key)).map(base64Of);
+  const text = joinLines([`${remainingSeconds} of ${ttlSeconds} seconds left`, ...keyBytes.map(bytesText)]);
+  const fields = { id: hexadecimal(id), ttlSeconds, remainingSeconds, keys };
+  return printResult(terminal, flags, { ...fields, ...(keysBase64.length > 0 && { keysBase64 }) }, text);
 }
 
 /** @throws CommandFailure */

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
-import { createInterface } from 'node:readline';
+import { addAbortSignal, type Readable } from 'node:stream';
 import type { Clerk } from '../../client/clerk.js';
+import { decodeLines } from '../../runtime/text.js';
 import type { ClientFlags } from '../client.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import type { Definition } from '../parser.js';
@@ -16,32 +17,46 @@ export async function shellCommand(
   shell: Command,
 ): Promise<ExitCode> {
   const sharedClerks = new Map<string, Clerk>();
+  const inputInUse = () => new RangeError('standard input is in use by the shell');
   const terminal: Terminal = {
     ...processTerminal,
-    readInput: () => Promise.reject(new RangeError('standard input is in use by the shell')),
+    readInput: () => Promise.reject(inputInUse()),
+    openInput: () => {
+      throw inputInUse();
+    },
     sharedClerks,
   };
   const open = (output: Terminal) => new ShellCommands(definitions, flags, shell, output);
   const isTyped = process.stdin.isTTY && process.stderr.isTTY;
   try {
-    return await (isTyped ? interact(open, flags, terminal) : runScript(open, terminal));
+    return await (isTyped
+      ? interact(open, flags, terminal)
+      : runScript(processTerminal.openInput(), open, terminal));
   } finally {
     await Promise.all(Array.from(sharedClerks.values(), (clerk) => clerk.close()));
   }
 }
 
 /** Runs all lines of a pipe or file. Returns the exit code of the first command that failed. */
-async function runScript(open: (terminal: Terminal) => ShellCommands, terminal: Terminal): Promise<ExitCode> {
+async function runScript(
+  input: Readable,
+  open: (terminal: Terminal) => ShellCommands,
+  terminal: Terminal,
+): Promise<ExitCode> {
   let lineNumber = 0;
   let failure: ExitCode = exitCodes.done;
   const note = (line: string) => terminal.note(`line ${lineNumber}: ${line}`);
   const commands = open({ ...terminal, note });
   const { interrupted: signal } = terminal;
-  for await (const line of createInterface({ input: process.stdin, crlfDelay: Infinity, signal })) {
-    lineNumber += 1;
-    const exitCode = await commands.run(line);
-    failure ||= exitCode;
-    if (commands.hasExited || signal.aborted) break;
+  try {
+    for await (const line of decodeLines(addAbortSignal(signal, input))) {
+      lineNumber += 1;
+      const exitCode = await commands.run(line);
+      failure ||= exitCode;
+      if (commands.hasExited || signal.aborted) break;
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
   }
   return failure;
 }

@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
+import { notUnicode } from '../../runtime/text.js';
 import type { ClientFlags } from '../client.js';
 import { exitCodes, toCommandFailure, type ExitCode } from '../errors.js';
+import { invalidInput } from '../keys/input.js';
 import { hasJsonFlag, newProgram, report, runProgram, type Definition } from '../parser.js';
 import type { Terminal } from '../terminal.js';
 import { splitWords } from './words.js';
@@ -41,6 +43,7 @@ export class ShellCommands {
       if (first === undefined) return exitCodes.done;
       // The examples in the help begin with it.
       const words = first === 'synod' ? rest : [first, ...rest];
+      if (!words.every((word) => word.isWellFormed())) throw invalidInput(notUnicode);
       const failure = await runProgram(this.program, words, this.terminal, isJson || hasJsonFlag(words));
       return failure || this.#exitCode;
     } catch (error) {

@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { printable } from '../../runtime/printable.js';
+import { decodeText } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import type { Terminal } from '../terminal.js';
@@ -80,7 +81,7 @@ const historyPath = () => join(homedir(), '.synod_history');
 /** The commands of earlier shells, the latest first. */
 function loadHistory(): string[] {
   try {
-    return readFileSync(historyPath(), 'utf8').split('\n');
+    return decodeText(readFileSync(historyPath())).split('\n');
   } catch {
     return [];
   }
@@ -125,9 +126,12 @@ async function completions(
 async function keysWith(prefix: string, flags: ClientFlags, terminal: Terminal): Promise<string[]> {
   const keys: string[] = [];
   await call('list', { ...flags, timeout: timeoutMs }, terminal, async (clerk, limits) => {
-    for await (const { key } of clerk.list({ prefix }, { ...limits, keysOnly: true, pageSize: keyLimit })) {
+    for await (const { key, binaryKey } of clerk.list(
+      { prefix },
+      { ...limits, keysOnly: true, pageSize: keyLimit },
+    )) {
       // Others could not be typed.
-      if (printable(key) === key) keys.push(key.replaceAll(/[\s'"\\#]/g, '\\$&'));
+      if (binaryKey === undefined && printable(key) === key) keys.push(key.replaceAll(/[\s'"\\#]/g, '\\$&'));
       if (keys.length === keyLimit) return;
     }
   });

@@ -57,7 +57,7 @@ describe('the access file of a replica', () => {
   it('must be valid at the start', async () => {
     await writeFile(path, '{');
     const error = await rejection(openAccessFile(path, silentLogger), AccessFileError);
-    expect(error.message).to.equal(`access file ${path}: it is not valid JSON`);
+    expect(error.message).to.equal(`access file ${path}: line 1: the text ends without the closing "}"`);
     const missing = await rejection(openAccessFile(join(directory, 'none'), silentLogger), AccessFileError);
     expect(missing.message).to.include('ENOENT');
   });

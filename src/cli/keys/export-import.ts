@@ -1,0 +1,170 @@
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { addAbortSignal, type Readable } from 'node:stream';
+import { z } from 'zod';
+import { ClerkError } from '../../client/errors.js';
+import type { Step } from '../../client/store.js';
+import { toBinaryString } from '../../runtime/bytes.js';
+import { JsonError, JsonParser, type JsonNode } from '../../runtime/json-parser.js';
+import { decodeLines } from '../../runtime/text.js';
+import { call, clerkFailure, targetOf, type ClientFlags } from '../client.js';
+import { CommandFailure, exitCodes, type ExitCode, type FailureDetails } from '../errors.js';
+import { counted } from '../format.js';
+import { pinoLogger } from '../logger.js';
+import { printJson, printResult, Progress, type Terminal } from '../terminal.js';
+import { checked, inputName, invalidInput, unreadable } from './input.js';
+import { keyField, valueField } from './output.js';
+
+/** Between lines of progress, if standard error is not a terminal. */
+const progressIntervalMs = 10_000;
+
+/** Prints entries as JSON lines. @throws CommandFailure */
+export async function exportCommand(
+  prefix: string,
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  let exported = 0;
+  let leased = 0;
+  const progress = new Progress(terminal, flags.json ?? false);
+  progress.repeat(() => `exported ${counted(exported, 'key')}`, progressIntervalMs);
+  await call('export', flags, terminal, async (clerk, limits) => {
+    for await (const entry of clerk.list({ prefix }, limits)) {
+      printJson(terminal, { ...keyField(entry), ...valueField(entry) });
+      exported += 1;
+      if (entry.leaseId !== undefined) leased += 1;
+    }
+  }).finally(() => progress.end());
+  if (leased === 0) return exitCodes.done;
+  const warning = `leases are not exported: ${counted(leased, 'key')} with a lease will not expire after an import`;
+  if (flags.json)
+    pinoLogger(flags.logLevel, { command: 'export' }).warn('leases-not-exported', warning, { keys: leased });
+  else terminal.note(warning);
+  return exitCodes.done;
+}
+
+const emptyKey = 'a key has at least 1 byte';
+const EntryInput = z.strictObject({
+  key: z.string().min(1, emptyKey).optional(),
+  keyBase64: z.base64().min(1, emptyKey).optional(),
+  value: z.string().optional(),
+  base64: z.base64().optional(),
+});
+
+interface InputEntry {
+  readonly key: Buffer;
+  readonly value: Buffer;
+  readonly line: number;
+}
+
+/** @throws JsonError */
+function entryOf(node: JsonNode): InputEntry {
+  const { line } = node;
+  const fields = checked(EntryInput, node);
+  const bytesOf = (textField: keyof typeof fields, base64Field: keyof typeof fields): Buffer => {
+    const [text, base64] = [fields[textField], fields[base64Field]];
+    if (text !== undefined && base64 === undefined) return Buffer.from(text);
+    if (base64 !== undefined && text === undefined) return Buffer.from(base64, 'base64');
+    throw new JsonError(line, [], `expected exactly one of "${textField}" and "${base64Field}"`);
+  };
+  return { key: bytesOf('key', 'keyBase64'), value: bytesOf('value', 'base64'), line };
+}
+
+/** Reads a sequence or an array of objects. @throws CommandFailure */
+async function* readEntries(
+  path: string,
+  open: () => Readable,
+  interrupted: AbortSignal,
+): AsyncGenerator<InputEntry> {
+  const parser = new JsonParser(true);
+  try {
+    for await (const line of decodeLines(addAbortSignal(interrupted, open())))
+      for (const node of parser.push(line)) yield entryOf(node);
+    parser.end();
+  } catch (error) {
+    if (interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
+    if (!(error instanceof JsonError)) throw unreadable(path, error);
+    throw invalidInput(`line ${error.line} of ${inputName(path)} is invalid: ${error.problem}`);
+  }
+}
+
+/** Limits of a transaction. */
+const batchLimitEntries = 100;
+const batchLimitBytes = 512 * 1024;
+
+interface Batch {
+  readonly puts: readonly Step[];
+  readonly lastLine: number;
+}
+
+async function* batchesOf(entries: AsyncIterable<InputEntry>): AsyncGenerator<Batch> {
+  const puts = new Map<string, Step>();
+  let bytes = 0;
+  let lastLine = 0;
+  for await (const { key, value, line } of entries) {
+    const name = toBinaryString(key);
+    const entryBytes = key.length + value.length;
+    const isFull = puts.size >= batchLimitEntries || bytes + entryBytes > batchLimitBytes;
+    // A transaction puts a key once.
+    if (puts.size > 0 && (isFull || puts.has(name))) {
+      yield { puts: [...puts.values()], lastLine };
+      puts.clear();
+      bytes = 0;
+    }
+    puts.set(name, { put: key.toString(), binaryKey: key, value });
+    bytes += entryBytes;
+    lastLine = line;
+  }
+  if (puts.size > 0) yield { puts: [...puts.values()], lastLine };
+}
+
+/** Puts the entries of a file, or for `-` those on standard input. @throws CommandFailure */
+export async function importCommand(path: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
+  // Opening a file that `stat` cannot find reports the cause.
+  const isFile = path !== '-' && (await stat(path).catch(() => undefined))?.isFile() === true;
+  const open = () =>
+    path === '-' ? terminal.openInput() : createReadStream(path, isFile ? { start: 0 } : {});
+  const entries = () => readEntries(path, open, terminal.interrupted);
+  let isChecking = isFile;
+  let total = 0;
+  let imported = 0;
+  let importedLine = 0;
+  const progress = new Progress(terminal, flags.json ?? false);
+  progress.repeat(() => {
+    if (isChecking) return `checked ${counted(total, 'key')}`;
+    return `imported ${isFile ? `${imported} of ${counted(total, 'key')}` : counted(imported, 'key')}`;
+  }, progressIntervalMs);
+  await call('import', flags, terminal, async (clerk, limits) => {
+    try {
+      if (isFile) for await (const _ of entries()) total += 1;
+      isChecking = false;
+      for await (const { puts, lastLine } of batchesOf(entries())) {
+        await clerk.transaction({ then: puts }, limits);
+        imported += puts.length;
+        importedLine = lastLine;
+      }
+    } catch (error) {
+      throw importFailure(causeOf(error, flags), imported, importedLine);
+    }
+  }).finally(() => progress.end());
+  return printResult(terminal, flags, { imported }, `${imported}\n`);
+}
+
+/** Describes an error without a claim about earlier transactions. Rethrows an unexpected one. */
+function causeOf(error: unknown, flags: ClientFlags): FailureDetails {
+  if (error instanceof CommandFailure) return error.details;
+  if (!(error instanceof ClerkError)) throw error;
+  const failed = { command: 'import', writes: false, target: targetOf(flags), timeoutMs: flags.timeout };
+  return { ...clerkFailure(error, failed).details, outcome: error.outcome };
+}
+
+function importFailure(cause: FailureDetails, imported: number, importedLine: number): CommandFailure {
+  const isUncertain = cause.outcome === 'unknown';
+  const effects = [
+    ...(imported > 0 ? [`imported ${counted(imported, 'key')}, up to line ${importedLine}`] : []),
+    ...(isUncertain ? ['outcome unknown: the last transaction may still be applied'] : []),
+  ];
+  const message = `${cause.message}; ${effects.length === 0 ? 'nothing was written' : effects.join('; ')}`;
+  const outcome = effects.length === 0 ? 'not-executed' : 'unknown';
+  return new CommandFailure({ ...cause, message, outcome, imported });
+}

@@ -1,0 +1,90 @@
+import { isUtf8 } from 'node:buffer';
+import { bufferOf, fromBinaryString, toBinaryString } from './bytes.js';
+
+/** The problem of a decoded text that is not well formed. */
+export const notUnicode = 'the text is not valid Unicode; save the file as UTF-8';
+
+/** Text that was copied from a web page has these, and an editor shows them as spaces. */
+export const noBreakSpace = 'replace the no-break space (U+00A0) with a space';
+
+/** `decodeUtf8` adds this to a byte that is not UTF-8. */
+export const strayByteOffset = 0xdc00;
+
+/**
+ * Decodes UTF-8. Any other byte becomes an unpaired surrogate instead of U+FFFD, so that `isWellFormed` finds the part of a file that
+ * contains it.
+ */
+export function decodeUtf8(bytes: Uint8Array): string {
+  const buffer = bufferOf(bytes);
+  if (isUtf8(buffer)) return buffer.toString();
+  return toBinaryString(buffer).replaceAll(
+    /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g,
+    (sequence) => {
+      const units = fromBinaryString(sequence);
+      if (isUtf8(units)) return units.toString();
+      return String.fromCharCode(...Array.from(units, (byte) => strayByteOffset + byte));
+    },
+  );
+}
+
+type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
+
+/** Without a byte order mark, UTF-16 shows in the zero byte of the ASCII character that begins each of our formats. */
+function encodingOf([first, second]: Buffer): Encoding {
+  if ((first === 0xff && second === 0xfe) || second === 0) return 'utf-16le';
+  return (first === 0xfe && second === 0xff) || first === 0 ? 'utf-16be' : 'utf-8';
+}
+
+/** Splits UTF-8 or UTF-16 into lines that end with LF, CRLF or CR. Bytes that are not text become unpaired surrogates. */
+class LineDecoder {
+  #encoding: Encoding | undefined;
+  /** The first byte, or half a code unit of UTF-16. */
+  #heldBytes = Buffer.alloc(0);
+  /** The unfinished line. UTF-8 stays a binary string until the line is complete. */
+  #line = '';
+  #isAfterCarriageReturn = false;
+
+  /** Returns the lines that a chunk completes. */
+  push(chunk: Uint8Array): string[] {
+    const bytes = Buffer.concat([this.#heldBytes, chunk]);
+    if (bytes.length >= 2) this.#encoding ??= encodingOf(bytes);
+    const isWide = this.#encoding !== 'utf-8';
+    const whole = bytes.subarray(0, isWide ? bytes.length - (bytes.length % 2) : bytes.length);
+    this.#heldBytes = bytes.subarray(whole.length);
+    if (whole.length === 0) return [];
+    if (this.#encoding === 'utf-16be') whole.swap16();
+    const text = whole.toString(isWide ? 'utf16le' : 'latin1');
+    const rest = this.#isAfterCarriageReturn && text.startsWith('\n') ? text.slice(1) : text;
+    this.#isAfterCarriageReturn = text.endsWith('\r');
+    const [first = '', ...others] = rest.split(/\r\n?|\n/);
+    const lines = [this.#line + first, ...others];
+    this.#line = lines.pop() ?? '';
+    return lines.map((line) => this.#decode(line));
+  }
+
+  /** Returns the text after the last line ending. */
+  end(): string {
+    if (this.#encoding === undefined) return decodeUtf8(this.#heldBytes);
+    return this.#decode(this.#line) + (this.#heldBytes.length === 0 ? '' : '\ud800');
+  }
+
+  #decode(line: string): string {
+    const text = this.#encoding === 'utf-8' ? decodeUtf8(fromBinaryString(line)) : line;
+    // Concatenated files have byte order marks after their first line too.
+    return text.startsWith('\ufeff') ? text.slice(1) : text;
+  }
+}
+
+/** Returns the text of a file with LF as its line ending. The caller checks the parts that it uses with `isWellFormed`. */
+export function decodeText(bytes: Uint8Array): string {
+  const decoder = new LineDecoder();
+  return [...decoder.push(bytes), decoder.end()].join('\n');
+}
+
+/** As `decodeText`, for a stream. Yields each line as soon as it is complete. */
+export async function* decodeLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  const decoder = new LineDecoder();
+  for await (const chunk of chunks) yield* decoder.push(chunk);
+  const last = decoder.end();
+  if (last !== '') yield last;
+}

@@ -1,0 +1,35 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { Readable } from 'node:stream';
+import { decodeLines, decodeText, decodeUtf8 } from '../../src/runtime/text.js';
+import { savedForms } from '../support/saved-text.js';
+
+describe('decoded text', () => {
+  it('has the same lines wherever the chunks end', async () => {
+    const lines = ['a é', '', '😀\u0a0d\u2028', 'z'];
+    for (const [form, bytes] of savedForms(`${lines.join('\n')}\n`)) {
+      for (let chunkBytes = 1; chunkBytes <= bytes.length; chunkBytes += 1) {
+        const chunks = Array.from({ length: Math.ceil(bytes.length / chunkBytes) }, (_, index) =>
+          bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes),
+        );
+        const decoded: string[] = [];
+        for await (const line of decodeLines(Readable.from(chunks))) decoded.push(line);
+        expect(decoded, `${form} in chunks of ${chunkBytes}`).to.deep.equal(lines);
+      }
+    }
+  });
+
+  it('is not well formed after half a code unit of UTF-16', () => {
+    expect(decodeText(Buffer.from('\ufeffab', 'utf16le').subarray(0, -1)).isWellFormed()).to.equal(false);
+  });
+
+  it('keeps every byte', () => {
+    const encode = (character: string): Buffer =>
+      character.isWellFormed() ? Buffer.from(character) : Buffer.of(character.charCodeAt(0) & 0xff);
+    fc.assert(
+      fc.property(fc.uint8Array({ min: 0x70, maxLength: 50 }), (bytes) =>
+        Buffer.concat(Array.from(decodeUtf8(bytes), encode)).equals(bytes),
+      ),
+    );
+  });
+});
