@@ -43,6 +43,8 @@ export interface CertificateContent {
   readonly commonName: string;
   /** What the certificate proves: the end of a connection that accepts it, the end that opens it, or an issuer of certificates. */
   readonly usages: readonly ('server' | 'client')[] | 'issuer';
+  /** For an issuer: the levels of intermediate issuers that it allows below it. Default: 0. */
+  readonly pathLength?: number;
   /** The names of the subject beside `commonName`, which servers and clients compare. */
   readonly names: readonly SubjectName[];
   readonly notBefore: Date;
@@ -134,7 +136,7 @@ const keyIdentifier = ({ subjectPublicKey }: SubjectPublicKeyInfo): ArrayBuffer 
   arrayBuffer(createHash('sha1').update(Buffer.from(subjectPublicKey)).digest());
 
 function extensionsOf(
-  { usages, names }: CertificateContent,
+  { usages, names, pathLength = 0 }: CertificateContent,
   subjectKeyId: ArrayBuffer,
   issuerKeyId: ArrayBuffer,
 ): Extension[] {
@@ -142,7 +144,7 @@ function extensionsOf(
   const keyUsage = isIssuer
     ? KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign
     : KeyUsageFlags.digitalSignature;
-  const constraints = new BasicConstraints(isIssuer ? { cA: true, pathLenConstraint: 0 } : {});
+  const constraints = new BasicConstraints(isIssuer ? { cA: true, pathLenConstraint: pathLength } : {});
   const extensions = [
     extension(id_ce_basicConstraints, constraints, true),
     extension(id_ce_keyUsage, new KeyUsage(keyUsage), true),

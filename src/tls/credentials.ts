@@ -58,7 +58,9 @@ export function checkCredentials(pem: Pem, paths: CredentialPaths, now = new Dat
   if (paths.ca !== undefined && ca !== undefined)
     checkValidity(parseCertificates(ca, paths.ca), paths.ca, now);
   try {
-    return { pem, context: createSecureContext(pem), certificate };
+    // Each certificate of the CA file is a trust anchor, also an intermediate one.
+    const context = createSecureContext({ ...pem, allowPartialTrustChain: ca !== undefined });
+    return { pem, context, certificate };
   } catch (error) {
     const files = [identity?.cert, identity?.key, paths.ca].filter((path) => path !== undefined);
     throw new CredentialsError(`${files.join(', ')}: unusable for TLS: ${errorMessage(error)}`, error);

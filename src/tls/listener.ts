@@ -48,6 +48,7 @@ export async function createTlsListener(
     // `certificateProblem` decides.
     rejectUnauthorized: false,
   });
+  if (requestCert) trustIntermediates(server);
   server.on('secureConnection', (socket) => {
     const problem = requestCert ? certificateProblem(socket, expectation(accepts, credentials)) : undefined;
     if (problem !== undefined) log.failed('certificate', problem, remoteOf(socket));
@@ -64,6 +65,7 @@ export async function createTlsListener(
     if (changed === credentials) return;
     credentials = changed;
     server.setSecureContext(contextOptions(changed));
+    if (requestCert) trustIntermediates(server);
     logger.info('certificates-renewed', 'certificates reloaded; new connections will use them', {
       expires: changed.certificate?.validTo,
     });
@@ -73,6 +75,19 @@ export async function createTlsListener(
 
 /** Without tickets, each connection proves its certificate anew. */
 const contextOptions = ({ pem }: Credentials) => ({ ...pem, secureOptions: constants.SSL_OP_NO_TICKET });
+
+/**
+ * Makes each certificate of the CA file a trust anchor. A server of Node.js drops the option `allowPartialTrustChain`, and accepts
+ * no ready context, so the option is set on the context that it has created. Where that fails, only roots are anchors.
+ */
+function trustIntermediates(server: Server): void {
+  const context = propertyOf(propertyOf(server, '_sharedCreds'), 'context');
+  const allow = propertyOf(context, 'setAllowPartialTrustChain');
+  if (typeof allow === 'function') Reflect.apply(allow, context, []);
+}
+
+const propertyOf = (owner: unknown, name: string): unknown =>
+  typeof owner === 'object' && owner !== null ? Reflect.get(owner, name) : undefined;
 
 const expectation = (accepts: ListenerTls['accepts'], { certificate }: Credentials): Expectation =>
   accepts === 'clients'

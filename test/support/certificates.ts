@@ -31,10 +31,16 @@ export class TestAuthority {
   readonly directory = mkdtempSync(join(tmpdir(), 'synod-tls-'));
   readonly ca = join(this.directory, 'ca.crt');
   private readonly issuer: Issuer;
+  /** What follows each certificate that an intermediate authority issues. */
+  private readonly chain: string;
 
-  constructor(name = 'Test CA') {
-    const content = { ...defaults, commonName: name, usages: 'issuer' as const };
-    const { certificate, key } = issueCertificate(content, undefined);
+  /** @param parent makes it an intermediate authority */
+  constructor(name = 'Test CA', content: Content = {}, parent?: TestAuthority) {
+    const { certificate, key } = issueCertificate(
+      { ...defaults, commonName: name, usages: 'issuer', ...content },
+      parent?.issuer,
+    );
+    this.chain = parent === undefined ? '' : certificate + parent.chain;
     writeFileSync(this.ca, certificate);
     this.issuer = { certificate: new X509Certificate(certificate), key: createPrivateKey(key) };
   }
@@ -43,7 +49,7 @@ export class TestAuthority {
   issue(name: string, content: Content): Required<CredentialPaths> {
     const { certificate, key } = issueCertificate({ ...defaults, commonName: name, ...content }, this.issuer);
     const [cert, keyFile] = [join(this.directory, `${name}.crt`), join(this.directory, `${name}.key`)];
-    writeFileSync(cert, certificate);
+    writeFileSync(cert, certificate + this.chain);
     writeFileSync(keyFile, key);
     return { identity: { cert, key: keyFile }, ca: this.ca };
   }

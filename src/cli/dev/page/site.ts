@@ -204,7 +204,11 @@ export async function forward(
     const request =
       tls === undefined
         ? plainRequest(`http://${address}/page/${name}`, options, resolve)
-        : tlsRequest(`https://${address}/page/${name}`, { ...options, ca, cert, key }, resolve);
+        : tlsRequest(
+            `https://${address}/page/${name}`,
+            { ...options, ca, cert, key, allowPartialTrustChain: true },
+            resolve,
+          );
     const doubt = name === 'write' ? ' The write may or may not take effect.' : '';
     request.on('error', () => reject(new PageError(503, `${address} is not responding.${doubt}`)));
     request.end(JSON.stringify(body));
