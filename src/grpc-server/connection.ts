@@ -16,12 +16,13 @@ import {
 } from './frames.js';
 import { HeaderBlocks, withoutPadding } from './header-blocks.js';
 import { areValidTrailers } from './http-request.js';
+import { isHttp1, type AcceptHttp1 } from './http1.js';
 import { Liveness, type LivenessLimits } from './liveness.js';
 import { Overhead } from './overhead.js';
 import type { ReadTurn } from './read-turn.js';
 import { RequestDecoder, type Route } from './request-decoder.js';
 import { SendQueue, type Backlog } from './send-queue.js';
-import { encodeSettings, readInitialWindow } from './settings.js';
+import { encodeSettings, readSettings } from './settings.js';
 import { StreamTable } from './stream-table.js';
 import type { Stream, StreamHost } from './stream.js';
 
@@ -50,12 +51,6 @@ const streamWindow = 1024 * 1024;
 
 /** Time for a client to read the last frames, after which the socket is destroyed. */
 const lingerMs = 1000;
-
-/** Whether a connection begins like GET, HEAD or POST. HTTP/2 begins with PRI. */
-const isHttp1 = (start: Buffer): boolean => /^(G|H|PO)/.test(start.toString('latin1', 0, 2));
-
-/** Takes a connection over, with the bytes received so far. */
-export type AcceptHttp1 = (socket: Duplex, received: Buffer) => void;
 
 const keepAlivePing = Buffer.from('alive???');
 const shutdownPing = Buffer.from('shutdown');
@@ -346,8 +341,9 @@ export class Connection implements StreamHost {
       checkLength(payload, 0);
       return;
     }
-    const window = readInitialWindow(payload);
+    const { window, shrinksHeaderTable } = readSettings(payload);
     this.writer.frame(frameType.settings, frameFlag.ack, 0, Buffer.alloc(0));
+    if (shrinksHeaderTable) this.writer.dropHeaderTable();
     if (window === undefined) return;
     const change = window - this.sendQueue.streamWindow;
     this.sendQueue.streamWindow = window;

@@ -8,6 +8,7 @@ import {
   writeUint32,
   type ErrorCode,
 } from './frames.js';
+import { emptyTableUpdate } from './hpack.js';
 
 const firstSlabBytes = 4096;
 const maxSlabBytes = 65_536;
@@ -23,6 +24,9 @@ export class FrameWriter {
   buffer = Buffer.allocUnsafeSlow(firstSlabBytes);
   /** Whether DATA must wait until `onDrain`. Other frames are small and never wait. */
   isCongested = false;
+  /** Whether the next header block must be written by `headers`. */
+  isTableUpdateDue = false;
+  private isTableDropped = false;
   /** Bytes of `buffer` that were passed to the socket. */
   private flushed = 0;
   private reserved = 0;
@@ -58,8 +62,20 @@ export class FrameWriter {
     this.buffer.set(payload, writeFrameHeader(this.buffer, offset, payload.length, type, flags, streamId));
   }
 
+  /**
+   * A client that shrinks its header table expects the new size in the next block (RFC 7541, section 4.2). No block uses the
+   * table, so one update to size 0 satisfies all later settings too.
+   */
+  dropHeaderTable(): void {
+    if (this.isTableDropped) return;
+    this.isTableDropped = true;
+    this.isTableUpdateDue = true;
+  }
+
   /** Writes a header block as HEADERS, and CONTINUATION if it is large. */
-  headers(streamId: number, block: Uint8Array, endsStream: boolean): void {
+  headers(streamId: number, fields: Uint8Array, endsStream: boolean): void {
+    const block = this.isTableUpdateDue ? Buffer.concat([emptyTableUpdate, fields]) : fields;
+    this.isTableUpdateDue = false;
     let type: number = frameType.headers;
     let flags = endsStream ? frameFlag.endStream : 0;
     for (let start = 0; start === 0 || start < block.length; start += maxPayloadBytes) {

@@ -302,12 +302,13 @@ export class GrpcCall extends Stream implements ServerCall {
     }
     const lastBlock = okTrailersWith(trailers);
     const isSmall = Math.max(message.length, lastBlock.length) <= smallMessageBytes;
-    if (this.areHeadersSent || !isSmall || !this.canSend(messagePrefixBytes + message.length)) {
+    const { writer } = this.host;
+    const hasUsualHeaders = !this.areHeadersSent && !writer.isTableUpdateDue;
+    if (!hasUsualHeaders || !isSmall || !this.canSend(messagePrefixBytes + message.length)) {
       this.send(message);
       this.end({ code: statusCode.ok, ...(trailers === undefined ? {} : { metadata: trailers }) });
       return;
     }
-    const { writer } = this.host;
     const headBytes = 3 * frameHeaderBytes + responseHeaders.length + lastBlock.length;
     let offset = writer.reserve(headBytes + messagePrefixBytes + message.length);
     const { buffer } = writer;

@@ -13,7 +13,10 @@ const sizeOf = ({ name, value }: HeaderField): number => name.length + value.len
 const staticFields: readonly HeaderField[] = staticTable.map(([name, value]) => ({ name, value }));
 
 /** The size of the dynamic table, unless SETTINGS change it. */
-const maxTableBytes = 4096;
+export const maxTableBytes = 4096;
+
+/** At the start of a block, sets the size of the dynamic table to 0. */
+export const emptyTableUpdate = Buffer.from([0x20]);
 
 const invalid = (problem: string): ConnectionError =>
   new ConnectionError(errorCode.compressionError, `invalid header block: ${problem}`);

@@ -1,12 +1,13 @@
 import type { Duplex } from 'node:stream';
 import type { CallStatus, InjectFault, MethodHandler } from './call.js';
-import { Connection, type AcceptHttp1, type ConnectionLimits } from './connection.js';
+import { Connection, type ConnectionLimits } from './connection.js';
 import { withFault } from './fault.js';
 import { GrpcCall, type CallHead, type CallOptions } from './grpc-call.js';
 import type { HttpRequest } from './http-request.js';
+import { forbidding, type AcceptHttp1 } from './http1.js';
 import type { Encoding } from './message-reader.js';
 import { parseTimeout, ReceivedMetadata } from './metadata.js';
-import { Http1Required, PlainResponse } from './plain-response.js';
+import { PlainResponse, textPage, type Page, type PageAt } from './plain-response.js';
 import { ReadTurn } from './read-turn.js';
 import type { OpenStream } from './request-decoder.js';
 import { Backlog } from './send-queue.js';
@@ -43,6 +44,7 @@ export class GrpcServer {
   private maxConnections = Infinity;
   private onConnectionLimit: () => void = () => undefined;
   private http1: AcceptHttp1 | undefined;
+  private pageAt: PageAt | undefined;
   private readonly http1Sockets = new Set<Duplex>();
   /** Sockets that are open, also those of connections that have ended. */
   private openSockets = 0;
@@ -87,13 +89,14 @@ export class GrpcServer {
     this.onConnectionLimit = onReached;
   }
 
-  /** Passes the connections of clients of HTTP/1.1 on, which begin with GET, HEAD or POST. */
+  /** Passes the connections of clients of HTTP/1.1 on. */
   passHttp1To(accept: AcceptHttp1): void {
-    this.http1 = (socket, received) => {
-      this.http1Sockets.add(socket);
-      socket.once('close', () => this.http1Sockets.delete(socket));
-      accept(socket, received);
-    };
+    this.http1 = accept;
+  }
+
+  /** Answers the requests GET, HEAD and OPTIONS of HTTP/2 that are not gRPC. */
+  servePages(pageAt: PageAt): void {
+    this.pageAt = pageAt;
   }
 
   /**
@@ -118,9 +121,19 @@ export class GrpcServer {
         if (error !== undefined) this.options.onConnectionError?.(error);
         if (this.connections.size === 0) this.onAllClosed?.();
       },
-      refusal === undefined ? this.http1 : undefined,
+      this.http1For(refusal),
     );
     this.connections.add(connection);
+  }
+
+  private http1For(refusal: CallStatus | undefined): AcceptHttp1 | undefined {
+    if (this.http1 === undefined) return undefined;
+    const accept = refusal === undefined ? this.http1 : forbidding(refusal.message ?? '');
+    return (socket, received) => {
+      this.http1Sockets.add(socket);
+      socket.once('close', () => this.http1Sockets.delete(socket));
+      accept(socket, received);
+    };
   }
 
   /**
@@ -174,14 +187,9 @@ export class GrpcServer {
       return this.failing({ code: statusCode.resourceExhausted, message: 'the metadata exceeds the limit' });
     const { method, path, fields, contentLength } = request;
     const metadata = new ReceivedMetadata(fields, request.authority);
-    const refusal = refuse(method, metadata.get('content-type'));
-    if (refusal !== undefined) {
-      const [status, text] = refusal;
-      // Browsers choose HTTP/2 with TLS.
-      if (this.http1 !== undefined && isBrowser(request))
-        return (id, host) => new Http1Required(id, host, status, text);
-      return expecting(contentLength, (id, host) => new PlainResponse(id, host, status, text));
-    }
+    if (!isGrpc(metadata.get('content-type'))) return this.routePlain(request);
+    if (method !== 'POST')
+      return responding(request, () => textPage(405, 'This server speaks gRPC: the method must be POST.'));
     const handler = this.handlers.get(path);
     if (handler === undefined)
       return this.failing({ code: statusCode.unimplemented, message: `unknown method ${path}` });
@@ -200,6 +208,17 @@ export class GrpcServer {
     return expecting(contentLength, this.opener({ path, metadata, handler, timeoutMs, encoding }));
   }
 
+  private routePlain(request: HttpRequest): OpenStream {
+    const { pageAt } = this;
+    if (pageAt !== undefined && ['GET', 'HEAD', 'OPTIONS'].includes(request.method))
+      return responding(request, () => pageAt(request.path));
+    // Browsers choose HTTP/2 with TLS, but the calls of the live page need HTTP/1.1.
+    if (this.http1 !== undefined && isBrowser(request)) return responding(request, () => undefined);
+    return responding(request, () =>
+      textPage(415, 'This server speaks gRPC: the content-type must be application/grpc.'),
+    );
+  }
+
   private opener(head: CallHead): OpenStream {
     const { injectFault } = this.options;
     if (injectFault === undefined) return (id, host) => new GrpcCall(id, host, head, this.callOptions);
@@ -210,10 +229,11 @@ export class GrpcServer {
     };
   }
 
-  /** A browser would download a status of gRPC as an empty file, so it receives the reason as text. */
+  /** A status of gRPC comes with status 200 of HTTP, which browsers, probes and scrapers would take for a success. */
   private refusing(request: HttpRequest | undefined, refusal: CallStatus): OpenStream {
-    if (request === undefined || !isBrowser(request)) return this.failing(refusal);
-    return (id, host) => new PlainResponse(id, host, 403, refusal.message ?? '');
+    if (request === undefined || isGrpc(new ReceivedMetadata(request.fields).get('content-type')))
+      return this.failing(refusal);
+    return responding(request, () => textPage(403, refusal.message ?? ''));
   }
 
   /** Calls that fail at once with this status. */
@@ -231,12 +251,12 @@ export class GrpcServer {
   }
 }
 
-/** The status and text for a request that is not gRPC. */
-function refuse(method: string, contentType = ''): readonly [status: number, text: string] | undefined {
-  if (!/^application\/grpc(?:[+;]|$)/.test(contentType))
-    return [415, 'This server speaks gRPC: the content-type must be application/grpc.'];
-  return method === 'POST' ? undefined : [405, 'This server speaks gRPC: the method must be POST.'];
-}
+const isGrpc = (contentType = ''): boolean => /^application\/grpc(?:[+;]|$)/.test(contentType);
+
+const responding = (
+  { method, contentLength }: HttpRequest,
+  load: () => Page | Promise<Page> | undefined,
+): OpenStream => expecting(contentLength, (id, host) => new PlainResponse(id, host, method, load));
 
 const isBrowser = ({ fields }: HttpRequest): boolean => fields.some(({ name }) => name === 'sec-fetch-mode');
 

@@ -1,10 +1,11 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { lstat, unlink } from 'node:fs/promises';
-import { createServer as createHttpServer, type RequestListener } from 'node:http';
+import type { RequestListener } from 'node:http';
 import { createServer, type ListenOptions, type Server as NetServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { CallObserver, InjectFault, MethodHandler } from '../grpc-server/call.js';
+import type { PageAt } from '../grpc-server/plain-response.js';
 import { GrpcServer } from '../grpc-server/server.js';
 import { statusCode } from '../grpc-server/status-code.js';
 import { errorMessage } from '../runtime/errors.js';
@@ -14,6 +15,7 @@ import { formatAddress, type Address } from './address.js';
 import { receiveLimitBytes } from './channel.js';
 import { probe } from './connect.js';
 import { limitHandshakes } from './handshake-limit.js';
+import { http1Server } from './http1-server.js';
 
 /** A live listener on this machine accepts a connection within this time. */
 const probeLimitMs = 1000;
@@ -42,9 +44,6 @@ const hasNoListener = (address: Address): Promise<boolean> =>
 /** Time for a client to receive the reason why its certificate is refused. */
 const refusalMs = 5000;
 
-/** Connections of HTTP/1.1 on which nothing is sent for this time are closed. */
-const httpIdleMs = 5000;
-
 /** Maximum concurrent streams of one connection. */
 const streamLimit = 1000;
 
@@ -67,6 +66,20 @@ const isForeignAddress = (error: unknown): boolean =>
   'code' in error &&
   (error.code === 'EADDRNOTAVAIL' || error.code === 'EAFNOSUPPORT');
 
+/**
+ * As in Go, `0.0.0.0` includes IPv6. That has a socket of its own, so that machines without IPv6 need no special case, and
+ * addresses of IPv4 keep their form in logs and for interceptors.
+ */
+async function socketsOf(host: string): Promise<ListenOptions[]> {
+  if (host === '0.0.0.0') return [{ host }, { host: '::', ipv6Only: true }];
+  const addresses = new Set((await lookup(host, { all: true })).map(({ address }) => address));
+  return Array.from(addresses, (address) => ({ host: address }));
+}
+
+/** The sockets of one address share its certificates, its log and its limit of handshakes. */
+const passingTo = (listener: NetServer): NetServer =>
+  createServer({ noDelay: true }, (socket) => listener.emit('connection', socket));
+
 type ObserverFor = (path: string, request: MethodHandler['request']) => CallObserver;
 
 /** A gRPC server on one address. */
@@ -74,7 +87,7 @@ export class Server {
   readonly #grpc: GrpcServer;
   readonly #listeners: NetServer[] = [];
   readonly #methods = new Map<string, MethodHandler>();
-  #answerHttp: RequestListener | undefined;
+  #http: { readonly answer: RequestListener; readonly pageAt: PageAt } | undefined;
   #handshakes = Infinity;
   #isClosed = false;
   #observerFor: ObserverFor | undefined;
@@ -106,16 +119,15 @@ export class Server {
     this.#handshakes = Math.ceil(connections / 8);
   }
 
-  /** Answers the requests GET, HEAD and POST of HTTP/1.1 on the same address. */
-  serveHttp(answer: RequestListener): void {
-    this.#answerHttp = answer;
-    const http = createHttpServer(answer);
-    // The other limits of the module `http` apply only to servers that listen themselves.
-    http.setTimeout(httpIdleMs);
-    this.#grpc.passHttp1To((socket, received) => {
-      socket.unshift(received);
-      http.emit('connection', socket);
-    });
+  /**
+   * Answers requests that are not gRPC on the same address.
+   * @param answer gets the requests for which `pageAt` has no page, over HTTP/1.1
+   * @param pageAt the pages that are also served over HTTP/2
+   */
+  serveHttp(answer: RequestListener, pageAt: PageAt = () => undefined): void {
+    this.#http = { answer, pageAt };
+    this.#grpc.passHttp1To(http1Server(answer, pageAt));
+    this.#grpc.servePages(pageAt);
   }
 
   /** Observes the calls of all methods that are added from now on. */
@@ -133,7 +145,7 @@ export class Server {
   /** Also serves the web pages that `other` has now, and those of its methods that this server lacks. */
   include(other: Server): void {
     for (const [path, handler] of other.#methods) if (!this.#methods.has(path)) this.#mount(path, handler);
-    if (other.#answerHttp !== undefined) this.serveHttp(other.#answerHttp);
+    if (other.#http !== undefined) this.serveHttp(other.#http.answer, other.#http.pageAt);
   }
 
   #mount(path: string, handler: MethodHandler): void {
@@ -151,7 +163,7 @@ export class Server {
     try {
       if (address.kind === 'tcp') return { ...address, port: await this.#listenAtHost(address, tls) };
       await removeStaleSocket(address);
-      await this.#bind({ path: address.path }, tls);
+      await this.#bind(await this.#createListener(tls), { path: address.path });
       return address;
     } catch (error) {
       if (error instanceof CredentialsError) throw error;
@@ -171,28 +183,32 @@ export class Server {
     { host, port }: { readonly host: string; readonly port: number },
     tls: ListenerTls | undefined,
   ): Promise<number> {
-    const hosts = new Set((await lookup(host, { all: true })).map(({ address }) => address));
+    let first: NetServer | undefined;
     let boundPort = port;
     let failure: unknown;
-    for (const address of hosts) {
+    for (const options of await socketsOf(host)) {
+      const listener = first === undefined ? await this.#createListener(tls) : passingTo(first);
       try {
-        boundPort = await this.#bind({ host: address, port: boundPort }, tls);
+        boundPort = await this.#bind(listener, { ...options, port: boundPort });
+        first ??= listener;
       } catch (error) {
         if (!isForeignAddress(error)) throw error;
         failure = error;
       }
     }
-    if (this.#listeners.length === 0) throw failure;
+    if (first === undefined) throw failure;
     return boundPort;
   }
 
+  async #createListener(tls: ListenerTls | undefined): Promise<NetServer> {
+    if (tls === undefined) return createServer({ noDelay: true }, (socket) => this.#grpc.accept(socket));
+    const listener = await createTlsListener(tls, (socket, refusal) => this.#acceptSecured(socket, refusal));
+    limitHandshakes(listener, this.#handshakes);
+    return listener;
+  }
+
   /** Returns the port, or 0 for a socket file. */
-  async #bind(options: ListenOptions, tls: ListenerTls | undefined): Promise<number> {
-    const listener =
-      tls === undefined
-        ? createServer({ noDelay: true }, (socket) => this.#grpc.accept(socket))
-        : await createTlsListener(tls, (socket, refusal) => this.#acceptSecured(socket, refusal));
-    if (tls !== undefined) limitHandshakes(listener, this.#handshakes);
+  async #bind(listener: NetServer, options: ListenOptions): Promise<number> {
     listener.listen(options);
     await once(listener, 'listening');
     this.#listeners.push(listener);

@@ -83,7 +83,7 @@ function covers(listen: Address, address: Address): boolean {
     return formatAddress(listen) === formatAddress(address);
   // Port 0 selects another free port each time.
   if (listen.port !== address.port || listen.port === 0) return false;
-  if (isWildcard(listen)) return listen.host.includes(':') || !address.host.includes(':');
+  if (isWildcard(listen)) return true;
   return numeric(listen.host) === numeric(address.host);
 }
 

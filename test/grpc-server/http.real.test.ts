@@ -75,6 +75,21 @@ describe('requests by node:http2', () => {
     );
   });
 
+  it('answers a client that shrinks its header table, at the start or between calls', async () => {
+    const message = grpcMessage(Buffer.from('a'));
+    for (const path of ['/echo/unary', '/echo/stream']) {
+      for (const sizes of [[0], [4095, 100], [65_536, 4096, 0, 4096]]) {
+        session.close();
+        session = connect(`http://${listener.target}`);
+        for (const headerTableSize of sizes) {
+          await new Promise((resolve) => session.settings({ headerTableSize }, resolve));
+          const answers = [await request(path, message), await request(path, message)];
+          expect(answers.map(({ body }) => body)).to.deep.equal([message, message]);
+        }
+      }
+    }
+  });
+
   it('encodes the message of a status in percent', async () => {
     const { headers, body } = await request('/%41 ü', Buffer.alloc(0));
     expect(headers).to.include({ ':status': 200, 'grpc-status': '12' });

@@ -62,6 +62,21 @@ describe('listen on a used socket path', () => {
   });
 });
 
+describe('listen on 0.0.0.0', () => {
+  it('serves IPv4 and IPv6, and knows each client by its own address', async () => {
+    const server = new Server();
+    server.serveHttp(({ socket }, response) => response.end(socket.remoteAddress));
+    const address = await server.listen({ kind: 'tcp', host: '0.0.0.0', port: 0 });
+    if (address.kind !== 'tcp') throw new Error('expected a TCP address');
+    const seenAs = async (host: string) => (await fetch(`http://${host}:${address.port}/`)).text();
+    try {
+      expect([await seenAs('127.0.0.1'), await seenAs('[::1]')]).to.deep.equal(['127.0.0.1', '::1']);
+    } finally {
+      await server.close(0);
+    }
+  });
+});
+
 describe('listen on a host name', () => {
   it('serves on all of its addresses, on the same port', async () => {
     const server = new Server();

@@ -25,6 +25,7 @@ const sameListener = [
   { peers: 'a:7101', listen: 'a:7101' },
   { peers: 'a:7101', listen: '0.0.0.0:7101' },
   { peers: '[::1]:7101', listen: '[::]:7101' },
+  { peers: '[::1]:7101', listen: '0.0.0.0:7101' },
   { peers: 'localhost:7101', listen: '127.0.0.1:7101' },
   { peers: 'unix:/run/a', listen: 'unix:/run/a' },
 ];
@@ -45,7 +46,6 @@ describe('the listeners of a replica', () => {
       { peers: 'a:7201', listen: 'a:7101' },
       { peers: 'a:7201', listen: '0.0.0.0:7101' },
       { peers: '10.0.0.1:7101', listen: '127.0.0.1:7101' },
-      { peers: '[::1]:7101', listen: '0.0.0.0:7101' },
       { peers: 'a:0', listen: 'a:0' },
       { peers: 'unix:/run/a.peer', listen: 'unix:/run/a' },
     ])

@@ -1,13 +1,8 @@
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { RequestListener } from 'node:http';
 import { apiVersion } from '../../api/etcd/maintenance.js';
+import { textPage, type Page } from '../../grpc-server/plain-response.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
-
-interface Page {
-  readonly status?: number;
-  readonly type: string;
-  readonly text: string;
-}
 
 const json = (value: object, status = 200): Page => ({
   status,
@@ -15,34 +10,41 @@ const json = (value: object, status = 200): Page => ({
   text: `${JSON.stringify(value)}\n`,
 });
 
-/** Serves the live page, and `/health`, `/version` and `/metrics`, as etcd does, on the port for clients. */
+/** Serves the live page, and the pages that etcd has for probes and scrapers, on the port for clients. */
 export function serveWebPages(
   server: Server,
   replica: ServiceBackend,
   livePage: RequestListener,
   metricsPage: () => Promise<Page>,
 ): void {
-  const pages = new Map<string, () => Page | Promise<Page>>([
-    ['/health', () => healthOf(replica)],
+  // One connection can send a thousand requests at once, and needs no token for them.
+  let metrics: Promise<Page> | undefined;
+  const pages = new Map<string, (query: URLSearchParams) => Page | Promise<Page>>([
+    ['/health', (query) => healthOf(replica, query)],
+    // A restart repairs nothing as long as the process responds.
+    ['/livez', () => textPage(200, 'ok')],
+    ['/readyz', (query) => readinessOf(replica, query)],
     ['/version', () => json({ etcdserver: apiVersion, etcdcluster: apiVersion })],
-    ['/metrics', metricsPage],
+    ['/metrics', () => (metrics ??= metricsPage().finally(() => (metrics = undefined)))],
   ]);
-  const notFound: Page = {
-    status: 404,
-    type: 'text/plain',
-    text: `Page not found. Available pages: /, ${[...pages.keys()].join(', ')}.\n`,
+  const notFound = textPage(404, `Page not found. Available pages: /, ${[...pages.keys()].join(', ')}.`);
+  const load = async (target: string): Promise<Page> => {
+    const [path = ''] = target.split('?');
+    return (await pages.get(path)?.(new URLSearchParams(target.slice(path.length)))) ?? notFound;
   };
-  const answer = async ({ url = '/' }: IncomingMessage, response: ServerResponse) => {
-    const { status = 200, type, text } = (await pages.get(url.split('?')[0] ?? '')?.()) ?? notFound;
-    response.writeHead(status, { 'content-type': type, 'content-length': Buffer.byteLength(text) }).end(text);
-  };
-  server.serveHttp((request, response) => {
-    if (/^\/($|\?|page\/)/.test(request.url ?? '')) livePage(request, response);
-    else answer(request, response).catch(() => response.destroy());
-  });
+  server.serveHttp(livePage, (target) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target)));
 }
 
-const healthOf = (replica: ServiceBackend): Page =>
-  replica.serving
+/** A serializable read needs no majority. */
+const healthOf = (replica: ServiceBackend, query: URLSearchParams): Page =>
+  query.get('serializable') === 'true' || replica.serving
     ? json({ health: 'true', reason: '' })
     : json({ health: 'false', reason: replica.status().trouble }, 503);
+
+/** The check has the name and the format of etcd's. */
+function readinessOf(replica: ServiceBackend, query: URLSearchParams): Page {
+  const check = 'linearizable_read';
+  if (query.getAll('exclude').includes(check)) return textPage(200, 'ok');
+  if (!replica.serving) return textPage(503, `[-]${check} failed: ${replica.status().trouble}`);
+  return textPage(200, query.has('verbose') ? `[+]${check} ok\nok` : 'ok');
+}

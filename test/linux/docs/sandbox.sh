@@ -79,7 +79,7 @@ systemctl() {
 journalctl() { [ "$*" = '--unit synod' ] && cat "$SANDBOX/journal-$MACHINE"; }
 
 # Requests a path from the replica on a machine.
-request() { curl -fs --http1.1 --max-time 5 --cacert tls/ca.crt --cert tls/client.crt --key tls/client.key "https://db$1.example.com:7101$2"; }
+request() { curl -fs --max-time 5 --cacert tls/ca.crt --cert tls/client.crt --key tls/client.key "https://db$1.example.com:7101$2"; }
 healthy() { for n; do eventually request $n /health || return; done; }
 
 # Writes the configuration of each machine, with its id.

@@ -64,7 +64,7 @@ describe('the pages on the port for clients', () => {
     const response = await get('/other');
     expect([response.status, await response.text()]).to.deep.equal([
       404,
-      'Page not found. Available pages: /, /health, /version, /metrics.\n',
+      'Page not found. Available pages: /, /health, /livez, /readyz, /version, /metrics.\n',
     ]);
   });
 
@@ -94,6 +94,10 @@ describe('the pages on the port for clients', () => {
       /^HTTP\/1.1 200 OK\r\n/,
     );
     expect(await answerTo('GARBAGE\r\n\r\n')).to.match(/^HTTP\/1.1 400 Bad Request\r\n/);
-    expect(await answerTo('PUT / HTTP/1.1\r\n\r\n')).to.include('the client does not speak HTTP/2');
+    // The default check of HAProxy.
+    expect(await answerTo('OPTIONS /version HTTP/1.0\r\n\r\n')).to.match(/^HTTP\/1.1 200 OK\r\n/);
+    for (const method of ['PUT', 'DELETE', 'PATCH', 'PROPFIND'])
+      expect(await answerTo(`${method} / HTTP/1.1\r\nhost: x\r\n\r\n`)).to.match(/^HTTP\/1.1 405 /);
+    expect(await answerTo('PRI * HTTP/3.0\r\n\r\n')).to.include('the client does not speak HTTP/2');
   });
 });
