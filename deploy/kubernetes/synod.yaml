@@ -99,7 +99,7 @@ spec:
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            # For the readiness probe, and for commands in `kubectl exec`.
+            # For the probes, and for commands in `kubectl exec`.
             - { name: SYNOD_ENDPOINTS, value: 'localhost:7101' }
             - { name: SYNOD_CA, value: /etc/synod-tls/ca.crt }
             - { name: SYNOD_CERT, value: /etc/synod-tls/client.crt }
@@ -118,7 +118,8 @@ spec:
             timeoutSeconds: 5
           # Depends neither on a majority nor on certificates: a restart would repair neither.
           livenessProbe:
-            tcpSocket: { port: client }
+            exec: { command: [synod-probe, --alive] }
+            timeoutSeconds: 5
             failureThreshold: 6
           # The whole state is in memory. A CPU limit would delay heartbeats.
           resources:
