@@ -170,7 +170,7 @@ function cancelledWatch({ compactRevision, cancelReason }: WatchResponse): CallE
           'REVISION_COMPACTED',
           `the changes before revision ${compactRevision} have been compacted`,
         ]
-      : ['PERMISSION_DENIED', 'ACCESS_DENIED', cancelReason];
+      : ['PERMISSION_DENIED', 'ACCESS_DENIED', cancelReason.replace(/^rpc error: code = \w+ desc = /, '')];
   return new CallError({ code, reason, message });
 }
 

@@ -1,7 +1,7 @@
 import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
-import type { StoreEvent } from './mvcc/history.js';
+import type { FollowedHistory, StoreEvent } from './mvcc/history.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Leases } from './mvcc/leases.js';
 import type { VersionedStore } from './mvcc/store.js';
@@ -65,6 +65,11 @@ export class ReadView {
     return this.#pin().historyRevision;
   }
 
+  /** Changes with the store, until a snapshot replaces both. */
+  get history(): FollowedHistory {
+    return this.#pin().history;
+  }
+
   get hasShortHistory(): boolean {
     this.#pin();
     return this.source.hasShortHistory;
@@ -119,11 +124,6 @@ export class ReadView {
    */
   changes(revision: number, skipped = 0): Iterable<StoreEvent> {
     return this.#unchanged().changes(revision, skipped);
-  }
-
-  /** The version that a key had before the revision of a change, which can be the compacted one. */
-  versionBefore({ key, modRevision }: Version): Version | undefined {
-    return this.#unchanged().get(key, { revision: modRevision - 1 });
   }
 
   /** Evaluates a transaction that contains no put and no deletion. */

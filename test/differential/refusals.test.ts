@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,6 +8,8 @@ import {
   AlarmType,
   DowngradeRequest_DowngradeAction as DowngradeAction,
   MaintenanceService,
+  WatchCreateRequest,
+  type WatchResponse,
 } from '../../gen/etcdserverpb/rpc.js';
 import { hashToken } from '../../src/api/access/policy.js';
 import { EtcdClient, failure, put, puts, range, remove, txn } from '../api/etcd/etcd-client.js';
@@ -57,7 +60,17 @@ const forOtherUsers: Calls = {
   MemberRemove: (client) => failure(client.memberRemove({ ID: 1n })),
   MemberPromote: (client) => failure(client.memberPromote({ ID: 1n })),
   UserList: (client) => failure(client.userList({})),
+  Watch: cancelReasonOfWatch,
 };
+
+async function cancelReasonOfWatch(client: EtcdClient): Promise<string> {
+  const call = client.watch().on('error', () => undefined);
+  const value = { ...WatchCreateRequest.decode(Buffer.alloc(0)), key: Buffer.from('other') };
+  call.write({ requestUnion: { $case: 'createRequest', value } });
+  const [{ cancelReason }] = (await once(call, 'data')) as [WatchResponse];
+  call.cancel();
+  return cancelReason;
+}
 
 describe('Synod and etcd with access control', () => {
   const servers: Server[] = [];

@@ -148,10 +148,9 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/mvcc/history.js',
-        find: 'yield { change, before: isCompacted ? undefined : live(chunk.superseded[position]) };',
-        replace: `if (!isCompacted || !isTombstone(change))
-                    yield { change, before: isCompacted ? undefined : live(chunk.superseded[position]) };`,
+        file: 'api/etcd/watch.js',
+        find: 'accepts: ({ change }) =>',
+        replace: 'accepts: ({ change }) => (change.modRevision > compactRevision || !isTombstone(change)) &&',
       },
     ],
   },

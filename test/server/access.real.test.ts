@@ -97,8 +97,12 @@ const codesInMessages = new Map<string, (message: Buffer) => number>([
     watchPath,
     (message) => {
       const { cancelReason } = WatchResponse.decode(message);
-      if (cancelReason === 'etcdserver: permission denied') return status.PERMISSION_DENIED;
-      const isUnidentified = /^etcdserver: (invalid auth token|user name is empty)$/.test(cancelReason);
+      if (cancelReason === 'rpc error: code = PermissionDenied desc = etcdserver: permission denied')
+        return status.PERMISSION_DENIED;
+      const isUnidentified = [
+        'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token',
+        'rpc error: code = InvalidArgument desc = etcdserver: user name is empty',
+      ].includes(cancelReason);
       return isUnidentified ? status.UNAUTHENTICATED : status.OK;
     },
   ],

@@ -1,6 +1,7 @@
 import type { StoreRefusal } from '../../state/mvcc/transaction.js';
 import { StoreRefused } from '../../state/read-view.js';
 import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
+import { errorMessage } from '../../runtime/errors.js';
 import { Unidentified, type CredentialsProblem } from '../access/unidentified.js';
 
 const invalid = (message: string): CallError =>
@@ -145,6 +146,18 @@ export function toEtcdError(error: unknown): unknown {
     default:
       return error;
   }
+}
+
+/** The codes that etcd has for these texts, as Go prints them. */
+const goCodes: ReadonlyMap<string, string> = new Map([
+  [credentialsTexts.missing, 'InvalidArgument'],
+  [credentialsTexts['invalid-token'], 'Unauthenticated'],
+]);
+
+/** The `cancel_reason` of a watch that access control refuses. The official Go client compares all of it before it logs in again. */
+export function toCancelReason(error: unknown): string {
+  const text = errorMessage(toEtcdError(error));
+  return `rpc error: code = ${goCodes.get(text) ?? 'PermissionDenied'} desc = ${text}`;
 }
 
 const accessReasons: ReadonlySet<CallReason> = new Set(['ACCESS_DENIED', 'INVALID_CREDENTIALS']);

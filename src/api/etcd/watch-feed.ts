@@ -6,6 +6,8 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { RangeIndex } from './range-index.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
+import { WatchHistory } from './watch-history.js';
+import type { WatchSettings } from './watch-settings.js';
 import { eventBytes } from './watch-wire.js';
 
 /** Receives the changes of a range of keys, in order and each once. */
@@ -16,7 +18,7 @@ export interface Watcher {
   accepts(event: StoreEvent): boolean;
   /**
    * Receives the changes that follow those received before, up to and with a revision. Returns false if it takes none now. The feed
-   * then forgets the watcher, which can be added again.
+   * then pauses the watcher until it is added again or deleted.
    */
   receive(events: readonly StoreEvent[], through: number): boolean;
   /** The history has lost changes that the watcher has not received. The feed has forgotten the watcher. */
@@ -34,11 +36,14 @@ interface Batch {
 const batchLimitRevisions = 1000;
 const batchLimitBytes = 1024 * 1024;
 
+/** Bounds what is retained for watchers that keep up, in case the feed itself is slower than the writes for long. */
+const liveLimitBytes = 256 * 1024 * 1024;
+
 /** If a transaction put a key and then deleted it, the event of the deletion has the version before the transaction, as in etcd. */
-function watchedEvent(store: ReadView, event: StoreEvent): StoreEvent {
+function watchedEvent(history: WatchHistory, event: StoreEvent): StoreEvent {
   const { change, before } = event;
   if (before?.modRevision !== change.modRevision) return event;
-  return { change, before: store.versionBefore(change) };
+  return { change, before: history.beforeRevisionOf(change) };
 }
 
 /** Reads the history once for all of its watchers. */
@@ -51,7 +56,18 @@ class HistoryReader {
   /** Changes of this revision that were read already. */
   #skipped = 0;
 
-  constructor(private readonly limitRevisions: number) {}
+  /** @param paused receives the watchers that take no more changes */
+  constructor(
+    private readonly limitRevisions: number,
+    private readonly paused: Set<Watcher>,
+  ) {}
+
+  /** The first revision that a watcher may still need. Batches are in the order of their first events. */
+  get neededRevision(): number {
+    if (this.watchers.size === 0) return Infinity;
+    const [oldest] = this.#batches.values();
+    return oldest?.events[0]?.change.modRevision ?? this.#revision;
+  }
 
   /** Must be called before the first watcher is added. */
   begin(revision: number): void {
@@ -70,10 +86,11 @@ class HistoryReader {
   }
 
   /** Reads on for a slice of time. Returns whether the watchers have received everything. */
-  advance(store: ReadView, slices: TimeSlices): boolean {
-    if (this.#revision < store.historyRevision) this.#skipCompacted(store);
-    for (const stored of store.changes(this.#revision, this.#skipped)) {
-      const event = watchedEvent(store, stored);
+  advance(store: ReadView, history: WatchHistory, slices: TimeSlices): boolean {
+    if (this.#revision < history.firstRevision)
+      this.#skipCompacted(history.firstRevision, store.compactRevision);
+    for (const stored of history.changes(this.#revision, this.#skipped)) {
+      const event = watchedEvent(history, stored);
       const { key, modRevision, index } = event.change;
       [this.#revision, this.#skipped] = [modRevision, index + 1];
       let isOver = slices.isOver();
@@ -91,7 +108,7 @@ class HistoryReader {
     return true;
   }
 
-  #skipCompacted({ historyRevision, compactRevision }: ReadView): void {
+  #skipCompacted(historyRevision: number, compactRevision: number): void {
     for (const watcher of this.watchers) {
       if (watcher.next >= historyRevision) continue;
       this.delete(watcher);
@@ -126,34 +143,51 @@ class HistoryReader {
     if (watcher.receive(events, through)) return;
     watcher.next = events[0]?.change.modRevision ?? through + 1;
     this.delete(watcher);
+    this.paused.add(watcher);
   }
 }
 
 /**
  * Feeds watchers from the history of the store. Nothing is queued for a watcher that is slow or begins in the past: it reads the
- * history later.
+ * history later. What the store drops meanwhile is retained within limits.
  */
 export class WatchFeed {
+  /** Watchers whose clients take no changes now. */
+  readonly #paused = new Set<Watcher>();
   /** For watchers that have received everything. They receive each revision by itself. */
-  readonly #live = new HistoryReader(1);
+  readonly #live = new HistoryReader(1, this.#paused);
   /** For watchers that catch up. */
-  readonly #past = new HistoryReader(batchLimitRevisions);
+  readonly #past = new HistoryReader(batchLimitRevisions, this.#paused);
   /** Watchers for the next reading of the past. */
   readonly #waiting = new Set<Watcher>();
+  #history: WatchHistory | undefined;
   #timer: Timer | undefined;
+  #releaseTimer: Timer | undefined;
 
   constructor(
     private readonly backend: Pick<ServiceBackend, 'view' | 'stateChanged'>,
     private readonly clock: Clock,
+    private readonly settings: Pick<WatchSettings, 'retainedLimitBytes' | 'retainedMs'>,
   ) {
     backend.stateChanged.add(() => {
+      if (this.#history === undefined) return;
+      this.#follow(backend.view());
+      this.#release();
       if (this.#live.watchers.size > 0) this.#schedule();
     });
   }
 
+  /** See `WatchHistory.retainedBytes`. */
+  get retainedBytes(): number {
+    return this.#history?.retainedBytes ?? 0;
+  }
+
   /** Feeds a watcher from its revision `next` on, which can be in the future. */
   add(watcher: Watcher): void {
-    const revision = this.backend.view().revision;
+    const view = this.backend.view();
+    const { revision } = view;
+    this.#follow(view);
+    this.#paused.delete(watcher);
     if (watcher.next > revision) {
       if (this.#live.watchers.size === 0) this.#live.begin(revision + 1);
       this.#live.add(watcher);
@@ -167,6 +201,8 @@ export class WatchFeed {
     this.#live.delete(watcher);
     this.#past.delete(watcher);
     this.#waiting.delete(watcher);
+    this.#paused.delete(watcher);
+    if (this.#history?.oldestMs !== undefined) this.#schedule();
   }
 
   /** Resolves when a key in one of the ranges may have changed after this call, or when the signal aborts. */
@@ -196,7 +232,7 @@ export class WatchFeed {
   progressOf(watchers: Iterable<Watcher>): number | undefined {
     const view = this.backend.view();
     if (this.#live.watchers.size === 0) return undefined;
-    if (!this.#live.advance(view, new TimeSlices(this.clock))) return undefined;
+    if (!this.#live.advance(view, this.#follow(view), new TimeSlices(this.clock))) return undefined;
     for (const watcher of watchers) if (!this.#live.watchers.has(watcher)) return undefined;
     return view.revision;
   }
@@ -205,15 +241,53 @@ export class WatchFeed {
     this.#timer ??= this.clock.timer(0, () => {
       this.#timer = undefined;
       if (!this.#advance(this.backend.view())) this.#schedule();
+      this.#release();
+    });
+  }
+
+  #follow({ history }: ReadView): WatchHistory {
+    this.#history ??= new WatchHistory(history, this.clock);
+    this.#history.follow(history);
+    return this.#history;
+  }
+
+  /** Releases the dropped changes that no watcher needs, and those beyond the limits. */
+  #release(): void {
+    const history = this.#history;
+    if (history?.oldestMs === undefined) return;
+    const { retainedLimitBytes, retainedMs } = this.settings;
+    const nowMs = this.clock.now();
+    const isAnyBehind = this.#paused.size + this.#waiting.size + this.#past.watchers.size > 0;
+    history.release(
+      this.#live.neededRevision,
+      (droppedMs) =>
+        !isAnyBehind || history.retainedBytes > retainedLimitBytes || nowMs >= droppedMs + retainedMs,
+    );
+    history.release(Infinity, () => history.retainedBytes > liveLimitBytes);
+    this.#releaseLater(history);
+  }
+
+  /** An idle store has no other occasion to release what a stalled client holds. */
+  #releaseLater({ oldestMs }: WatchHistory): void {
+    if (oldestMs === undefined) {
+      this.#releaseTimer?.cancel();
+      this.#releaseTimer = undefined;
+      return;
+    }
+    const delayMs = Math.max(1, oldestMs + this.settings.retainedMs - this.clock.now());
+    this.#releaseTimer ??= this.clock.timer(delayMs, () => {
+      this.#releaseTimer = undefined;
+      this.#release();
     });
   }
 
   /** Returns whether all watchers have received everything. */
   #advance(store: ReadView): boolean {
     const slices = new TimeSlices(this.clock);
-    if (this.#live.watchers.size > 0 && !this.#live.advance(store, slices)) return false;
+    const history = this.#follow(store);
+    if (this.#live.watchers.size > 0 && !this.#live.advance(store, history, slices)) return false;
     if (this.#past.watchers.size === 0) this.#beginPast();
-    if (this.#past.watchers.size > 0 && !this.#past.advance(store, slices)) return false;
+    if (this.#past.watchers.size > 0 && !this.#past.advance(store, history, slices)) return false;
     for (const watcher of this.#past.watchers) {
       this.#past.delete(watcher);
       watcher.next = Math.max(watcher.next, store.revision + 1);

@@ -3,10 +3,16 @@ export interface WatchSettings {
   readonly progressIntervalMs: number;
   /** A stream whose client has not taken this much receives no more events for the present. */
   readonly unsentLimitBytes: number;
+  /** Changes that have left the history stay available to watches that are behind, up to this many bytes of puts. */
+  readonly retainedLimitBytes: number;
+  /** They stay for at most this long. */
+  readonly retainedMs: number;
 }
 
 /** An idle watch resumes from the last revision that it received, so progress must come more often than compactions. */
 export const defaultWatchSettings: WatchSettings = {
   progressIntervalMs: 5000,
   unsentLimitBytes: 1024 * 1024,
+  retainedLimitBytes: 32 * 1024 * 1024,
+  retainedMs: 30_000,
 };

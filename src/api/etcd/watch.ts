@@ -9,9 +9,8 @@ import { isTombstone } from '../../state/mvcc/version.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import { errorMessage } from '../../runtime/errors.js';
 import type { Caller } from '../caller.js';
-import { refusalError, toEtcdError } from './errors.js';
+import { refusalError, toCancelReason } from './errors.js';
 import { Headers } from './header.js';
 import { rangeOf } from './range.js';
 import { WatchFeed, type Watcher } from './watch-feed.js';
@@ -33,7 +32,7 @@ export class WatchApi {
     readonly settings = defaultWatchSettings,
   ) {
     this.headers = new Headers(backend);
-    this.feed = new WatchFeed(backend, clock);
+    this.feed = new WatchFeed(backend, clock, settings);
   }
 
   /** Opens a stream, which can have any number of watches. @throws CallError as long as the cluster has no versioned store */
@@ -55,6 +54,14 @@ const noWatchId = -1n;
 const smallestKey = Buffer.alloc(1);
 
 const replyOverheadBytes = 100;
+
+/** A watch that starts at the revision of a compaction must not see the versions that this compaction removed. */
+function visibleAfter(compactRevision: number, events: readonly StoreEvent[]): readonly StoreEvent[] {
+  if ((events[0]?.change.modRevision ?? Infinity) > compactRevision) return events;
+  return events.map((event) =>
+    event.change.modRevision > compactRevision ? event : { ...event, before: undefined },
+  );
+}
 
 interface Watch extends Watcher {
   readonly id: bigint;
@@ -132,7 +139,7 @@ export class WatchStream {
       hasReceived: false,
       accepts: ({ change }) =>
         !filters.includes(isTombstone(change) ? FilterType.NODELETE : FilterType.NOPUT),
-      receive: (events, through) => this.#sendEvents(watch, events, through),
+      receive: (events, through) => this.#sendEvents(watch, visibleAfter(compactRevision, events), through),
       onCompacted: (compacted) => this.#cancel(watch, { compactRevision: BigInt(compacted) }),
     };
     this.#watches.set(watch.id, watch);
@@ -161,7 +168,7 @@ export class WatchStream {
       this.caller.checkRead([range]);
       return undefined;
     } catch (error) {
-      return errorMessage(toEtcdError(error));
+      return toCancelReason(error);
     }
   }
 

@@ -27,7 +27,7 @@ const policy = new Policy([
 const access = new AccessControl({ policy, watch: () => undefined, close: () => undefined });
 
 /** Small enough for slow clients, and for reports of progress between two changes. */
-const watches = { progressIntervalMs: 1000, unsentLimitBytes: 600 };
+const watches = { progressIntervalMs: 1000, unsentLimitBytes: 600, retainedLimitBytes: 2000 };
 /** Streams remain at a replica without a leader for longer than in reality, so that some of them see it install a snapshot. */
 const toleratedTimeouts = 60;
 

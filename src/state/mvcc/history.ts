@@ -1,3 +1,4 @@
+import { Listeners } from '../../runtime/events.js';
 import { HashSum } from '../../runtime/hash.js';
 import { isTombstone, live, type Version } from './version.js';
 
@@ -35,6 +36,8 @@ export class Chunk {
   readonly released = new HashSum();
   releasedVersions = 0;
   bytes = 0;
+  /** Approximate memory that the puts of this chunk have added to the store. Not part of the replicated state. */
+  writtenBytes = 0;
 
   constructor(readonly firstRevision: number) {}
 
@@ -48,7 +51,7 @@ export class Chunk {
     if (isTombstone(change)) {
       this.tombstones.push(change);
       this.#release(change);
-    }
+    } else this.writtenBytes += changeBytes + versionBytes + change.key.length + change.value.length;
   }
 
   #release(version: Version): void {
@@ -79,11 +82,37 @@ export function versionBefore(
   return chunk?.superseded[countBefore(chunk.changes, (change) => change.modRevision < modRevision) + index];
 }
 
+/** The changes of consecutive chunks; see `VersionedStore.changes`. */
+export function* changesIn(
+  chunks: readonly Chunk[],
+  revision: number,
+  skipped: number,
+  compactRevision: number,
+): Generator<StoreEvent> {
+  let next = Math.max(0, countBefore(chunks, ({ firstRevision }) => firstRevision <= revision) - 1);
+  let position =
+    countBefore(chunks[next]?.changes ?? [], ({ modRevision }) => modRevision < revision) + skipped;
+  for (let chunk = chunks[next]; chunk !== undefined; chunk = chunks[next]) {
+    for (let change = chunk.changes[position]; change !== undefined; change = chunk.changes[position]) {
+      const isCompacted = change.modRevision <= compactRevision;
+      yield { change, before: isCompacted ? undefined : live(chunk.superseded[position]) };
+      position += 1;
+    }
+    next += 1;
+    position = 0;
+  }
+}
+
+/** What a reader needs to follow a history beyond its compactions. */
+export type FollowedHistory = Pick<History, 'firstRevision' | 'dropped' | 'chunks' | 'changes' | 'before'>;
+
 /**
  * The changes of all revisions from `firstRevision` on. Only chunks refer to superseded versions. So dropping a chunk frees
  * their memory, and a view that holds the chunk keeps them.
  */
 export class History {
+  /** Emits the chunks that have left the history. A listener may keep them, but cannot change what is dropped (R13). */
+  readonly dropped = new Listeners<[chunks: readonly Chunk[]]>();
   readonly #chunks: Chunk[];
   #last: Chunk;
   #bytes = 0;
@@ -136,20 +165,8 @@ export class History {
   }
 
   /** See `VersionedStore.changes`. */
-  *changes(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
-    const chunks = this.#chunks;
-    let next = Math.max(0, countBefore(chunks, ({ firstRevision }) => firstRevision <= revision) - 1);
-    let position =
-      countBefore(chunks[next]?.changes ?? [], ({ modRevision }) => modRevision < revision) + skipped;
-    for (let chunk = chunks[next]; chunk !== undefined; chunk = chunks[next]) {
-      for (let change = chunk.changes[position]; change !== undefined; change = chunk.changes[position]) {
-        const isCompacted = change.modRevision <= compactRevision;
-        yield { change, before: isCompacted ? undefined : live(chunk.superseded[position]) };
-        position += 1;
-      }
-      next += 1;
-      position = 0;
-    }
+  changes(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
+    return changesIn(this.#chunks, revision, skipped, compactRevision);
   }
 
   /** Removes the chunks that end before `revision`, oldest first. */
@@ -176,6 +193,7 @@ export class History {
     if (count <= 0) return noChunks;
     const dropped = this.#chunks.splice(0, count);
     for (const { bytes } of dropped) this.#bytes -= bytes;
+    this.dropped.emit(dropped);
     return dropped;
   }
 }

@@ -1,7 +1,14 @@
 import sortedBTree from 'sorted-btree';
 import { HashSum, type Hash64 } from '../../runtime/hash.js';
 import { hashesOutside, type ContentHash } from './content-hash.js';
-import { History, versionBefore, type Chunk, type HistoryLimits, type StoreEvent } from './history.js';
+import {
+  History,
+  versionBefore,
+  type Chunk,
+  type FollowedHistory,
+  type HistoryLimits,
+  type StoreEvent,
+} from './history.js';
 import { endOf, type KeyRange } from './key-range.js';
 import { Leases, type LeasesView } from './leases.js';
 import {
@@ -164,6 +171,10 @@ export class VersionedStore implements StoreCounters {
 
   get compactRevision(): number {
     return this.#compactRevision;
+  }
+
+  get history(): FollowedHistory {
+    return this.#history;
   }
 
   get historyRevision(): number {

@@ -156,7 +156,7 @@ describe('a watch', () => {
 
   it('needs the right to read its range, also later', () => {
     client.denial = () => permissionDenied({ name: 'u' }, 'read');
-    const cancelReason = 'etcdserver: permission denied';
+    const cancelReason = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
     client.create(oneKey('k'));
     client.denial = undefined;
     client.create(oneKey('k'));
@@ -219,16 +219,6 @@ describe('a watch', () => {
       (_, at) => `${at + 2} k=${at + 1}${at ? ` was ${at}` : ''}`,
     );
     expect(events).to.deep.equal(expected);
-  });
-
-  it('ends if the history was compacted before a slow client could take it', () => {
-    start({ ...defaultWatchSettings, unsentLimitBytes: 1 });
-    client.create(oneKey('k'));
-    for (let value = 1; value <= 1000; value += 1) store.put(['k', `${value}`]);
-    store.settle();
-    store.compact(900);
-    expect(received()).to.deep.equal([{ revision: 1, created: true }]);
-    expect(received()).to.deep.equal([{ revision: 0, canceled: true, compactRevision: 900 }]);
   });
 
   describe('reports progress', () => {
@@ -302,6 +292,11 @@ describe('a wait for the next change', () => {
     expect(await settled()).to.deep.equal(['c']);
     for (let count = 0; count < 50; count += 1) store.put(['other', 'x'.repeat(1000)]);
     store.compact(store.versions.revision);
+    expect(await settled()).to.deep.equal([]);
+    store.install(() => {
+      for (let count = 0; count < 50; count += 1) store.put(['other', 'x'.repeat(1000)]);
+      store.compact(store.versions.revision);
+    });
     expect(await settled()).to.deep.equal(['b']);
   });
 });

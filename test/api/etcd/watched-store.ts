@@ -1,7 +1,7 @@
 import { WatchResponse, type WatchCreateRequest, type WatchRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { Event_EventType as EventType, type Event } from '../../../gen/mvccpb/kv.js';
 import { encodeWatchReply, type WatchReply } from '../../../src/api/etcd/watch-wire.js';
-import { defaultWatchSettings } from '../../../src/api/etcd/watch-settings.js';
+import { defaultWatchSettings, type WatchSettings } from '../../../src/api/etcd/watch-settings.js';
 import { WatchApi, type WatchStream } from '../../../src/api/etcd/watch.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
@@ -10,6 +10,7 @@ import { ReadView } from '../../../src/state/read-view.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';
 import { fromBinaryString, toBinaryString } from '../../../src/runtime/bytes.js';
 import { Listeners } from '../../../src/runtime/events.js';
+import { restored } from '../../state/mvcc/restored.js';
 import { FakeClock } from '../../support/fake-clock.js';
 
 /** A store whose watches run by a clock of the test. */
@@ -20,9 +21,10 @@ export class WatchedStore {
   versions = emptyStore({ historyBytes: 1e9, chunkBytes: 1000 });
   readonly hasShortHistory = false;
   readonly #api;
+  #isInstalling = false;
 
-  constructor(settings = defaultWatchSettings) {
-    this.#api = new WatchApi(this, this.clock, settings);
+  constructor(settings: Partial<WatchSettings> = {}) {
+    this.#api = new WatchApi(this, this.clock, { ...defaultWatchSettings, ...settings });
   }
 
   view(): ReadView {
@@ -39,7 +41,16 @@ export class WatchedStore {
 
   run(operation: StoreOperation): void {
     this.runSilently(operation);
-    this.stateChanged.emit();
+    this.#emit();
+  }
+
+  /** Replaces the store with a snapshot of another replica, at which `change` has happened. */
+  install(change: () => void): void {
+    this.versions = restored(this.versions);
+    this.#isInstalling = true;
+    change();
+    this.#isInstalling = false;
+    this.#emit();
   }
 
   /** Runs an operation that the watches hear of later. */
@@ -69,8 +80,12 @@ export class WatchedStore {
 
   #commit(): number {
     this.versions.commit();
-    this.stateChanged.emit();
+    this.#emit();
     return this.versions.revision;
+  }
+
+  #emit(): void {
+    if (!this.#isInstalling) this.stateChanged.emit();
   }
 }
 

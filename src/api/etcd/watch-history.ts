@@ -1,0 +1,109 @@
+import {
+  changesIn,
+  versionBefore,
+  type Chunk,
+  type FollowedHistory,
+  type StoreEvent,
+} from '../../state/mvcc/history.js';
+import { live, type Version } from '../../state/mvcc/version.js';
+import type { Clock } from '../../runtime/clock.js';
+
+/**
+ * The history of the store, preceded by the chunks that the store has dropped and watchers may still need. It only holds references,
+ * so the replicated state is the same with and without watchers (R13).
+ */
+export class WatchHistory {
+  #history: FollowedHistory;
+  /** Consecutive, and followed by the history without a gap. */
+  readonly #retained: Chunk[] = [];
+  /** When each of them was dropped. */
+  readonly #droppedMs: number[] = [];
+  #retainedBytes = 0;
+
+  constructor(
+    history: FollowedHistory,
+    private readonly clock: Clock,
+  ) {
+    this.#history = history;
+    this.#listenTo(history);
+  }
+
+  /** All changes from this revision on can be read. */
+  get firstRevision(): number {
+    return (this.#retained[0] ?? this.#history).firstRevision;
+  }
+
+  /** What the retained chunks have written. Deletions do not count: they only delay the release of memory that was already in use. */
+  get retainedBytes(): number {
+    return this.#retainedBytes;
+  }
+
+  /** When the oldest retained chunk was dropped. */
+  get oldestMs(): number | undefined {
+    return this.#droppedMs[0];
+  }
+
+  /** Continues with the present history, which is another one after the installation of a snapshot. */
+  follow(history: FollowedHistory): void {
+    if (history === this.#history) return;
+    const chunks = this.#history.chunks();
+    const lastRevision = chunks.at(-1)?.changes.at(-1)?.modRevision ?? -Infinity;
+    const { firstRevision } = history;
+    const continues = firstRevision >= this.#history.firstRevision && firstRevision <= lastRevision + 1;
+    this.#history = history;
+    this.#listenTo(history);
+    // All replicas begin their chunks at the same revisions, so these do not overlap the new history.
+    if (continues) this.#retain(chunks.filter((chunk) => chunk.firstRevision < firstRevision));
+    else this.release(Infinity);
+  }
+
+  /**
+   * Returns the changes from a revision on, each with its previous version. The store must not change meanwhile.
+   * @param skipped leaves out this many changes of the revision
+   */
+  *changes(revision: number, skipped: number): Generator<StoreEvent> {
+    const { firstRevision } = this.#history;
+    if (revision >= firstRevision) yield* this.#history.changes(revision, skipped, 0);
+    else {
+      yield* changesIn(this.#retained, revision, skipped, 0);
+      yield* this.#history.changes(firstRevision, 0, 0);
+    }
+  }
+
+  /** The version that a key had before the revision of a change. */
+  beforeRevisionOf(change: Version): Version | undefined {
+    const isRetained = change.modRevision < this.#history.firstRevision;
+    let version: Version | undefined = change;
+    while (version?.modRevision === change.modRevision)
+      version = isRetained ? versionBefore(this.#retained, version) : this.#history.before(version);
+    return live(version);
+  }
+
+  /** Releases the oldest chunks that end before `revision`, as long as `isDue` holds. */
+  release(revision: number, isDue: (droppedMs: number) => boolean = () => true): void {
+    let count = 0;
+    for (const { writtenBytes } of this.#retained) {
+      const next = this.#retained[count + 1] ?? this.#history;
+      if (next.firstRevision > revision || !isDue(this.#droppedMs[count] ?? 0)) break;
+      this.#retainedBytes -= writtenBytes;
+      count += 1;
+    }
+    this.#retained.splice(0, count);
+    this.#droppedMs.splice(0, count);
+  }
+
+  #listenTo(history: FollowedHistory): void {
+    history.dropped.add((chunks) => {
+      if (history === this.#history) this.#retain(chunks);
+    });
+  }
+
+  #retain(chunks: readonly Chunk[]): void {
+    const nowMs = this.clock.now();
+    for (const chunk of chunks) {
+      this.#retained.push(chunk);
+      this.#droppedMs.push(nowMs);
+      this.#retainedBytes += chunk.writtenBytes;
+    }
+  }
+}
