@@ -17,6 +17,7 @@ import {
   type SubjectName,
 } from './certificate.js';
 import { alternativeNames, peerRole } from './peer-role.js';
+import { decodeText } from '../runtime/text.js';
 
 const dayMs = 86_400_000;
 /** Machines whose clock is slow accept a new certificate too. */
@@ -168,7 +169,7 @@ async function readCertificate(directory: string, name: string): Promise<X509Cer
 
 async function readIfPresent(path: string): Promise<string | undefined> {
   try {
-    return await readFile(path, 'utf8');
+    return decodeText(await readFile(path));
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
     throw error;

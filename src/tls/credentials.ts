@@ -2,6 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { errorMessage } from '../runtime/errors.js';
+import { decodeText } from '../runtime/text.js';
 
 /** PEM files of one side of TLS connections. */
 export interface CredentialPaths {
@@ -82,7 +83,7 @@ export function expiriesOf({
 async function readText(path: string | undefined): Promise<string | undefined> {
   if (path === undefined) return undefined;
   try {
-    return await readFile(path, 'utf8');
+    return decodeText(await readFile(path));
   } catch (error) {
     throw new CredentialsError(`${path}: cannot be read: ${errorMessage(error)}`, error);
   }

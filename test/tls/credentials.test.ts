@@ -1,11 +1,12 @@
 import { expect } from 'chai';
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CredentialFiles } from '../../src/tls/credential-files.js';
 import { CredentialsError, type CredentialPaths } from '../../src/tls/credentials.js';
 import { alternativeNames, peerRoleOf } from '../../src/tls/peer-role.js';
 import { expired, forLoopback, forPeer, TestAuthority } from '../support/certificates.js';
 import { rejection } from '../support/rejection.js';
+import { savedForms } from '../support/saved-text.js';
 
 const readCredentials = (paths: CredentialPaths) => new CredentialFiles(paths).refresh();
 
@@ -22,6 +23,20 @@ describe('certificate files', () => {
   it('reads a certificate, its key and the CA', async () => {
     const { certificate } = await readCredentials(good);
     expect(certificate?.subject).to.equal('CN=good');
+  });
+
+  it('reads them as editors and shells save them', async () => {
+    const texts = await Promise.all(
+      [good.identity.cert, good.identity.key].map((path) => readFile(path, 'utf8')),
+    );
+    const [cert, key] = [join(authority.directory, 'saved.crt'), join(authority.directory, 'saved.key')];
+    const keyForms = savedForms(texts[1]!);
+    for (const [index, [form, bytes]] of savedForms(texts[0]!).entries()) {
+      await writeFile(cert, bytes);
+      await writeFile(key, keyForms[index]![1]);
+      const { certificate } = await readCredentials({ identity: { cert, key }, ca: cert });
+      expect(certificate?.subject, form).to.equal('CN=good');
+    }
   });
 
   it('explains what is wrong with a file', async () => {
