@@ -19,6 +19,12 @@ import { channelTarget } from './host-resolver.js';
 import { clusterMetadata, fromServiceError, leaderOf } from './status.js';
 import { requestIdKey } from './metadata.js';
 
+/** The header `grpc-timeout` has at most eight digits, and its largest unit is the hour. */
+const timeoutLimitMs = 99_999_998 * 3_600_000;
+
+const deadlineIn = (timeoutMs: number): number =>
+  timeoutMs > timeoutLimitMs ? Infinity : Date.now() + timeoutMs;
+
 /** Largest message that clients and replicas accept. */
 export const receiveLimitBytes = 8 * 1024 * 1024;
 
@@ -80,7 +86,7 @@ export function unaryCall<Request, Reply>(
         method.responseDeserialize,
         request,
         requestId === undefined ? metadata : withRequestId(metadata, requestId),
-        { deadline: Date.now() + timeoutMs },
+        { deadline: deadlineIn(timeoutMs) },
         finish,
       );
       signal?.addEventListener('abort', cancel);
@@ -122,7 +128,7 @@ export const duplexCall = <Request, Reply>(
   timeoutMs = Infinity,
 ): AsyncGenerator<Reply> =>
   repliesOf(() => {
-    const options = { deadline: Date.now() + timeoutMs };
+    const options = { deadline: deadlineIn(timeoutMs) };
     const serialize = [requestSerialize, responseDeserialize] as const;
     const call = channel.makeBidiStreamRequest(path, ...serialize, metadata, options);
     for (const request of requests) call.write(request);
