@@ -111,7 +111,8 @@ export class Clerk extends BaseClerk {
   /**
    * Iterates over changes, each once and in order, also while replicas fail. Resolves when it will see every change that follows. Ends
    * when the loop is left, or the signal aborts.
-   * @throws ClerkError, for instance with the reason `REVISION_COMPACTED` if changes are not kept any more
+   * @throws ClerkError, for instance with the reason `REVISION_COMPACTED` if changes are not kept any more, or `WRONG_CLUSTER` if
+   * the cluster was replaced
    * @example
    * ```ts
    * for await (const change of await clerk.watch({ prefix: 'config/' })) {

@@ -88,7 +88,7 @@ export class ClusterBinding {
     });
   }
 
-  /** A watch does not change the cluster, because its revisions are those of the first one. */
+  /** A watch does not follow the clerk to another cluster; `WatchedCluster` restricts it. */
   #restrictStore(connection: ReplicaConnection, store: StoreConnection): StoreConnection {
     const restrict = <Sent, Received>(call: Call<Sent, Received>) => this.#restrict(connection, call);
     return {

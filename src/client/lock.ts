@@ -118,7 +118,8 @@ async function untilDeleted(
     for await (const change of await store.watch(key, { fromRevision, signal }))
       if (change.kind === 'delete') return;
   } catch (error) {
-    if (!(error instanceof ClerkError) || error.reason !== 'REVISION_COMPACTED') throw error;
+    const reason = error instanceof ClerkError ? error.reason : undefined;
+    if (reason !== 'REVISION_COMPACTED' && reason !== 'WRONG_CLUSTER') throw error;
   }
 }
 

@@ -20,7 +20,9 @@ import type {
   StoreConnection,
   Transaction,
   TransactionResult,
+  WatchStreamOptions,
 } from './store.js';
+import { WatchedCluster } from './watched-cluster.js';
 
 export interface StoreClientOptions {
   readonly selector: EndpointSelector;
@@ -124,8 +126,11 @@ export class StoreClient {
   /** Resolves when the watch will see every change that follows. */
   async watch(keys: Keys, { fromRevision, signal }: WatchOptions = {}): Promise<AsyncGenerator<Change>> {
     const query: Query = { keys, limit: 1, revision: undefined, keysOnly: true };
-    const from = fromRevision ?? (await this.query(query, signal && { signal })).revision + 1;
-    return this.#changes(keys, from, signal);
+    const read = () => this.query(query, signal && { signal });
+    if (fromRevision !== undefined)
+      return this.#changes(keys, fromRevision, new WatchedCluster(undefined, read), signal);
+    const start = await read();
+    return this.#changes(keys, start.revision + 1, new WatchedCluster(start, read), signal);
   }
 
   async lease(ttlSeconds: number, limits?: CallLimits): Promise<Lease> {
@@ -156,19 +161,26 @@ export class StoreClient {
   }
 
   /** Goes on at another replica when a stream ends, without a gap and without a change twice. */
-  async *#changes(keys: Keys, from: number, signal: AbortSignal | undefined): AsyncGenerator<Change> {
+  async *#changes(
+    keys: Keys,
+    from: number,
+    cluster: WatchedCluster,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<Change> {
     const { clock, closing, selector } = this.#options;
     const ended = signal === undefined ? undefined : anySignal(shareable(signal), closing);
     const either = ended?.signal ?? closing;
     const cursor = selector.startCall();
+    const options: WatchStreamOptions = { signal: either, onOpen: (replica) => cluster.admit(replica) };
     let fromRevision = from;
     try {
       while (!either.aborted) {
         const { store } = await cursor.connection();
         try {
           if (store === undefined) throw notOffered();
-          for await (const { changes, revision } of store.watch({ keys, fromRevision }, { signal: either })) {
+          for await (const { changes, revision } of store.watch({ keys, fromRevision }, options)) {
             cursor.onAnswer();
+            cluster.advance(revision);
             fromRevision = revision + 1;
             yield* changes;
           }

@@ -5,14 +5,15 @@ import {
   LeaseService as leases,
   WatchService as watches,
 } from '../../gen/etcdserverpb/rpc.js';
-import type { Call, CallOptions, StreamCall } from '../rpc/call.js';
+import type { Call, CallOptions } from '../rpc/call.js';
 import { CallError } from '../rpc/call-error.js';
 import { duplexCall, unaryCall } from '../rpc/channel.js';
-import type { StoreConnection, Watch, WatchedChanges } from './store.js';
+import type { StoreConnection } from './store.js';
 import {
   changesFromWire,
   leaseFromWire,
   pageFromWire,
+  positionFromWire,
   queryToWire,
   renewalFromWire,
   transactionFromWire,
@@ -49,10 +50,11 @@ export function storeOver(transport: StoreTransport): StoreConnection {
   const [range, txn] = [call(keyValues.range), call(keyValues.txn)];
   const [grant, revoke] = [call(leases.leaseGrant), call(leases.leaseRevoke)];
   const [timeToLive, list] = [call(leases.leaseTimeToLive), call(leases.leaseLeases)];
-  const watch: StreamCall<Watch, WatchedChanges> = async function* (request, { signal }) {
+  const watch: StoreConnection['watch'] = async function* (request, { signal, onOpen }) {
     for await (const response of transport.stream(watches.watch, watchToWire(request), { signal })) {
       const changes = changesFromWire(response);
-      if (changes !== undefined) yield changes;
+      if (changes === undefined) await onOpen?.(positionFromWire(response.header));
+      else yield changes;
     }
   };
   return {

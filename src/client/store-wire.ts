@@ -28,6 +28,7 @@ import {
   type Page,
   type Query,
   type Step,
+  type StorePosition,
   type Transaction,
   type TransactionResult,
   type Watch,
@@ -79,10 +80,15 @@ export const queryToWire = ({ keys, after, limit, revision = 0, keysOnly }: Quer
   ...{ minModRevision: 0n, maxModRevision: 0n, minCreateRevision: 0n, maxCreateRevision: 0n },
 });
 
+export const positionFromWire = (header: RangeResponse['header']): StorePosition => ({
+  cluster: String(header?.clusterId ?? 0),
+  revision: Number(header?.revision ?? 0),
+});
+
 export const pageFromWire = ({ header, kvs, more }: RangeResponse): Page => ({
   entries: kvs.map(entryOf),
   hasMore: more,
-  revision: Number(header?.revision ?? 0),
+  ...positionFromWire(header),
 });
 
 function conditionToWire(condition: Condition): Compare {

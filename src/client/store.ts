@@ -1,4 +1,5 @@
-import type { Call, StreamCall } from '../rpc/call.js';
+import type { Call } from '../rpc/call.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
 
 /** Text in UTF-8, or any bytes. */
 export type Bytes = string | Uint8Array;
@@ -116,15 +117,28 @@ export interface Query {
   readonly keysOnly: boolean;
 }
 
-export interface Page {
+/** A revision of one cluster. */
+export interface StorePosition {
+  /** The number of the cluster in the header of the response. */
+  readonly cluster?: string;
+  readonly revision: number;
+}
+
+export interface Page extends StorePosition {
   readonly entries: readonly Entry[];
   readonly hasMore: boolean;
-  readonly revision: number;
 }
 
 export interface Watch {
   readonly keys: Keys;
   readonly fromRevision: number;
+}
+
+export interface WatchStreamOptions {
+  /** Ends the stream. */
+  readonly signal: CancelSignal;
+  /** Called with the position of the replica before any change is passed on. A rejection ends the stream. */
+  readonly onOpen?: (replica: StorePosition) => Promise<void>;
 }
 
 /** All changes up to and with a revision that have not been received before; none if only the revision has advanced. */
@@ -153,5 +167,5 @@ export interface StoreConnection {
   readonly findLease: Call<string, LeaseStatus>;
   /** Returns the ids of all leases. */
   readonly listLeases: Call<void, readonly string[]>;
-  readonly watch: StreamCall<Watch, WatchedChanges>;
+  readonly watch: (watch: Watch, options: WatchStreamOptions) => AsyncIterable<WatchedChanges>;
 }

@@ -7,7 +7,7 @@ export function derivedClusterId(engine: string, members: readonly Member[], par
   return createHash('sha256').update(text).digest('hex').slice(0, 32);
 }
 
-/** The cluster id of members restored from the same file (R11). */
-export function restoredClusterId(digest: string, members: readonly Member[]): string {
-  return derivedClusterId('restored', members, digest);
+/** The cluster id of members restored from the same file with the same bump of the revision (R11). */
+export function restoredClusterId(digest: string, members: readonly Member[], revisionBump: number): string {
+  return derivedClusterId('restored', members, revisionBump === 0 ? digest : [digest, revisionBump]);
 }

@@ -2,7 +2,7 @@ import { mkdir } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { SnapshotServiceService as definition } from '../../gen/synod/snapshot/v1/snapshot.js';
-import { defaultSessionParameters } from '../state/limits.js';
+import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { realClock } from '../nodejs/clock.js';
 import { directoryContent, directoryMode, openDirectory } from '../nodejs/directory.js';
@@ -139,16 +139,20 @@ export interface RestoreOptions {
   /** All members of the new cluster, this one included. */
   readonly peers: readonly MemberOption[];
   readonly engine: string;
-  /** Called with the number of bytes read so far. */
-  readonly onProgress?: (bytes: number) => void;
+  /** Added to the revision, the same for all members. Default: 10^9. Only 0 keeps the history. */
+  readonly bumpRevision?: number;
+  /** Called with the number of bytes read from the file so far, and then with those written to the directory. */
+  readonly onProgress?: (bytes: number, phase: 'reading' | 'writing') => void;
 }
 
 export interface RestoredSnapshot {
   readonly through: Slot;
   readonly keys: number;
+  /** The revision with which the new cluster begins. */
+  readonly revision: number;
   /** Digest of the restored state (without sessions), in hexadecimal. */
   readonly digest: string;
-  /** Derived from the file and the member list, so that members restored from different files refuse each other (R11). */
+  /** Derived from the file, the bump and the member list, so that members with different states refuse each other (R11). */
   readonly clusterId: string;
 }
 
@@ -160,23 +164,36 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
   const members = checkMembers(options.peers, options.id);
   const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
   const saved = await loadSnapshot(state, options);
-  state.beginCluster();
-  const { dataDirectory } = options;
+  const { dataDirectory, bumpRevision = defaultRevisionBump } = options;
+  checkBump(bumpRevision, revisionOf(state));
+  state.beginCluster(bumpRevision);
+  const clusterId = restoredClusterId(saved.digest, members, bumpRevision);
   await mkdir(dataDirectory, { recursive: true, mode: directoryMode });
   if ((await directoryContent(dataDirectory)).length > 0) {
     throw new SnapshotError(`${dataDirectory} is not empty; choose an empty or new directory`);
   }
   const lock = await lockDirectory(dataDirectory);
   try {
-    return await initializeDirectory(options, members, restoredClusterId(saved.digest, members), state);
+    return await initializeDirectory(options, members, clusterId, state);
   } finally {
     await lock.release();
   }
 }
 
+const revisionOf = (state: KeyValueStateMachine): number => state.versions?.revision ?? 0;
+
+/** @throws SnapshotError */
+function checkBump(bump: number, revision: number): void {
+  const limit = Math.max(0, restoredRevisionLimit - revision);
+  if (Number.isInteger(bump) && bump >= 0 && bump <= limit) return;
+  throw new SnapshotError(
+    `revision ${revision} cannot be bumped by ${bump}; choose a whole number from 0 to ${limit}`,
+  );
+}
+
 /** Initializes a data directory with `state`. @throws SnapshotError */
 async function initializeDirectory(
-  { path, dataDirectory, id, engine }: RestoreOptions,
+  { path, dataDirectory, id, engine, onProgress }: RestoreOptions,
   members: readonly Member[],
   clusterId: string,
   state: KeyValueStateMachine,
@@ -184,6 +201,14 @@ async function initializeDirectory(
   const snapshot = state.snapshot();
   const { through, digest } = snapshot;
   if (through === undefined) throw new SnapshotError(`${path} contains no applied slot`);
+  function* chunks(): Generator<Uint8Array> {
+    let bytes = 0;
+    for (const chunk of snapshot.chunks()) {
+      yield chunk;
+      bytes += chunk.length;
+      onProgress?.(bytes, 'writing');
+    }
+  }
   const { log } = await openDataDirectory({
     disk: await openDirectory(dataDirectory),
     clock: realClock,
@@ -196,12 +221,18 @@ async function initializeDirectory(
       clusterId,
     },
     newClusterId: clusterId,
-    initialSnapshot: snapshot,
+    initialSnapshot: { ...snapshot, chunks },
     // A failed append rejects, so this callback has nothing to add.
     fatal: () => undefined,
   });
   await log.close();
-  return { through, keys: state.store.size, digest: Buffer.from(digest).toString('hex'), clusterId };
+  return {
+    through,
+    keys: state.store.size,
+    revision: revisionOf(state),
+    digest: Buffer.from(digest).toString('hex'),
+    clusterId,
+  };
 }
 
 /** @throws SnapshotError if the file is damaged or incomplete */
@@ -218,7 +249,7 @@ async function loadSnapshot(
       for await (const chunk of chunks) {
         builder.take(chunk);
         bytes += chunk.length;
-        onProgress?.(bytes);
+        onProgress?.(bytes, 'reading');
       }
     } finally {
       await file.close();

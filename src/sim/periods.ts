@@ -9,6 +9,8 @@ export interface Period {
   readonly beginMs: number;
   /** One Put for each entry of the backup that the cluster began with. */
   readonly initial: readonly WriteOperation[];
+  /** What the restore added to the revision of the backup. Default: 0. */
+  readonly revisionBump?: number;
   readonly applyOrder: ApplyOrder;
   /** Undefined if the engine has no versioned store. */
   readonly storeChanges?: StoreChanges;

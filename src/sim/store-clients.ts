@@ -97,11 +97,11 @@ export class StoreClients {
   /** Checks what the clients have seen in each period. */
   check(): StoreViolation | undefined {
     const store = new ReferenceStore();
-    for (const [index, { storeChanges }] of this.#cluster.periods.entries()) {
+    for (const [index, { storeChanges, revisionBump = 0 }] of this.#cluster.periods.entries()) {
       const history = this.#recorders[index]?.history;
       if (history === undefined || storeChanges?.firstRevision === undefined) continue;
       // A restored cluster begins with the changes up to the backup.
-      store.returnTo(storeChanges.firstRevision);
+      store.returnTo(storeChanges.firstRevision - revisionBump);
       store.skipTo(storeChanges.firstRevision);
       const { compactions, record } = storeChanges;
       const violation = checkStore({ ...history, watches: [record, ...history.watches], compactions }, store);

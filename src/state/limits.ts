@@ -46,3 +46,9 @@ export const defaultSessionParameters: SessionParameters = {
 export const describeSessionParameters = (parameters: SessionParameters): string =>
   `${parameters.sessionLimit} sessions, ${parameters.repliesLimitBytes} bytes of replies, ` +
   `${parameters.sessionRepliesLimitBytes} bytes per session, window ${parameters.sequenceWindow}`;
+
+/** A restore adds this to the revision, because the old cluster may have issued revisions after the backup. */
+export const defaultRevisionBump = 1e9;
+
+/** The highest revision with which a restored cluster can begin. It leaves as many exact numbers for later writes. */
+export const restoredRevisionLimit = 2 ** 52;

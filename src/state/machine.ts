@@ -1,5 +1,6 @@
 import type { HistoryLimits } from './mvcc/history.js';
 import { expireLease, renewLeases, run } from './mvcc/operation.js';
+import { bumpedStore } from './mvcc/restore.js';
 import { emptyStore, type VersionedStore } from './mvcc/store.js';
 import type { Slot } from '../replicated-log/ids.js';
 import {
@@ -258,12 +259,15 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   /**
    * Makes this the initial state of a new cluster (R11): with its own members, without sessions, and with the latest state
    * version. The cluster will issue ids that this state has never contained. The change is not in the log.
+   * @param revisionBump is added to the revision; unless it is 0, all earlier revisions are compacted
    */
-  beginCluster(): void {
+  beginCluster(revisionBump = 0): void {
     const { nextId } = this.#membership;
     this.#sessions = new Sessions(this.#options.sessionParameters);
     this.#setVersion(latestVersion);
     this.#membership = this.#founders(nextId);
+    if (revisionBump > 0 && this.versions !== undefined)
+      this.#store = new VersionedTexts(bumpedStore(this.versions, revisionBump));
   }
 
   #run(slot: Slot, bytes: Uint8Array): Result {

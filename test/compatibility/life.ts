@@ -120,6 +120,8 @@ export async function expectRestorable(backup: string, engine: string, path: str
         backup,
         '--engine',
         engine,
+        // The contents include the revision and the history.
+        ...['--bump-revision', '0'],
         ...place,
       ]);
       expect(exitCode, stderr).to.equal(0);

@@ -59,11 +59,12 @@ export class ReferenceStore {
   readonly events: ReferenceEvent[] = [];
   readonly leases = new Set<LeaseId>();
   compacted = 0;
-  /** By revision. */
-  readonly #states: ReferenceKeys[] = [noKeys, noKeys];
+  /** The keys after each revision that changed them, in order. A restore skips too many revisions to list them all. */
+  #states: { readonly revision: number; readonly keys: ReferenceKeys }[] = [];
+  #revision = 1;
 
   get revision(): number {
-    return this.#states.length - 1;
+    return this.#revision;
   }
 
   get keys(): ReferenceKeys {
@@ -71,7 +72,8 @@ export class ReferenceStore {
   }
 
   keysAt(revision: number): ReferenceKeys {
-    return this.#states[revision] ?? noKeys;
+    if (revision > this.#revision) return noKeys;
+    return this.#states.findLast((state) => state.revision <= revision)?.keys ?? noKeys;
   }
 
   range(range: KeyRange, keys = this.keys): ReferenceEntry[] {
@@ -82,13 +84,13 @@ export class ReferenceStore {
 
   /** Adds revisions that changed none of the keys here. */
   skipTo(revision: number): void {
-    const { keys } = this;
-    while (this.revision < revision) this.#states.push(keys);
+    this.#revision = Math.max(this.#revision, revision);
   }
 
   /** Gives up all later revisions. */
   returnTo(revision: number): void {
-    this.#states.length = Math.min(this.#states.length, revision + 1);
+    this.#revision = Math.min(this.#revision, revision);
+    this.#states = this.#states.filter((state) => state.revision <= revision);
     while ((this.events.at(-1)?.revision ?? 0) > revision) this.events.pop();
   }
 
@@ -101,7 +103,8 @@ export class ReferenceStore {
   /** @param outcome of a transaction on the present keys */
   commit({ keys, events }: Pick<ReferenceOutcome, 'keys' | 'events'>): void {
     if (events.length === 0) return;
-    this.#states.push(keys);
+    this.#revision += 1;
+    this.#states.push({ revision: this.#revision, keys });
     this.events.push(...events);
   }
 

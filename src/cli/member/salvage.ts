@@ -36,7 +36,10 @@ export async function salvageCommand(
 
 function save(file: string, flags: SalvageFlags, terminal: Terminal): Promise<SavedSurvivors> {
   const approve = (report: SalvageReport) => {
-    if (!flags.json) terminal.out(reportText(report));
+    if (!flags.json) {
+      terminal.progress('');
+      terminal.out(reportText(report));
+    }
     const { lostSlots } = report;
     if (lostSlots <= flags.acceptLoss) return;
     throw new CommandFailure({

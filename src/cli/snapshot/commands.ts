@@ -1,4 +1,4 @@
-import { access } from 'node:fs/promises';
+import { access, stat } from 'node:fs/promises';
 import type { EngineName } from '../../replica/engine.js';
 import { CallError } from '../../rpc/call-error.js';
 import { describeCallError } from '../../rpc/describe-error.js';
@@ -44,6 +44,7 @@ export interface RestoreFlags {
   readonly replicas?: number;
   readonly port: number;
   readonly engine: EngineName;
+  readonly bumpRevision: number;
   readonly json?: boolean;
 }
 
@@ -144,13 +145,13 @@ export async function restoreCommand(
     const message = `interrupted; ${dataDir} is incomplete; remove it`;
     throw new CommandFailure({ kind: 'interrupted', message });
   });
-  const { through, keys, digest, clusterId } = await withProgress('restored', flags, terminal, (onProgress) =>
-    Promise.race([restoreAll(file, engine, target, onProgress), interrupted]),
+  const { through, keys, revision, digest, clusterId } = await withProgress(flags, terminal, (show) =>
+    Promise.race([restoreAll(file, flags, target, show), interrupted]),
   ).catch((error: unknown) => {
     throw fileFailure(error, file);
   });
   if (target.layout !== undefined) await writeClusterConfig(dataDir, { clusterId, engine, ...target.layout });
-  printFields({ file, through, keys, digest, clusterId }, flags, terminal);
+  printFields({ file, through, keys, revision, digest, clusterId }, flags, terminal);
   if (!flags.json) terminal.note(target.next(clusterId));
   return exitCodes.done;
 }
@@ -159,13 +160,25 @@ type Restored = Awaited<ReturnType<typeof restoreSnapshot>>;
 
 async function restoreAll(
   path: string,
-  engine: EngineName,
+  { engine, bumpRevision }: RestoreFlags,
   { peers, directories }: Target,
-  progress: (bytes: number) => void,
+  show: ShowProgress,
 ): Promise<Restored> {
+  const size = formatSize((await stat(path)).size);
   let restored: Restored | undefined;
   for (const { id, directory: dataDirectory } of directories) {
-    restored = await restoreSnapshot({ path, dataDirectory, id, peers, engine, onProgress: progress });
+    restored = await restoreSnapshot({
+      path,
+      dataDirectory,
+      id,
+      peers,
+      engine,
+      bumpRevision,
+      onProgress: (bytes, phase) => {
+        const done = formatSize(bytes);
+        show(`replica ${id}: ${phase === 'reading' ? `read ${done} of ${size}` : `wrote ${done}`}`);
+      },
+    });
   }
   if (restored === undefined) throw new Error('no replica to restore');
   return restored;
@@ -208,7 +221,7 @@ function targetOf({ dataDir, id, peers, replicas, port }: RestoreFlags): Target 
     directories: [{ id, directory: dataDir }],
     layout: undefined,
     next: (clusterId) =>
-      'restore the other replicas from the same file; start this one with:\n' +
+      'restore the other replicas from the same file and with the same --bump-revision; start this one with:\n' +
       `  ./synod serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}`,
   };
 }
@@ -224,16 +237,16 @@ function printFields(
 }
 
 type OnProgress = (bytes: number) => void;
+type ShowProgress = (text: string) => void;
 
-/** Shows the number of bytes transferred while `transfer` runs; with --json nothing. */
+/** Gives `transfer` a line of progress at a terminal; with --json none. */
 async function withProgress<Value>(
-  verb: string,
   { json }: Pick<SaveFlags, 'json'>,
   terminal: Terminal,
-  transfer: (onProgress: OnProgress) => Promise<Value>,
+  transfer: (show: ShowProgress) => Promise<Value>,
 ): Promise<Value> {
   try {
-    return await transfer((bytes) => json ?? terminal.progress(`${verb} ${formatSize(bytes)}`));
+    return await transfer((text) => json ?? terminal.progress(text));
   } finally {
     if (!json) terminal.progress('');
   }
@@ -246,9 +259,12 @@ export const saveFile = <Value>(
   terminal: Terminal,
   save: (output: { path: string; signal: AbortSignal; onProgress: OnProgress }) => Promise<Value>,
 ): Promise<Value> =>
-  withProgress('saved', flags, terminal, (onProgress) =>
-    save({ path, signal: terminal.interrupted, onProgress }),
-  ).catch((error: unknown) => {
+  withProgress(flags, terminal, (show) => {
+    // Reading a data directory, or waiting for a replica, can take longer than the transfer.
+    show('preparing the snapshot');
+    const onProgress = (bytes: number) => show(`saved ${formatSize(bytes)}`);
+    return save({ path, signal: terminal.interrupted, onProgress });
+  }).catch((error: unknown) => {
     if (!terminal.interrupted.aborted) throw fileFailure(error, path);
     throw new CommandFailure({ kind: 'interrupted', message: 'interrupted; nothing was saved' });
   });

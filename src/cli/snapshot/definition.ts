@@ -1,10 +1,12 @@
 import { Argument, Option } from 'commander';
 import type { EngineName } from '../../replica/engine.js';
 import { defaultEngine } from '../../server/defaults.js';
+import { defaultRevisionBump } from '../../state/limits.js';
 import {
   connectionOptions,
   dataDirOption,
   forceOption,
+  integer,
   jsonOption,
   parseId,
   parsePeers,
@@ -66,6 +68,11 @@ export const snapshotDefinition = (): CommandGroup => ({
           .default(defaultEngine)
           .choices(votingEngines)
           .argParser(withUsageError(parseEngine)),
+        valueOption(
+          '--bump-revision <count>',
+          'add this to the revision and compact the history; 0 keeps both',
+          integer(0, 1e14),
+        ).default(defaultRevisionBump),
         jsonOption(),
       ],
       example: 'synod snapshot restore backup.synod --data-dir restored --replicas 3',

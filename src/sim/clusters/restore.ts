@@ -1,3 +1,4 @@
+import { defaultRevisionBump } from '../../state/limits.js';
 import { KeyValueStateMachine, type KeyValueStateOptions } from '../../state/machine.js';
 import type { WriteOperation } from '../../state/operation.js';
 import { openDataDirectory, type DirectoryOptions } from '../../replica/directory/data-directory.js';
@@ -25,10 +26,11 @@ type Directory = Pick<DirectoryOptions, 'expected' | 'newClusterId' | 'segmentBy
 export interface RestoredBackup {
   /** One Put for each entry of the backup. */
   readonly initial: readonly WriteOperation[];
+  readonly revisionBump: number;
   readonly disks: readonly SimulatedDisk[];
 }
 
-/** Restores a backup into a new data directory for each replica. */
+/** Restores a backup into a new data directory for each replica, with or without a bump of the revision. */
 export async function restoreBackup(
   simulation: Simulation,
   backup: readonly Uint8Array[],
@@ -40,8 +42,12 @@ export async function restoreBackup(
   for (const chunk of backup) builder.take(chunk);
   builder.finish();
   builder.install();
-  state.beginCluster();
+  const random = simulation.randomFor(`bump of ${directories[0]?.newClusterId}`);
+  const revisionBump = random.below(2) === 0 ? 0 : defaultRevisionBump;
+  if (revisionBump > 0) simulation.counters.add('restores that bump the revision');
+  state.beginCluster(revisionBump);
   return {
+    revisionBump,
     initial: Array.from(state.store.texts(), ([key, value]) => ({ kind: 'put', key, value })),
     disks: await Promise.all(
       directories.map((directory) =>

@@ -99,7 +99,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     }));
     this.machines = this.#hosts.map(({ machine }) => machine);
     this.software = new InstalledSoftware(options.earlierStateVersion);
-    this.#period = this.#beginPeriod([]);
+    this.#period = this.#beginPeriod({ initial: [] });
   }
 
   get periods(): readonly Period[] {
@@ -205,8 +205,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   /** Ends the old cluster and starts the new one in one event, so that no machine starts with its old disk in between. */
-  #replaceCluster({ initial, disks }: RestoredBackup): void {
-    this.#period = this.#beginPeriod(initial);
+  #replaceCluster({ disks, ...start }: RestoredBackup): void {
+    this.#period = this.#beginPeriod(start);
     this.#options.onRestored?.();
     for (const [index, host] of this.#hosts.entries()) {
       host.replacement?.cancel();
@@ -306,9 +306,9 @@ export class VotingCluster implements SimulatedCluster, Operator {
     return `simulated-${this.#periods.length + 1}`;
   }
 
-  #beginPeriod(initial: Period['initial']): VotingPeriod {
+  #beginPeriod(start: Pick<Period, 'initial' | 'revisionBump'>): VotingPeriod {
     const period = new VotingPeriod(this.#simulation, {
-      initial,
+      ...start,
       clusterId: this.#nextClusterId,
       engine: this.engine,
       members: this.#members,

@@ -10,7 +10,7 @@ import { Voters } from '../monitors/voters.js';
 import type { Period } from '../periods.js';
 import { newSimulatedEngine, type SimulatedEngine } from './simulated-engine.js';
 
-export interface VotingPeriodOptions extends Pick<Period, 'initial'> {
+export interface VotingPeriodOptions extends Pick<Period, 'initial' | 'revisionBump'> {
   readonly clusterId: string;
   readonly engine: EngineName;
   readonly members: readonly Member[];
@@ -24,6 +24,7 @@ export interface VotingPeriodOptions extends Pick<Period, 'initial'> {
 export class VotingPeriod implements Period {
   readonly beginMs: number;
   readonly initial: Period['initial'];
+  readonly revisionBump: number;
   readonly clusterId: string;
   readonly applyOrder = new ApplyOrder();
   readonly voters: Voters;
@@ -36,6 +37,7 @@ export class VotingPeriod implements Period {
     this.beginMs = simulation.time.nowMs;
     this.storeChanges = new StoreChanges(() => simulation.time.nowMs);
     this.initial = initial;
+    this.revisionBump = options.revisionBump ?? 0;
     this.clusterId = clusterId;
     const reportViolation = (check: string, message: string) => simulation.reportViolation(check, message);
     const founders = members.map(({ id }) => id);

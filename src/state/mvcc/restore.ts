@@ -1,7 +1,7 @@
 import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js';
 import { HashSum, type Hash64 } from '../../runtime/hash.js';
 import { History, historyLimitRevisions, type HistoryLimits } from './history.js';
-import type { Leases } from './leases.js';
+import { Leases } from './leases.js';
 import { compareKeys, VersionedStore, type StoreCounters, type StoreRevisions } from './store.js';
 import { isTombstone, liveBytesOf, type Version } from './version.js';
 
@@ -116,4 +116,22 @@ export class StoreBuilder implements StoreCounters {
     if (next < this.#superseded.length) throw new Error('a version has no successor');
     return history;
   }
+}
+
+/**
+ * Returns a store with the same keys and leases, whose revision is higher by `bump` and whose earlier revisions are compacted. Its
+ * history begins at the new revision, so neither memory nor snapshots depend on the size of the bump.
+ * @param bump at least 1
+ */
+export function bumpedStore(store: VersionedStore, bump: number): VersionedStore {
+  const view = store.view();
+  const revision = view.revision + bump;
+  const leases = new Leases(view.leases.lastRenewal);
+  for (const lease of view.leases.entries()) leases.restore(lease);
+  const builder = new StoreBuilder(
+    { ...view, revision, compactRevision: revision, historyRevision: revision },
+    leases,
+  );
+  for (const version of view.newest()) if (!isTombstone(version)) builder.add('newest', version);
+  return builder.finish();
 }

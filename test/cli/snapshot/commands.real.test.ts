@@ -3,8 +3,10 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SnapshotServiceService as definition } from '../../../gen/synod/snapshot/v1/snapshot.js';
+import { restoreSnapshot, SnapshotError } from '../../../src/server/snapshot-save-restore.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
+import { rejection } from '../../support/rejection.js';
 import { hangLimitText } from '../../support/run-client.js';
 import { serve, serveSilence } from '../../support/served.js';
 import { FakeTerminal, runCommandLine } from '../fake-terminal.js';
@@ -65,6 +67,7 @@ describe('synod snapshot', () => {
       expect(fields.get('digest')).to.match(/^[0-9a-f]{32,}$/);
       expect(fields.get('endpoint')).to.equal(cluster.endpoints[0]);
       expect(await readdir(directory)).to.deep.equal(['backup']);
+      expect(terminal.shown[0]).to.equal('preparing the snapshot');
       expect(terminal.shown.slice(-2)).to.deep.equal([`saved ${fields.get('bytes')}B`, '']);
     });
 
@@ -267,6 +270,65 @@ describe('synod snapshot', () => {
       await save(file);
       const flags = ['--data-dir', inDirectory('restored'), '--id', '2', '--peers', '1=127.0.0.1:7101'];
       await expectFailure(restore(file, ...flags), failed(64, /do not include .* own id 2/));
+    });
+
+    it('gives replicas the same state and cluster id only if they have the same bump', async () => {
+      const file = inDirectory('backup');
+      await save(file);
+      const restored = async (id: string, ...flags: string[]) => {
+        const target = inDirectory([id, ...flags].join('-'));
+        const place = ['--data-dir', target, '--id', id, '--peers', '1=a:1,2=b:1'];
+        const { stdout } = await restore(file, '--json', ...place, ...flags);
+        return JSON.parse(stdout) as { clusterId: string };
+      };
+      const first = await restored('1');
+      expect(await restored('2', '--bump-revision', '1000000000')).to.deep.equal(first);
+      const others = [
+        await restored('2', '--bump-revision', '0'),
+        await restored('2', '--bump-revision', '7'),
+      ];
+      expect(new Set([first, ...others].map(({ clusterId }) => clusterId)).size).to.equal(3);
+    });
+
+    it('rejects a bump that is no whole number or too large, and creates nothing', async () => {
+      const file = inDirectory('backup');
+      await save(file);
+      for (const bump of ['-1', '1.5', '1e9', '100000000000001']) {
+        const { exitCode, stderr } = await restore(
+          file,
+          ...one(inDirectory('new')),
+          `--bump-revision=${bump}`,
+        );
+        expect(exitCode).to.equal(64);
+        expect(stderr).to.include('a whole number from 0 to 100000000000000');
+      }
+      const options = { path: file, dataDirectory: inDirectory('new'), id: 1, engine: 'paxos' };
+      const peers = [{ id: 1, address: 'a:1' }];
+      for (const bumpRevision of [-1, 1.5, NaN, Number.MAX_SAFE_INTEGER]) {
+        const { message } = await rejection(
+          restoreSnapshot({ ...options, peers, bumpRevision }),
+          SnapshotError,
+        );
+        expect(message).to.include('cannot be bumped');
+      }
+      expect(await readdir(directory)).to.deep.equal(['backup']);
+    });
+
+    it('shows progress while it reads the file and while it writes each directory', async () => {
+      const file = inDirectory('backup');
+      await save(file);
+      const terminal = new FakeTerminal();
+      const flags = ['--data-dir', inDirectory('restored'), '--replicas', '2'];
+      await runCommandLine(['snapshot', 'restore', file, ...flags], terminal);
+      expect([...new Set(terminal.shown.map((text) => text.replaceAll(/[\d.]+\w*B/g, 'N')))]).to.deep.equal([
+        ...[
+          'replica 1: read N of N',
+          'replica 1: wrote N',
+          'replica 2: read N of N',
+          'replica 2: wrote N',
+          '',
+        ],
+      ]);
     });
 
     it('derives the cluster id from the file and the peers', async () => {

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { drawPlan } from '../../../src/sim/plan.js';
+import { simulate } from '../../../src/sim/simulate.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 describe('a cluster restored from a backup while its clients keep running', () => {
@@ -23,4 +25,19 @@ describe('a cluster restored from a backup while its clients keep running', () =
       ]);
     });
   }
+
+  it('passes the checks of the versioned store with and without a bump of the revision', async () => {
+    const seen = new Set<'bumped' | 'kept'>();
+    for (let seed = 1; seed <= 500 && seen.size < 2; seed += 1) {
+      const options = { engine: 'omnipaxos', seed } as const;
+      const { faults, storeClients } = drawPlan(options);
+      if (storeClients === 0 || faults.every(({ kind }) => kind !== 'restore')) continue;
+      const { verdict, tally } = await simulate({ ...options, hasTrace: false });
+      expect(verdict, `seed ${seed}`).to.deep.equal({ kind: 'passed' });
+      const bumps = tally['restores that bump the revision'] ?? 0;
+      if (bumps > 0) seen.add('bumped');
+      if ((tally['restored backups'] ?? 0) > bumps) seen.add('kept');
+    }
+    expect([...seen]).to.have.members(['bumped', 'kept']);
+  });
 });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { expireLease, renewLeases, run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
+import { bumpedStore } from '../../../src/state/mvcc/restore.js';
 import { emptyStore, type VersionedStore } from '../../../src/state/mvcc/store.js';
 import { replyOf, type Outcome, type TransactionReply } from '../../../src/state/mvcc/transaction.js';
 import {
@@ -164,6 +165,36 @@ describe('VersionedStore', () => {
       ...['transaction', 'compact', 'grant-lease', 'revoke-lease', 'restore'],
       ...['key-not-found', 'lease-not-found', 'lease-exists', 'revision-compacted', 'revision-in-future'],
     ]);
+  });
+
+  it('keeps keys and leases but no history when its revision is bumped, and agrees with the reference afterwards', () => {
+    const logs = fc.array(steps, { maxLength: 15 });
+    fc.assert(
+      fc.property(logs, fc.constantFrom(1, 1e9, 2 ** 51), logs, (before, bump, after) => {
+        let store = emptyStore(limitsOf(1e9));
+        const reference = new ReferenceStore();
+        const apply = (step: Step) => {
+          applyToReference(reference, step);
+          [store] = applyToStore(store, step);
+        };
+        before.forEach(apply);
+        const { leases } = digestOf(store);
+        const revision = store.revision + bump;
+        store = bumpedStore(store, bump);
+        reference.skipTo(revision);
+        reference.compact(revision);
+        const { size } = reference.keys;
+        expect(digestOf(store)).to.deep.include({
+          ...{ revision, compactRevision: revision, historyRevision: revision },
+          ...{ historyBytes: 0, versionCount: size, leases },
+        });
+        compare(store, reference);
+        after.forEach(apply);
+        compare(store, reference);
+        expect(digestOf(restored(store))).to.deep.equal(digestOf(store));
+      }),
+      { numRuns: 300 },
+    );
   });
 
   it('keeps a view unchanged while history is compacted', () => {
