@@ -8,6 +8,7 @@ import type { VoteGuard } from '../replicated-log/vote-guard.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Trace } from '../runtime/events.js';
 import type { Random } from '../runtime/random.js';
+import type { SliceLimits } from '../runtime/time-slices.js';
 import type { Journal } from '../storage/journal.js';
 import type { LogRecord } from '../storage/wal/record.js';
 import type { RecoveredLog } from '../storage/wal/write-ahead-log.js';
@@ -86,6 +87,8 @@ export interface EngineOptions<Link, Recovered> {
   readonly onSnapshotRequired: (peer: ReplicaId, firstSlot: Slot) => void;
   readonly trace: Trace;
   readonly observer?: LogObserver | undefined;
+  /** For tests: smaller slices of applying. */
+  readonly sliceLimits?: SliceLimits | undefined;
   /** Called after an invariant violation, a journal failure or a failed apply. The engine is closed then. */
   readonly fatal: (error: unknown) => void;
 }

@@ -57,6 +57,7 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     onFatalError: fatal,
     trace,
     observer: options.observer,
+    sliceLimits: options.sliceLimits,
   });
   return {
     peer,

@@ -54,6 +54,7 @@ function open(options: EngineOptions<PaxosLink, RecoveredPaxos>): PaxosEngine {
     onFatalError: fatal,
     trace,
     observer: options.observer,
+    sliceLimits: options.sliceLimits,
   });
   return {
     peer,

@@ -6,6 +6,7 @@ import type { Member, PeerRegistry } from '../replicated-log/peer-registry.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
 import type { Random } from '../runtime/random.js';
+import type { SliceLimits } from '../runtime/time-slices.js';
 import type { DataDirectory } from './directory/data-directory.js';
 import type { Engine, EngineFactory, RecoveredEngine } from './engine.js';
 import type { HelloLink } from './membership/handshake.js';
@@ -45,6 +46,8 @@ export interface ReplicaSettings {
   readonly usedHistoryLimitBytes?: number;
   /** For tests: fewer fragments in each chunk of a snapshot. */
   readonly chunkLimitFragments?: number | undefined;
+  /** For tests: smaller slices of applying. */
+  readonly sliceLimits?: SliceLimits | undefined;
   /** For tests: a shorter distance from a change of the members to its first slot. */
   readonly changeDistanceSlots?: number;
   /** Undefined if the replica runs in memory. */

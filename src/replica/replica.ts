@@ -103,6 +103,7 @@ export class Replica<Opened extends Engine = Engine> {
           roundTimeoutMs: options.roundTimeoutMs,
           electionTimeoutMs: options.electionTimeoutMs,
           observer: options.observer,
+          sliceLimits: options.sliceLimits,
           ...hooks,
         }),
       registry,

@@ -1,5 +1,6 @@
-import type { Clock } from '../runtime/clock.js';
+import type { Clock, Timer } from '../runtime/clock.js';
 import type { Trace } from '../runtime/events.js';
+import { defaultSliceLimits, SliceBudget, type Sliced, type SliceLimits } from '../runtime/time-slices.js';
 import type { Batch } from './batch.js';
 import type { Slot } from './ids.js';
 import type { PeerRegistry } from './peer-registry.js';
@@ -59,24 +60,41 @@ export interface ApplyLoopOptions<Result> {
   /** Called once, when a state change throws. The loop applies nothing afterwards; the owner must close the replica. */
   readonly onFailure: (error: unknown) => void;
   readonly trace: Trace;
+  /** For tests: smaller slices. */
+  readonly sliceLimits?: SliceLimits | undefined;
 }
 
 /** Longest time that `replay` blocks the event loop. */
 const replaySliceMs = 5;
 
+/** A command is decoded, recorded in its session and answered, so it costs more than the key that it writes. */
+const itemsPerCommand = 3;
+
+/** A slot whose commands take several slices. */
+interface LongSlot<Result> {
+  readonly batch: Batch;
+  readonly work: Sliced<Result[]>;
+}
+
 /**
  * Applies decided slots in order to the state machine, and settles the proposals of this process with their results. Each
- * engine has one apply loop, which is the only writer of the state.
+ * engine has one apply loop, which is the only writer of the state. It works in slices, so that votes and heartbeats continue, and
+ * can therefore be behind the decisions.
  */
 export class ApplyLoop<Result> {
   readonly #options: ApplyLoopOptions<Result>;
   readonly #waiters = new ApplyWaiters();
+  /** Renewed only after a pause, because one turn can bring any number of decisions, each with a call of `advance`. */
+  readonly #budget: SliceBudget;
+  #pause: Timer | undefined;
+  #longSlot: LongSlot<Result> | undefined;
   #applied: Slot | undefined;
   #awaitsReplay: boolean;
   #closed = false;
 
   constructor(options: ApplyLoopOptions<Result>) {
     this.#options = options;
+    this.#budget = new SliceBudget(options.sliceLimits ?? defaultSliceLimits);
     this.#applied = options.recoveredThrough;
     this.#awaitsReplay = options.awaitsReplay;
     if (this.#applied !== undefined) this.#waiters.advance(this.#applied);
@@ -105,26 +123,27 @@ export class ApplyLoop<Result> {
     return this.#waiters.whenApplied(slot);
   }
 
-  /** Applies all consecutive decided slots in this turn. Does nothing before `replay`. */
+  /** Applies consecutive decided slots: one slice in this turn, and the rest in later ones. Does nothing before `replay`. */
   advance(): void {
-    if (!this.#awaitsReplay && !this.#closed) this.#guarded(() => this.#applyUntil(() => false));
+    if (this.#awaitsReplay || this.#closed || this.#pause !== undefined) return;
+    this.#guarded(() => this.#applySlice());
   }
 
-  /** Applies recovered slots and yields to the event loop every 5 ms. Afterwards `advance` applies. */
+  /** Applies recovered slots and yields to the event loop every 5 ms, but not within a slot. Afterwards `advance` applies. */
   async replay(): Promise<void> {
     const { clock, onProgress } = this.#options;
     this.#guarded(onProgress);
     while (!this.#closed) {
       const endMs = clock.now() + replaySliceMs;
-      if (!this.#guarded(() => this.#applyUntil(() => clock.now() >= endMs))) break;
+      if (!this.#guarded(() => this.#replayUntil(endMs))) break;
       await clock.sleep(0);
     }
     this.#awaitsReplay = false;
   }
 
   /**
-   * Replaces the state by calling `install`, settles inflight batches up to `through`, and applies the slots that follow,
-   * all in this turn (R12). Does nothing if `through` is already applied.
+   * Replaces the state by calling `install` and settles inflight batches up to `through`, both in this turn (R12). Then applies
+   * the slots that follow. A slot that is partly applied is given up with the state that it has changed. Does nothing if `through` is already applied.
    */
   installSnapshot(through: Slot, install: () => void): void {
     this.#guarded(() => this.#install(through, install));
@@ -133,6 +152,7 @@ export class ApplyLoop<Result> {
   /** Stops applying and resolves all waiters. */
   close(): void {
     this.#closed = true;
+    this.#pause?.cancel();
     this.#waiters.close();
   }
 
@@ -148,23 +168,63 @@ export class ApplyLoop<Result> {
     }
   }
 
-  /** Applies consecutive decided slots until `isEnough`. Returns false if no decided slot is left. */
-  #applyUntil(isEnough: () => boolean): boolean {
+  /** Applies consecutive decided slots until a time. Returns false if no decided slot is left. */
+  #replayUntil(endMs: number): boolean {
+    const { decidedValue, stateMachine, clock, onProgress } = this.#options;
     const before = this.#applied;
     let value: Uint8Array | undefined;
-    while ((value = this.#options.decidedValue(this.nextSlot)) !== undefined) {
-      this.#apply(this.nextSlot, decodeBatch(value));
-      if (isEnough()) break;
+    while ((value = decidedValue(this.nextSlot)) !== undefined) {
+      const batch = decodeBatch(value);
+      this.#complete(batch, stateMachine.apply(this.nextSlot, batch.commands));
+      if (clock.now() >= endMs) break;
     }
-    if (this.#applied !== before) this.#options.onProgress();
+    if (this.#applied !== before) onProgress();
     return value !== undefined;
   }
 
-  #apply(slot: Slot, batch: Batch): void {
-    const { stateMachine, registry, inflight, trace } = this.#options;
+  #applySlice(): void {
+    const { clock, onProgress } = this.#options;
+    const budget = this.#budget;
+    const before = this.#applied;
+    while (!this.#closed && !budget.isSpent && this.#step());
+    if (budget.isSpent && !this.#closed) {
+      this.#pause ??= clock.timer(budget.limits.pauseMs, () => {
+        this.#pause = undefined;
+        budget.renew();
+        this.advance();
+      });
+    }
+    if (this.#applied !== before) onProgress();
+  }
+
+  /** Applies the next slot or a part of it. Returns false if it is not decided. */
+  #step(): boolean {
+    if (this.#longSlot !== undefined) {
+      const { batch, work } = this.#longSlot;
+      const step = work.next();
+      if (step.done === true) this.#complete(batch, step.value);
+      return true;
+    }
+    const { decidedValue, stateMachine } = this.#options;
+    const slot = this.nextSlot;
+    const value = decidedValue(slot);
+    if (value === undefined) return false;
+    const batch = decodeBatch(value);
+    const { commands } = batch;
+    this.#budget.spend(1 + itemsPerCommand * commands.length, value.length);
+    const work =
+      stateMachine.applyInSlices?.(slot, commands, this.#budget) ?? stateMachine.apply(slot, commands);
+    if (Array.isArray(work)) this.#complete(batch, work);
+    else this.#longSlot = { batch, work };
+    return true;
+  }
+
+  #complete(batch: Batch, results: Result[]): void {
+    const { registry, inflight, trace } = this.#options;
     const { origin, incarnation, number, commands } = batch;
+    const slot = this.nextSlot;
     this.#applied = slot;
-    const results = stateMachine.apply(slot, commands);
+    this.#longSlot = undefined;
     trace('applied', { slot, origin, number, commands: commands.length });
     this.#waiters.advance(slot);
     if (origin === registry.me && incarnation === registry.incarnation) inflight.settle(batch, results);
@@ -173,12 +233,13 @@ export class ApplyLoop<Result> {
   #install(through: Slot, install: () => void): void {
     const { stateMachine, inflight, trace, onProgress } = this.#options;
     if (this.#closed || through < this.nextSlot) return;
+    this.#longSlot = undefined;
     install();
     this.#applied = through;
     trace('installed', { through });
     inflight.settleFromSnapshot(through, (command) => stateMachine.recordedResult(command));
     this.#waiters.advance(through);
     onProgress();
-    if (!this.#awaitsReplay) this.#applyUntil(() => false);
+    this.advance();
   }
 }

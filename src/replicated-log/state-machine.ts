@@ -1,3 +1,4 @@
+import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
 import type { Slot } from './ids.js';
 
 /** Deterministic: the same commands in the same order produce the same state and the same results. */
@@ -7,6 +8,15 @@ export interface StateMachine<Result> {
    * per slot and in slot order.
    */
   apply(slot: Slot, commands: readonly Uint8Array[]): Result[];
+  /**
+   * As `apply`, but returns the work instead of the results if the slot needs more than one slice. Until that work ends, no reader sees
+   * a part of a command. Work that is given up leaves a state that only a snapshot can continue.
+   */
+  applyInSlices?(
+    slot: Slot,
+    commands: readonly Uint8Array[],
+    budget: SliceBudget,
+  ): Result[] | Sliced<Result[]>;
   /**
    * Returns the recorded result of a command that has already executed. Answers commands that were in flight when a
    * snapshot replaced the state (R12).

@@ -33,3 +33,45 @@ export class TimeSlices {
     }
   }
 }
+
+/** The work that one turn of the event loop may do. Unlike time, it is the same on every machine. */
+export interface SliceLimits {
+  /** One item is the work of writing or deleting a key, about 10 µs. */
+  readonly items: number;
+  readonly bytes: number;
+  /** Time between two slices. Above 0 only in tests, so that more happens there. */
+  readonly pauseMs: number;
+}
+
+export const defaultSliceLimits: SliceLimits = { items: 2048, bytes: 4 * 1024 * 1024, pauseMs: 0 };
+
+/** Counts the work of the current slice. */
+export class SliceBudget {
+  #items = 0;
+  #bytes = 0;
+
+  constructor(readonly limits: SliceLimits) {}
+
+  get isSpent(): boolean {
+    return this.#items >= this.limits.items || this.#bytes >= this.limits.bytes;
+  }
+
+  spend(items: number, bytes: number): void {
+    this.#items += items;
+    this.#bytes += bytes;
+  }
+
+  /** Spends what another budget has counted. */
+  add(other: SliceBudget): void {
+    this.spend(other.#items, other.#bytes);
+  }
+
+  /** Begins the next slice. */
+  renew(): void {
+    this.#items = 0;
+    this.#bytes = 0;
+  }
+}
+
+/** Work that yields when its budget is spent. The caller renews the budget, and continues in a later turn. */
+export type Sliced<Result> = Generator<void, Result, void>;

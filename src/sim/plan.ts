@@ -2,6 +2,7 @@ import type { SessionParameters } from '../state/limits.js';
 import type { AnyEngineName } from '../replica/engine.js';
 import type { LogLimits } from '../replica/snapshots/compactor.js';
 import { seededRandom, type Random } from '../runtime/random.js';
+import type { SliceLimits } from '../runtime/time-slices.js';
 import type { DiskLatency } from './core/machine.js';
 import { deriveSeed } from './core/simulation.js';
 import { defaultOperations, defaultReplicas } from './defaults.js';
@@ -44,6 +45,8 @@ export interface Plan {
   readonly diskLatency: DiskLatency;
   readonly sessionParameters: SessionParameters;
   readonly checkpointIntervalSlots: number;
+  /** Undefined for the default, which no simulated command exceeds. */
+  readonly sliceLimits: SliceLimits | undefined;
   readonly logLimits: LogLimits;
   readonly segmentBytes: number;
   readonly clients: readonly ClientPlan[];
@@ -69,6 +72,8 @@ const longPrefixWords = 80;
 /** Every fifth seed has two more replicas. */
 const additionalReplicas = { count: 2, everySeeds: 5 };
 const memberChangesEverySeeds = 7;
+/** Each slot ends a slice, and so does every second key of a command. Messages and requests arrive in the pauses. */
+const tinySlices: SliceLimits = { items: 2, bytes: 1024, pauseMs: 2 };
 const minClients = 4;
 const maxClients = 16;
 /** Small segments are deleted sooner. The batches of all clients together must fit into one segment. */
@@ -104,6 +109,7 @@ export function drawPlan(options: SimulationOptions): Plan {
       sequenceWindow: 32,
     },
     checkpointIntervalSlots: 8 + random.below(9),
+    sliceLimits: deriveSeed(seed, 'slices') % 2 === 0 ? tinySlices : undefined,
     logLimits: { slots: 12 + random.below(25), bytes: 64 * 1024 },
     segmentBytes: sizes[random.below(sizes.length)] ?? sizes[0],
     clients,

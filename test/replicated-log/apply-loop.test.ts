@@ -77,3 +77,74 @@ describe('ApplyLoop', () => {
     expect(applied).to.deep.equal([]);
   });
 });
+
+describe('ApplyLoop in slices', () => {
+  const sliceLimits = { items: 8, bytes: 1000, pauseMs: 1 };
+
+  it('applies a bounded number of commands in a turn, however often it is called', () => {
+    const clock = new FakeClock();
+    const { loop, progress } = loopOver(7, { clock, sliceLimits });
+    for (let call = 0; call < 7; call += 1) loop.advance();
+    expect(loop.applied).to.equal(1);
+    clock.advance(3);
+    expect(progress).to.deep.equal([1, 3, 5, 6]);
+    expect(clock.waiting).to.equal(0);
+  });
+
+  it('applies a bounded number of bytes in a turn', () => {
+    const decidedValue = (slot: number) => encodeBatch(batchOf(2, slot + 1, 'x'.repeat(1000)));
+    const { loop } = loopOver(7, { decidedValue, sliceLimits });
+    loop.advance();
+    expect(loop.applied).to.equal(0);
+  });
+
+  /** Slots 0 and 1 are decided, and each takes three slices. */
+  function longSlots() {
+    const clock = new FakeClock();
+    const slices: number[] = [];
+    const { loop, failures } = loopOver(2, {
+      ...{ clock, sliceLimits },
+      stateMachine: {
+        apply: () => [],
+        *applyInSlices(slot, _commands, budget) {
+          for (let slice = 0; slice < 3; slice += 1) {
+            slices.push(slot);
+            budget.spend(sliceLimits.items, 0);
+            yield;
+          }
+          return ['done'];
+        },
+        recordedResult: () => undefined,
+      },
+    });
+    loop.advance();
+    return { loop, clock, slices, failures };
+  }
+
+  it('counts a slot as applied only after its last slice', async () => {
+    const { loop, clock, slices } = longSlots();
+    let isApplied = false;
+    void loop.whenApplied(0).then(() => (isApplied = true));
+    clock.advance(2);
+    await turns();
+    expect([slices, loop.applied, isApplied]).to.deep.equal([[0, 0, 0], undefined, false]);
+    clock.advance(1);
+    await turns();
+    expect([slices, loop.applied, isApplied]).to.deep.equal([[0, 0, 0, 1], 0, true]);
+  });
+
+  it('gives up a slot that a snapshot covers, and continues behind the snapshot', () => {
+    const { loop, clock, slices, failures } = longSlots();
+    loop.installSnapshot(0, () => undefined);
+    clock.advance(10);
+    expect([slices, loop.applied, failures]).to.deep.equal([[0, 1, 1, 1], 1, []]);
+  });
+
+  it('runs no slice after close', () => {
+    const { loop, clock, slices } = longSlots();
+    loop.close();
+    expect(clock.waiting).to.equal(0);
+    loop.advance();
+    expect([slices, loop.applied]).to.deep.equal([[0], undefined]);
+  });
+});

@@ -10,6 +10,7 @@ import { encodeBatch } from '../../replicated-log/wire.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
+import type { SliceLimits } from '../../runtime/time-slices.js';
 import type { OmnipaxosPeer } from './peer.js';
 import type { Phase } from './phase.js';
 import { ReadBarrier } from './read-barrier.js';
@@ -31,6 +32,8 @@ export interface OmnipaxosLogOptions<Result> {
   readonly onFatalError: (error: unknown) => void;
   readonly trace?: Trace;
   readonly observer?: LogObserver | undefined;
+  /** For tests: smaller slices of applying. */
+  readonly sliceLimits?: SliceLimits | undefined;
 }
 
 /** Limit of open slots in the status. */
@@ -97,8 +100,11 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
         this.#submissions.retain((number) => this.#inflight.has(number));
         peer.enterEpoch();
         this.#reportDone();
+        // Applied batches make room for the next ones.
+        if (this.#queue.commands > 0) this.#scheduleProposals();
       },
       onFailure: (error) => this.#onApplyFailure(error),
+      sliceLimits: options.sliceLimits,
       trace,
     });
     this.#submissions = new Submissions(peer, trace);

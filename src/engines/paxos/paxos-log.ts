@@ -11,6 +11,7 @@ import { decodeBatch, encodeBatch } from '../../replicated-log/wire.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
+import type { SliceLimits } from '../../runtime/time-slices.js';
 import type { Random } from '../../runtime/random.js';
 import { GapFiller } from './gap-filler.js';
 import type { InstanceStatus, PaxosPeer } from './peer.js';
@@ -72,6 +73,8 @@ export interface PaxosLogOptions<Result> {
   readonly onFatalError: (error: unknown) => void;
   readonly trace?: Trace;
   readonly observer?: LogObserver | undefined;
+  /** For tests: smaller slices of applying. */
+  readonly sliceLimits?: SliceLimits | undefined;
 }
 
 /** A write within this time after the previous one suggests that another one follows. */
@@ -125,6 +128,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
       decidedValue: (slot) => this.#decidedValue(slot),
       onProgress: () => this.#reportDone(),
       onFailure: (error) => this.#onApplyFailure(error),
+      sliceLimits: options.sliceLimits,
       trace,
     });
     this.#gapFiller = new GapFiller({
@@ -335,8 +339,8 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
       if (next < lowest + limits.windowSlots) return next;
       this.#gapFiller.expectSlot(next - 1);
       const { kind } = await this.#waiters.waitForOutcome(lowest, () => undefined);
-      // Truncated but not applied here: only a snapshot can supply the slot.
-      if (kind === 'forgotten') await this.#loop.whenApplied(lowest);
+      // A decided slot can wait for its slice, and only a snapshot can supply a truncated one.
+      if (kind !== 'pending') await this.#loop.whenApplied(lowest);
     }
     return undefined;
   }

@@ -13,6 +13,7 @@ import { InvariantViolation } from '../../replicated-log/errors.js';
 import { replicaId } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import type { Random } from '../../runtime/random.js';
+import type { SliceLimits } from '../../runtime/time-slices.js';
 import { Machine, type DiskLatency } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
 import { recordingLogger } from '../core/recording.js';
@@ -39,6 +40,7 @@ export interface VotingClusterOptions {
   readonly replicaCount: number;
   readonly sessionParameters: SessionParameters;
   readonly checkpointIntervalSlots: number;
+  readonly sliceLimits?: SliceLimits | undefined;
   readonly logLimits: LogLimits;
   readonly segmentBytes: number;
   readonly reads: ReadPath;
@@ -344,6 +346,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       rebuild: false,
       logLimits: this.#options.logLimits,
       checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
+      sliceLimits: this.#options.sliceLimits,
       reads: this.#options.reads,
       onApplied: (slot, commands, results) => {
         recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });
