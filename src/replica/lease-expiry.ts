@@ -3,10 +3,19 @@ import type { LeaseCommand } from '../state/operation.js';
 import type { Lease, Leases } from '../state/mvcc/leases.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
-import type { Clock, Timer } from '../runtime/clock.js';
+import type { ReplicaId } from '../replicated-log/ids.js';
 import type { Listeners } from '../runtime/events.js';
+import type { Random } from '../runtime/random.js';
+import {
+  agePrecisionMs,
+  selectRenewals,
+  type LeaseReport,
+  type RenewalAge,
+  type RenewalTime,
+} from './lease-ages.js';
+import { LeaseClock, type LeaseClockOptions } from './lease-clock.js';
 
-export interface LeaseExpiryOptions {
+export interface LeaseExpiryOptions extends LeaseClockOptions {
   /** The versioned store; undefined as long as there is none. */
   readonly versions: () => VersionedStore | undefined;
   /** Emits when the store has changed, or another one has taken its place. */
@@ -15,46 +24,71 @@ export interface LeaseExpiryOptions {
   readonly propose: (command: LeaseCommand) => Promise<unknown>;
   /** How many other replicas propose an expiry before this one. */
   readonly precedence: () => number;
-  /** Whether clients can renew their leases now. */
-  readonly isServing: () => boolean;
-  readonly clock: Clock;
+  readonly random: Random;
 }
 
 interface Deadline {
   readonly lease: Lease;
-  /** When the time to live has passed. */
-  readonly endMs: number;
-  /** When this replica will look at the lease. */
-  readonly dueMs: number;
+  /** The renewal was not committed before this time on the clock of the process. No report overrides that. */
+  readonly earliestMs: number;
+  /** How long this replica leaves the expiry to others. */
+  readonly waitMs: number;
+  /** The time of the renewal on the lease clock. */
+  renewedMs: number;
+  /** When this replica will look at the lease, on the lease clock. */
+  dueMs: number;
+}
+
+interface ReceivedAges {
+  readonly ages: readonly RenewalAge[];
+  /** On the lease clock. */
+  readonly receivedMs: number;
+  isAdopted: boolean;
 }
 
 /** Time for which a replica leaves an expiry to the one before it. Also the pause after a failed proposal. */
 const turnMs = 500;
-/** Of proposals under way. Also of the leases that are handled at once. */
+/** After an outage, clients have this long to reconnect and renew, or the time to live if that is less. */
+const graceLimitMs = 10_000;
+/** Of proposals under way. */
 const proposalLimit = 256;
-/** Longer timers of Node.js fire at once. */
-const timerLimitMs = 2 ** 31 - 1;
+/** Of the deadlines that are reordered in one turn. */
+const sliceLimit = 4096;
+/** A peer's clock may be this much faster before its ages count as impossible. */
+const driftLimit = 1.001;
 
 const compareDue = (one: Deadline, other: Deadline): number =>
   one.dueMs - other.dueMs || one.lease.renewal - other.lease.renewal;
 
 /**
- * Ends the leases whose time to live has passed by the clock of this replica, which counts from the apply of the last renewal. After
- * a start or an installed snapshot it counts from then. So no lease ends early. The expiry is a command that names the renewal: one
- * that is in the log before it wins, however late this replica learns of it.
+ * Proposes the expiry of leases whose time to live has passed on the lease clock. A lease's age counts from the apply of its last
+ * renewal, or is what a peer reports if that is more. No replica overestimates an age, so no lease expires early. The expiry is a
+ * command that names the renewal: one that is in the log before it wins, however late this replica learns of it.
  */
 export class LeaseExpiry {
   readonly #options: LeaseExpiryOptions;
+  readonly #leaseClock: LeaseClock;
   #leases: Leases | undefined;
+  /** In the order of their renewals. */
   #deadlines = new Map<LeaseId, Deadline>();
   /** In the order in which they are due. Those with a proposal under way are missing. */
-  #order = new sortedBTree.default<Deadline, undefined>(undefined, compareDue);
-  #timer: { readonly dueMs: number; readonly timer: Timer } | undefined;
+  readonly #order = new sortedBTree.default<Deadline, undefined>(undefined, compareDue);
+  /** Whether some deadlines may be due earlier than `#order` says. */
+  #needsReordering = false;
+  readonly #received = new Map<ReplicaId, ReceivedAges>();
+  /** Reused for a while, because a selection visits every lease. */
+  #selected: { readonly atMs: number; readonly times: readonly RenewalTime[] } | undefined;
   #proposals = 0;
   #isClosed = false;
 
   constructor(options: LeaseExpiryOptions) {
     this.#options = options;
+    const onProbed = () => {
+      this.#adoptAges();
+      if (this.#needsReordering) this.#reorder();
+      this.#endDue();
+    };
+    this.#leaseClock = new LeaseClock(options, () => this.#deadlines.size > 0, onProbed);
   }
 
   start(): void {
@@ -64,23 +98,99 @@ export class LeaseExpiry {
 
   close(): void {
     this.#isClosed = true;
-    this.#timer?.timer.cancel();
+    this.#leaseClock.close();
   }
 
   /** What is left of the time to live; undefined if there is no such lease. */
   remainingMs(id: LeaseId): number | undefined {
+    this.#adoptAges();
     const deadline = this.#deadlines.get(id);
-    return deadline && Math.max(0, deadline.endMs - this.#options.clock.now());
+    return deadline && Math.max(0, this.#endMs(deadline) - this.#leaseClock.now());
   }
 
-  /** Begins anew if another store has taken the place of the present one. */
+  /** Undefined if there are no leases. */
+  report(): LeaseReport | undefined {
+    if (this.#deadlines.size === 0) return undefined;
+    const { clock, random } = this.#options;
+    if (this.#selected === undefined || clock.now() - this.#selected.atMs >= agePrecisionMs)
+      this.#selected = { atMs: clock.now(), times: selectRenewals(this.#deadlines.values(), random) };
+    const nowMs = this.#leaseClock.now();
+    const ages = this.#selected.times.map(({ lease, renewedMs }) => ({
+      renewal: lease.renewal,
+      ageMs: Math.max(0, Math.floor(nowMs - renewedMs)),
+    }));
+    return { ages, uptime: this.#leaseClock.uptime() };
+  }
+
+  /** @param askedMs when this replica sent the request, if the report is part of a response */
+  onReport(peer: ReplicaId, report: LeaseReport | undefined, askedMs: number | undefined): void {
+    if (report === undefined) {
+      this.#received.delete(peer);
+      return;
+    }
+    const { ages, uptime } = report;
+    this.#received.set(peer, { ages, receivedMs: this.#leaseClock.now(), isAdopted: false });
+    if (uptime !== undefined && askedMs !== undefined) this.#leaseClock.adopt(uptime, askedMs);
+  }
+
+  /** Adopts each report once this replica has applied the renewals that it names. */
+  #adoptAges(): void {
+    for (const received of this.#received.values()) {
+      const lastRenewal = received.ages.at(-1)?.renewal ?? 0;
+      if (received.isAdopted || lastRenewal > (this.#leases?.lastRenewal ?? 0)) continue;
+      received.isAdopted = true;
+      this.#adopt(received);
+    }
+  }
+
+  #adopt({ ages, receivedMs }: ReceivedAges): void {
+    const [processMs, nowMs] = [this.#options.clock.now(), this.#leaseClock.now()];
+    this.#needsReordering = true;
+    let index = 0;
+    for (const deadline of this.#deadlines.values()) {
+      while ((ages[index]?.renewal ?? Infinity) < deadline.lease.renewal) index += 1;
+      const age = ages[index];
+      if (age === undefined) return;
+      const possibleMs = nowMs - driftLimit * (processMs - deadline.earliestMs);
+      deadline.renewedMs = Math.min(deadline.renewedMs, Math.max(receivedMs - age.ageMs, possibleMs));
+    }
+  }
+
+  /** Moves the deadlines forward that reports have shortened, a slice at a time. */
+  #reorder(): void {
+    const { upSinceMs } = this.#leaseClock;
+    let count = 0;
+    for (const deadline of this.#deadlines.values()) {
+      const dueMs = this.#endMs(deadline, upSinceMs) + deadline.waitMs;
+      if (dueMs > deadline.dueMs - agePrecisionMs || !this.#order.has(deadline)) continue;
+      this.#move(deadline, dueMs);
+      count += 1;
+      if (count === sliceLimit) return;
+    }
+    this.#needsReordering = false;
+  }
+
+  /** When the time to live has passed, and also the grace period after the last outage. */
+  #endMs({ lease, renewedMs }: Deadline, upSinceMs = this.#leaseClock.upSinceMs): number {
+    const ttlMs = lease.ttlSeconds * 1000;
+    return Math.max(renewedMs + ttlMs, upSinceMs + Math.min(ttlMs, graceLimitMs));
+  }
+
+  /** Follows another store that has taken the place of the present one. Renewals that both contain keep their age. */
   #follow(): void {
     const leases = this.#options.versions()?.leases;
     if (leases === this.#leases) return;
     this.#leases = leases;
+    const before = this.#deadlines;
     this.#deadlines = new Map();
     this.#order.clear();
-    for (const lease of leases?.view().entries() ?? []) this.#begin(lease);
+    const all = [...(leases?.view().entries() ?? [])];
+    for (const lease of all.sort((one, other) => one.renewal - other.renewal)) {
+      const known = before.get(lease.id);
+      if (known?.lease.renewal === lease.renewal) this.#add(known);
+      else this.#begin(lease);
+    }
+    for (const received of this.#received.values()) received.isAdopted = false;
     leases?.changed.add((lease, change) => {
       if (leases !== this.#leases) return;
       if (change === 'renewed') this.#begin(lease);
@@ -91,8 +201,10 @@ export class LeaseExpiry {
   /** Counts the time to live from now. */
   #begin(lease: Lease): void {
     this.#forget(lease.id);
-    const endMs = this.#options.clock.now() + lease.ttlSeconds * 1000;
-    this.#add({ lease, endMs, dueMs: endMs + this.#options.precedence() * turnMs });
+    const renewedMs = this.#leaseClock.now();
+    const waitMs = this.#options.precedence() * turnMs;
+    const dueMs = renewedMs + lease.ttlSeconds * 1000 + waitMs;
+    this.#add({ lease, earliestMs: this.#leaseClock.caughtUpMs, waitMs, renewedMs, dueMs });
   }
 
   #forget(id: LeaseId): void {
@@ -105,34 +217,24 @@ export class LeaseExpiry {
   #add(deadline: Deadline): void {
     this.#deadlines.set(deadline.lease.id, deadline);
     this.#order.set(deadline, undefined);
-    this.#schedule();
+    this.#leaseClock.start();
   }
 
-  #schedule(): void {
-    const next = this.#order.minKey();
-    if (next === undefined || this.#isClosed || this.#proposals >= proposalLimit) return;
-    if (this.#timer !== undefined) {
-      if (this.#timer.dueMs <= next.dueMs) return;
-      this.#timer.timer.cancel();
-    }
-    const { clock } = this.#options;
-    const timer = clock.timer(Math.min(Math.max(1, next.dueMs - clock.now()), timerLimitMs), () => {
-      this.#timer = undefined;
-      this.#endDue();
-      this.#schedule();
-    });
-    this.#timer = { dueMs: next.dueMs, timer };
+  #move(deadline: Deadline, dueMs: number): void {
+    this.#order.delete(deadline);
+    deadline.dueMs = dueMs;
+    this.#order.set(deadline, undefined);
   }
 
+  /** Handles what was due at the last probe. A proposal made in an outage could be committed after it, despite the grace period. */
   #endDue(): void {
-    const nowMs = this.#options.clock.now();
-    const isServing = this.#options.isServing();
-    for (let count = this.#proposals; count < proposalLimit; count += 1) {
+    const { probedMs } = this.#leaseClock;
+    for (let count = 0; count < sliceLimit && this.#proposals < proposalLimit; count += 1) {
       const next = this.#order.minKey();
-      if (next === undefined || next.dueMs > nowMs) return;
-      if (isServing) this.#expire(next);
-      // The client could not renew the lease either.
-      else this.#begin(next.lease);
+      if (next === undefined || next.dueMs > probedMs || this.#isClosed) return;
+      const dueMs = this.#endMs(next) + next.waitMs;
+      if (dueMs > probedMs) this.#move(next, dueMs);
+      else this.#expire(next);
     }
   }
 
@@ -143,9 +245,8 @@ export class LeaseExpiry {
     const settle = () => {
       this.#proposals -= 1;
       // The lease is still there and was not renewed, so the proposal failed.
-      if (this.#deadlines.get(id) === deadline)
-        this.#add({ ...deadline, dueMs: this.#options.clock.now() + turnMs });
-      else this.#schedule();
+      if (this.#deadlines.get(id) === deadline) this.#move(deadline, this.#leaseClock.now() + turnMs);
+      else this.#endDue();
     };
     this.#options.propose({ kind: 'expire-lease', id, renewal }).then(settle, settle);
   }

@@ -152,7 +152,7 @@ export class Replica<Opened extends Engine = Engine> {
       versions: () => this.versions,
       stateChanged: state.changed,
       propose: (command: LeaseCommand) => log.propose(encodeCommand(command), this.#closing.signal),
-      ...turns,
+      ...{ ...turns, log, random: settings.random },
     });
     this.#membership = new MembershipManager({
       ...{ ...shared, ...turns, settings },
@@ -183,7 +183,7 @@ export class Replica<Opened extends Engine = Engine> {
       intervalMs: settings.helloIntervalMs,
       ownHello: () => this.#ownHello(),
       recordPeer: async (peer, incarnation) => membershipStore?.recordPeer(peer, incarnation),
-      onHello: (peer, hello) => this.#onHello(peer, hello),
+      onHello: (peer, hello, askedMs) => this.#onHello(peer, hello, askedMs),
       onOutcome: (peer, outcome) => this.#admission.onHelloOutcome(peer, outcome, hasJoined(settings)),
     });
   }
@@ -388,7 +388,8 @@ export class Replica<Opened extends Engine = Engine> {
     return leader === undefined ? before : before + 1;
   }
 
-  #onHello(peer: ReplicaId, hello: Hello): void {
+  #onHello(peer: ReplicaId, hello: Hello, askedMs: number | undefined): void {
+    this.#leaseExpiry.onReport(peer, hello.leases, askedMs);
     this.#membership.onHello(peer, hello);
     if (hello.lastSlot !== undefined) this.engine.log.catchUpWith(peer, hello.lastSlot);
     this.#snapshots.onHello(peer, hello);
@@ -431,6 +432,7 @@ export class Replica<Opened extends Engine = Engine> {
       isDiskFull: directory?.log.hasSpace === false,
       reachedMembers: this.registry.reachedMembers,
       lostVoters: this.#membership.lostVoters,
+      leases: this.#leaseExpiry.report(),
     };
   }
 }

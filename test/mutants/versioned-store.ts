@@ -176,10 +176,10 @@ export const versionedStoreMutants: readonly Mutant[] = [
       {
         file: 'replica/lease-expiry.js',
         find: `this.#forget(lease.id);
-        const endMs = this.#options.clock.now()`,
-        replace: `const before = this.#deadlines.get(lease.id)?.endMs;
+        const renewedMs = this.#leaseClock.now()`,
+        replace: `const before = this.#deadlines.get(lease.id)?.renewedMs;
         this.#forget(lease.id);
-        const endMs = before ?? this.#options.clock.now()`,
+        const renewedMs = before ?? this.#leaseClock.now()`,
       },
     ],
   },

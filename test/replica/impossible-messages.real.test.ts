@@ -166,6 +166,7 @@ describe('replicas that receive impossible messages', () => {
                 diskFull: false,
                 reachedMembers: [],
                 lostVoters: [],
+                leases: undefined,
                 clientAddress: '',
               },
             }),

@@ -6,6 +6,9 @@ import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { VersionedTexts } from '../../src/state/versioned-texts.js';
 import type { VersionedStore } from '../../src/state/mvcc/store.js';
 import { LeaseExpiry } from '../../src/replica/lease-expiry.js';
+import { reportLimitAges, type LeaseReport } from '../../src/replica/lease-ages.js';
+import { replicaId } from '../../src/replicated-log/ids.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { session } from '../support/commands.js';
 import { FakeClock, turns } from '../support/fake-clock.js';
 import { chunksOf, install } from '../support/key-value-states.js';
@@ -18,6 +21,8 @@ class Replica {
   precedence = 0;
   isServing = true;
   canPropose = true;
+  /** What the lease clock sees of the log. */
+  readonly probed = { barriers: 0, applied: 0, lastSlot: 0, readBarrier: () => this.#barrier() };
   readonly expiry: LeaseExpiry;
 
   constructor(readonly log: Command[]) {
@@ -33,7 +38,14 @@ class Replica {
       precedence: () => this.precedence,
       isServing: () => this.isServing,
       clock: this.clock,
+      log: this.probed,
+      random: seededRandom(1),
     });
+  }
+
+  #barrier(): Promise<void> {
+    this.probed.barriers += 1;
+    return Promise.resolve();
   }
 
   get versions(): VersionedStore {
@@ -53,11 +65,25 @@ class Replica {
       this.state.apply(slot, [encodeCommand(this.log[slot]!)]);
   }
 
+  /** Lets time pass, and each probe end at once. */
+  async wait(ms: number): Promise<void> {
+    const endMs = this.clock.now() + ms;
+    this.clock.advance(0);
+    await turns();
+    while (this.clock.now() < endMs) {
+      this.clock.advance(Math.min(100, endMs - this.clock.now()));
+      await turns();
+    }
+  }
+
   /** Lets time pass, and applies what was proposed. */
   async pass(ms: number): Promise<void> {
-    this.clock.advance(ms);
+    await this.wait(ms);
     this.catchUp();
-    await turns();
+  }
+
+  receive(report: LeaseReport | undefined, askedMs?: number): void {
+    this.expiry.onReport(replicaId(2), report, askedMs);
   }
 }
 
@@ -106,13 +132,14 @@ describe('LeaseExpiry', () => {
     await replica.pass(1);
     expect(replica.hasLease).to.equal(false);
     expect(replica.expiry.remainingMs('7')).to.equal(undefined);
+    await replica.pass(100);
     expect(replica.clock.waiting).to.equal(0);
   });
 
-  it('does not end a lease whose renewal is first in the log, after a pause of the process too', async () => {
-    // Renewals that this replica has not seen while it stood still.
+  it('does not end a lease whose renewal is first in the log', async () => {
+    // Renewals that this replica has not seen yet.
     log.push(renewal, renewal);
-    replica.clock.advance(60_000);
+    await replica.wait(5000);
     expect(replica.proposed).to.have.length(1);
     expect(log.at(-1)?.kind).to.equal('expire-lease');
     replica.catchUp();
@@ -141,7 +168,7 @@ describe('LeaseExpiry', () => {
     install(restarted.state, chunksOf(replica.state));
     await restarted.pass(60_000);
     restarted.expiry.start();
-    await restarted.pass(4999);
+    await restarted.pass(4900);
     expect(restarted.hasLease).to.equal(true);
     log.push(renewal);
     replica.catchUp();
@@ -156,6 +183,8 @@ describe('LeaseExpiry', () => {
     replica.isServing = false;
     await replica.pass(5000);
     replica.isServing = true;
+    // The next probe finds that the outage is over.
+    await replica.pass(100);
     await replica.pass(4999);
     expect(replica.proposed).to.deep.equal([]);
     await replica.pass(1);
@@ -171,12 +200,96 @@ describe('LeaseExpiry', () => {
     expect(replica.hasLease).to.equal(false);
   });
 
-  it('waits longer than a timer of Node.js can', async () => {
+  it('does not count while writes wait although reads pass', async () => {
+    await replica.pass(1000);
+    replica.probed.lastSlot += 1;
+    await replica.pass(20_000);
+    replica.probed.applied += 1;
+    await replica.pass(5000);
+    expect(replica.proposed).to.deep.equal([]);
+    await replica.pass(100);
+    expect(replica.hasLease).to.equal(false);
+  });
+
+  it('proposes no expiry at the beginning of an outage', async () => {
+    await replica.pass(4900);
+    replica.isServing = false;
+    await replica.pass(2000);
+    expect(replica.proposed).to.deep.equal([]);
+  });
+
+  it('has no timer, probe or report without leases', async () => {
+    const idle = new Replica(log.slice(0, 1));
+    idle.expiry.start();
+    idle.catchUp();
+    idle.receive(replica.expiry.report());
+    expect(idle.clock.waiting).to.equal(0);
+    await idle.pass(1000);
+    expect(idle.probed.barriers).to.equal(0);
+    expect(idle.expiry.report()).to.equal(undefined);
+  });
+
+  it('adopts an age once it has applied the last renewal of the report', () => {
+    const started = new Replica(leaseOf(60));
+    started.catchUp();
+    started.expiry.start();
+    started.receive({ ages: [{ renewal: 2, ageMs: 20_000 }], uptime: undefined });
+    expect(started.expiry.remainingMs('7')).to.equal(60_000);
+    started.versions.leases.renew('8', 60);
+    started.versions.leases.renew('9', 60);
+    expect(['7', '8', '9'].map((id) => started.expiry.remainingMs(id))).to.deep.equal([40_000, 40_000, 60_000]);
+  });
+
+  it('does not believe that a renewal is older than it can be', async () => {
+    await replica.pass(1000);
+    log.push(renewal);
+    await replica.pass(0);
+    replica.receive({ ages: [{ renewal: 2, ageMs: 3_600_000 }], uptime: undefined });
+    await replica.pass(4999);
+    expect(replica.proposed).to.deep.equal([]);
+  });
+
+  it('gives up the grace period only for a prompt response of a peer that has served', async () => {
+    await replica.pass(3000);
+    replica.isServing = false;
+    await replica.pass(1500);
+    replica.isServing = true;
+    await replica.pass(100);
+    const report = { ages: [], uptime: { lengthMs: 60_000, endedMsAgo: 0 } };
+    replica.receive(report);
+    replica.receive(report, replica.clock.now() - 1500);
+    expect(replica.expiry.remainingMs('7')).to.equal(5000);
+    replica.receive(report, replica.clock.now() - 10);
+    expect(replica.expiry.remainingMs('7')).to.equal(1600);
+  });
+
+  it('conveys the ages of 100,000 leases in bounded reports, and never too high', async () => {
+    const restarted = new Replica(log);
+    restarted.catchUp();
+    const ids = Array.from({ length: 100_000 }, (_, index) => String(index + 100));
+    for (const [index, id] of ids.entries()) {
+      for (const { versions } of [replica, restarted]) versions.leases.renew(id, 7200);
+      if (index % 10 !== 9) continue;
+      replica.clock.advance(300);
+      await turns();
+    }
+    restarted.expiry.start();
+    const report = replica.expiry.report();
+    expect(report?.ages.length).to.be.within(reportLimitAges / 2, reportLimitAges);
+    restarted.receive(report);
+    const errors = ids.map((id) => restarted.expiry.remainingMs(id)! - replica.expiry.remainingMs(id)!);
+    expect(errors.filter((errorMs) => !(errorMs >= 0 && errorMs < 1000))).to.deep.equal([]);
+  });
+
+  it('keeps a lease for longer than a timer of Node.js can wait', async () => {
     log.splice(0, log.length, ...leaseOf(9e9));
     const patient = new Replica(log);
     patient.expiry.start();
     patient.catchUp();
-    await patient.pass(2 ** 32);
+    await patient.pass(1000);
+    expect(patient.expiry.remainingMs('7')).to.equal(9e12 - 1000);
+    patient.clock.advance(2 ** 32);
+    await patient.pass(20_000);
     expect(patient.hasLease).to.equal(true);
     expect(patient.proposed).to.deep.equal([]);
   });
@@ -191,9 +304,10 @@ describe('LeaseExpiry', () => {
       await replica.pass(3000);
       for (const id of ids) leases.renew(id, 10);
     }
-    expect(fired).to.be.below(20);
+    // The probes of 30 s.
+    expect(fired).to.be.at.most(301);
     const before = log.length;
-    replica.clock.advance(10_000);
+    await replica.wait(10_000);
     expect(log.length - before).to.be.within(1, 300);
   });
 });

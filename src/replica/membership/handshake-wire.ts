@@ -9,6 +9,7 @@ import type { Member } from '../../replicated-log/peer-registry.js';
 import { headerFromWire, headerToWire, optionalSlot } from '../../replicated-log/wire.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import type { Codec } from '../../rpc/peer-method.js';
+import { leaseReportFromWire, leaseReportToWire } from '../lease-ages-wire.js';
 import type { Hello } from './handshake.js';
 
 export const memberToWire = ({ id, address }: Member): MemberMessage => ({ replicaId: id, address });
@@ -32,6 +33,7 @@ const helloToWire = (hello: Hello): HelloMessage => ({
   diskFull: hello.isDiskFull,
   reachedMembers: hello.reachedMembers.map(memberToWire),
   lostVoters: [...hello.lostVoters],
+  leases: hello.leases && leaseReportToWire(hello.leases),
   clientAddress: hello.clientAddress ?? '',
 });
 
@@ -82,6 +84,7 @@ function helloFromWire(message: HelloMessage | undefined): Hello {
     isDiskFull: message.diskFull,
     reachedMembers: message.reachedMembers.map(memberFromWire),
     lostVoters: message.lostVoters.map(replicaId),
+    ...(message.leases && { leases: leaseReportFromWire(message.leases) }),
     clientAddress:
       message.clientAddress === '' ? undefined : addressFromWire('client', message.clientAddress),
   };

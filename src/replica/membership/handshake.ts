@@ -8,6 +8,7 @@ import { describeCallError } from '../../rpc/describe-error.js';
 import { anySignal } from '../../runtime/abort.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
+import type { LeaseReport } from '../lease-ages.js';
 
 /** Configuration that must be equal on all replicas of a cluster (R11). */
 export interface ClusterIdentity {
@@ -50,6 +51,8 @@ export interface Hello extends ClusterIdentity {
   readonly reachedMembers: readonly Member[];
   /** The voters without contact to the sender for longer than the policy of the cluster allows. */
   readonly lostVoters: readonly ReplicaId[];
+  /** Undefined if the sender has no leases, or is of a release that does not report them. */
+  readonly leases?: LeaseReport | undefined;
 }
 
 export interface HelloLink {
@@ -112,8 +115,8 @@ export interface HelloProtocolOptions {
   readonly ownHello: () => Hello;
   /** Persists a peer's incarnation. The peer's Hello is answered only after that (R11). */
   readonly recordPeer: (peer: ReplicaId, incarnation: Incarnation) => Promise<void>;
-  /** Called for each accepted Hello of a peer, request or response. */
-  readonly onHello: (peer: ReplicaId, hello: Hello) => void;
+  /** Called for each accepted Hello of a peer, request or response. For a response, `askedMs` is when the request was sent. */
+  readonly onHello: (peer: ReplicaId, hello: Hello, askedMs: number | undefined) => void;
   /** Called with the response or the error of each Hello sent to a peer. */
   readonly onOutcome: (peer: ReplicaId, outcome: Hello | Error) => void;
 }
@@ -167,7 +170,7 @@ export class HelloProtocol {
   /** @throws PeerRefusal */
   async handleHello(request: Envelope<Hello>): Promise<Envelope<Hello>> {
     const { from } = request.header;
-    await this.#receive(request, false);
+    await this.#receive(request, undefined);
     // The peer is reachable, so a pending retry need not wait.
     this.#retryWaits.get(from)?.abort();
     const failure = this.#failures.get(from);
@@ -189,8 +192,9 @@ export class HelloProtocol {
     for (let link; !this.#isClosed() && (link = links.get(peer)) !== undefined;) {
       const address = registry.addressOf(peer);
       try {
+        const askedMs = clock.now();
         const answer = await link.hello(registry.envelope(peer, ownHello()), { timeoutMs: 2 * intervalMs });
-        await this.#receive(answer, true);
+        await this.#receive(answer, askedMs);
         this.#failures.delete(peer);
         onOutcome(peer, answer.body);
         retryMs = firstRetryMs;
@@ -223,7 +227,7 @@ export class HelloProtocol {
     this.#retryWaits.delete(peer);
   }
 
-  async #receive({ header, body }: Envelope<Hello>, isAnswer: boolean): Promise<void> {
+  async #receive({ header, body }: Envelope<Hello>, askedMs: number | undefined): Promise<void> {
     const { registry, ownHello, recordPeer, onHello } = this.#options;
     const own = ownHello();
     const isOtherCluster = header.clusterId !== registry.clusterId;
@@ -235,7 +239,7 @@ export class HelloProtocol {
     }
     if (problem === undefined && !isOtherCluster && header.groupId === groupId)
       this.#acceptLaterMember({ header, body });
-    registry.completeHandshake(header, problem, isAnswer);
+    registry.completeHandshake(header, problem, askedMs !== undefined);
     registry.suggestAddresses('hello', body.reachedMembers);
     if (body.clientAddress !== undefined) registry.clientAddresses.set(header.from, body.clientAddress);
     this.#lastHellos.set(header.from, body);
@@ -244,7 +248,7 @@ export class HelloProtocol {
       await recordPeer(header.from, unrecorded);
       registry.markRecorded(header.from);
     }
-    onHello(header.from, body);
+    onHello(header.from, body, askedMs);
   }
 
   /** All members that this replica knows may have been replaced while it was away (R21). */

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { HelloRequest } from '../../../gen/synod/peer/v1/peer.js';
+import { reportLimitAges } from '../../../src/replica/lease-ages.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { Hello } from '../../../src/replica/membership/handshake.js';
 import { helloCodec } from '../../../src/replica/membership/handshake-wire.js';
@@ -26,6 +28,37 @@ const helloFrom = (clientAddress: string | undefined): Hello => ({
 
 const received = (clientAddress: string | undefined): Hello =>
   helloCodec.read(helloCodec.write({ header: headerOf(), body: helloFrom(clientAddress) })).body;
+
+describe('the lease report in a Hello', () => {
+  const sent = (leases: Hello['leases']) =>
+    helloCodec.write({ header: headerOf(), body: { ...helloFrom(undefined), leases } });
+  const reportOf = (...ages: [renewal: number, ageMs: number][]) => ({
+    ages: ages.map(([renewal, ageMs]) => ({ renewal, ageMs })),
+    uptime: { lengthMs: 5000, endedMsAgo: 30 },
+  });
+  const longest = Array.from({ length: reportLimitAges }, (_, index): [number, number] => [
+    2 ** 40 + index,
+    2 ** 40 - index,
+  ]);
+
+  it('is optional, and has less than 64 KiB', () => {
+    for (const report of [undefined, reportOf(), reportOf(...longest)]) {
+      const bytes = HelloRequest.encode(sent(report)).finish();
+      expect(bytes.length).to.be.below(64 * 1024);
+      expect(helloCodec.read(HelloRequest.decode(bytes)).body.leases).to.deep.equal(report);
+    }
+  });
+
+  it('is refused if it is too long, out of order or implausible', () => {
+    const reports = [
+      reportOf(...longest, [2 ** 41, 0]),
+      reportOf([2, 9], [1, 8]),
+      reportOf([1, 8], [2, 9]),
+      reportOf([1, 2 ** 41]),
+    ];
+    for (const report of reports) thrown(() => helloCodec.read(sent(report)), Error);
+  });
+});
 
 describe('the client address in a Hello', () => {
   it('is received in canonical form', () => {

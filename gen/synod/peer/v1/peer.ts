@@ -131,6 +131,28 @@ export interface Hello {
   reachedMembers: Member[];
   /** Voters that the sender has not reached for longer than the cluster's policy allows. */
   lostVoters: number[];
+  /** Absent if the sender has no leases, or is of a release that does not report them. */
+  leases: LeaseReport | undefined;
+}
+
+/**
+ * LeaseReport contains the ages of leases. They count only the time in which
+ * renewals could be processed.
+ */
+export interface LeaseReport {
+  /** Numbers of grants and renewals in ascending order, at most 4,096. */
+  renewals: number[];
+  /** For each of renewals, the least age of that renewal and of all earlier ones. */
+  agesMs: number[];
+  /** Absent unless the sender has just confirmed that the cluster serves. */
+  uptime: Uptime | undefined;
+}
+
+/** Uptime is the latest period without an outage of more than a second. */
+export interface Uptime {
+  lengthMs: number;
+  /** Time since the sender last confirmed that the cluster serves. */
+  endedMsAgo: number;
 }
 
 export interface Member {
@@ -725,6 +747,7 @@ function createBaseHello(): Hello {
     clientAddress: "",
     reachedMembers: [],
     lostVoters: [],
+    leases: undefined,
   };
 }
 
@@ -778,6 +801,9 @@ export const Hello: MessageFns<Hello> = {
         writer.uint64(v);
       }
       writer.join();
+    }
+    if (message.leases !== undefined) {
+      LeaseReport.encode(message.leases, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -924,6 +950,167 @@ export const Hello: MessageFns<Hello> = {
             }
 
             break;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.leases = LeaseReport.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLeaseReport(): LeaseReport {
+  return { renewals: [], agesMs: [], uptime: undefined };
+}
+
+export const LeaseReport: MessageFns<LeaseReport> = {
+  encode(message: LeaseReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.renewals.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.renewals) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    if (message.agesMs.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.agesMs) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    if (message.uptime !== undefined) {
+      Uptime.encode(message.uptime, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaseReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaseReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.renewals.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.renewals.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.agesMs.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.agesMs.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.uptime = Uptime.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUptime(): Uptime {
+  return { lengthMs: 0, endedMsAgo: 0 };
+}
+
+export const Uptime: MessageFns<Uptime> = {
+  encode(message: Uptime, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.lengthMs !== 0) {
+      writer.uint32(8).uint64(message.lengthMs);
+    }
+    if (message.endedMsAgo !== 0) {
+      writer.uint32(16).uint64(message.endedMsAgo);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Uptime {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUptime();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.lengthMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.endedMsAgo = longToNumber(reader.uint64());
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
