@@ -237,7 +237,9 @@ describe('LeaseExpiry', () => {
     expect(started.expiry.remainingMs('7')).to.equal(60_000);
     started.versions.leases.renew('8', 60);
     started.versions.leases.renew('9', 60);
-    expect(['7', '8', '9'].map((id) => started.expiry.remainingMs(id))).to.deep.equal([40_000, 40_000, 60_000]);
+    expect(['7', '8', '9'].map((id) => started.expiry.remainingMs(id))).to.deep.equal([
+      40_000, 40_000, 60_000,
+    ]);
   });
 
   it('does not believe that a renewal is older than it can be', async () => {
