@@ -78,6 +78,8 @@ export class LeaseExpiry {
   readonly #received = new Map<ReplicaId, ReceivedAges>();
   /** Reused for a while, because a selection visits every lease. */
   #selected: { readonly atMs: number; readonly times: readonly RenewalTime[] } | undefined;
+  /** Remaining times that are read together refer to one moment, so leases of the same age compare as equal. */
+  #readMs: number | undefined;
   #proposals = 0;
   #isClosed = false;
 
@@ -105,7 +107,11 @@ export class LeaseExpiry {
   remainingMs(id: LeaseId): number | undefined {
     this.#adoptAges();
     const deadline = this.#deadlines.get(id);
-    return deadline && Math.max(0, this.#endMs(deadline) - this.#leaseClock.now());
+    if (this.#readMs === undefined) {
+      this.#readMs = this.#leaseClock.now();
+      void Promise.resolve().then(() => (this.#readMs = undefined));
+    }
+    return deadline && Math.max(0, this.#endMs(deadline) - this.#readMs);
   }
 
   /** Undefined if there are no leases. */

@@ -242,6 +242,16 @@ describe('LeaseExpiry', () => {
     ]);
   });
 
+  it('reports one remaining time for leases of one age, although time passes during a listing', async () => {
+    replica.versions.leases.renew('8', 5);
+    await replica.pass(1000);
+    const first = replica.expiry.remainingMs('7');
+    replica.clock.advance(1);
+    expect(replica.expiry.remainingMs('8')).to.equal(first);
+    await turns();
+    expect(replica.expiry.remainingMs('8')).to.equal(3999);
+  });
+
   it('does not believe that a renewal is older than it can be', async () => {
     await replica.pass(1000);
     log.push(renewal);
