@@ -1,4 +1,4 @@
-import type { MessageInParts, RequestMetadata } from '../grpc-server/call.js';
+import type { FlowControl, MessageInParts, RequestMetadata } from '../grpc-server/call.js';
 import type { Frontend } from '../replica/service-backend.js';
 import { checkedDecoder } from '../rpc/decoding.js';
 import type { SendReply, StreamHandler } from '../rpc/handlers.js';
@@ -21,6 +21,8 @@ export interface MethodContext {
 export interface StreamContext extends MethodContext {
   /** Ends the stream after the responses that were already sent. */
   readonly end: (error?: unknown) => void;
+  /** Undefined if the transport has no flow control. */
+  readonly flow?: FlowControl;
 }
 
 /** Encodes a response. The transport calls it when the client can receive the bytes, so a slow client holds no copy of its values. */

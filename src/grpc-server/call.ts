@@ -27,6 +27,16 @@ export interface MessageInParts {
   readonly parts: Iterable<Uint8Array>;
 }
 
+/** Lets the handler of a stream slow its client down. */
+export interface FlowControl {
+  /** Whether a further reply would have to wait, because the client has not taken earlier ones of its connection. */
+  readonly isBackedUp: boolean;
+  /** Delivers no further message until `resume`. The client has to stop sending when it has used up the window of the stream. */
+  pause(): void;
+  /** Continues in a later turn. */
+  resume(): void;
+}
+
 /** A call in progress, as its handler sees it. After its end, all methods do nothing. */
 export interface ServerCall {
   /** `/package.Service/Method`. */
@@ -34,6 +44,7 @@ export interface ServerCall {
   readonly metadata: RequestMetadata;
   /** The socket of the connection, for example to read the certificate of the client. Read and write nothing. */
   readonly socket: Duplex;
+  readonly flow: FlowControl;
   /**
    * Called at most once, if the call ends before the handler ended it: the client cancelled or disconnected, or the deadline
    * passed. Set it in the turn in which the handler is called.

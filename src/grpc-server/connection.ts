@@ -23,15 +23,17 @@ import type { ReadTurn } from './read-turn.js';
 import { RequestDecoder, type Route } from './request-decoder.js';
 import { SendQueue, type Backlog } from './send-queue.js';
 import { encodeSettings, readSettings } from './settings.js';
-import { StreamTable } from './stream-table.js';
+import type { StreamTable } from './stream-table.js';
 import type { Stream, StreamHost } from './stream.js';
 
 export interface ConnectionLimits extends LivenessLimits {
-  /** Concurrent calls of one connection. Further ones are refused, and clients repeat them. */
+  /** Concurrent calls of one connection. Clients hold further ones back without an error, so the default is no limit. */
   readonly maxConcurrentStreams: number;
+  /** The memory of the open calls of one connection. Further ones are refused, and clients repeat them. */
+  readonly maxCallBytes: number;
   /** The fields of one request, counted as in RFC 7541: name, value and 32 bytes for each. */
   readonly maxHeaderListBytes: number;
-  /** Bytes of incomplete requests of one connection. A request beyond them fails. */
+  /** Bytes of incomplete and of held requests of one connection. A request beyond them fails. */
   readonly maxRequestBytes: number;
   /**
    * Bytes of replies that a client does not take, with 16 KiB for each that waits to be encoded. Beyond half of them, calls are
@@ -43,8 +45,8 @@ export interface ConnectionLimits extends LivenessLimits {
 }
 
 /**
- * Flow control towards the server. Requests are received as they arrive, and a window is extended when half of it is used. Windows
- * therefore only bound what is on its way, and no client can exceed them.
+ * Flow control towards the server. Requests are received as they arrive, and a window is extended when half of it is used. Only the
+ * window of a paused call is not, so that it never blocks the other calls of its connection.
  */
 const connectionWindow = 16 * 1024 * 1024;
 const streamWindow = 1024 * 1024;
@@ -76,7 +78,6 @@ export class Connection implements StreamHost {
   private areSettingsSent = false;
   private areSettingsReceived = false;
   private receiveWindow = connectionWindow;
-  private readonly streams = new StreamTable();
   private lastStreamId = 0;
   /** The last stream that is served, once the client was informed of it. */
   private lastServedId = maxStreamId;
@@ -85,6 +86,7 @@ export class Connection implements StreamHost {
     readonly socket: Duplex,
     route: Route,
     private readonly limits: ConnectionLimits,
+    private readonly streams: StreamTable,
     private readonly backlog: Backlog,
     private readonly turn: ReadTurn,
     private readonly onClosed: (error: Error | undefined) => void,
@@ -235,17 +237,10 @@ export class Connection implements StreamHost {
     if ((flags & frameFlag.padded) !== 0) [from, to] = withoutPadding(payload, start, end);
     if (from === to && !isLast) this.overhead.add();
     if (isLast) stream.isRemoteEnded = true;
-    else this.countReceived(stream, length);
+    else stream.countReceived(length);
     if (stream.bytesLeft !== undefined) stream.bytesLeft -= to - from;
     if (to > from) stream.receive(payload, from, to);
     if (isLast) endRequest(stream);
-  }
-
-  private countReceived(stream: Stream, length: number): void {
-    stream.receiveWindow -= length;
-    if (stream.receiveWindow >= streamWindow / 2) return;
-    this.writer.windowUpdate(stream.id, streamWindow - stream.receiveWindow);
-    stream.receiveWindow = streamWindow;
   }
 
   private checkIsOpened(streamId: number): void {
@@ -268,6 +263,7 @@ export class Connection implements StreamHost {
     const isRefused =
       streamId > this.lastServedId ||
       this.streams.size >= this.limits.maxConcurrentStreams ||
+      this.streams.isFull ||
       this.unsentBytes > this.maxUnsentBytes / 2;
     if (open === undefined || isRefused) {
       this.overhead.add();
@@ -317,7 +313,7 @@ export class Connection implements StreamHost {
       this.checkIsOpened(streamId);
       const stream = this.streams.get(streamId);
       if (stream === undefined) return;
-      this.overhead.addReset();
+      this.overhead.addReset(this.streams.size);
       stream.closeByClient();
     } else if (type === frameType.pushPromise) throw protocolError('PUSH_PROMISE from a client');
     // Other types are ignored. After GOAWAY, the client closes the connection when it has all replies.
@@ -345,6 +341,8 @@ export class Connection implements StreamHost {
     this.writer.frame(frameType.settings, frameFlag.ack, 0, Buffer.alloc(0));
     if (shrinksHeaderTable) this.writer.dropHeaderTable();
     if (window === undefined) return;
+    // The change visits every stream.
+    this.overhead.add(Math.floor(this.streams.size / 1000));
     const change = window - this.sendQueue.streamWindow;
     this.sendQueue.streamWindow = window;
     for (const stream of this.streams.values()) stream.extendWindow(change);
@@ -372,7 +370,7 @@ export class Connection implements StreamHost {
   }
 
   remove(stream: Stream): void {
-    this.streams.delete(stream.id);
+    this.streams.delete(stream);
     if (!stream.isRemoteEnded) {
       this.writer.resetStream(stream.id, errorCode.noError);
       this.streams.abandon(stream.id);

@@ -74,6 +74,10 @@ class ReplylessCall implements ServerCall {
     return this.call.socket;
   }
 
+  get flow(): ServerCall['flow'] {
+    return this.call.flow;
+  }
+
   get onCancel(): (() => void) | undefined {
     return this.call.onCancel;
   }

@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
 import type {
   CallStatus,
+  FlowControl,
   MessageInParts,
   MetadataEntry,
   MethodHandler,
@@ -18,11 +19,12 @@ import {
   writeFrameHeader,
   writeUint32,
 } from './frames.js';
+import { HeldData } from './held-data.js';
 import { encodeFields } from './hpack.js';
 import { CallError, MessageReader, messagePrefixBytes, type Encoding } from './message-reader.js';
 import { statusFields, toFields } from './metadata.js';
 import { statusCode } from './status-code.js';
-import { Stream, type StreamHost } from './stream.js';
+import { callBytes, Stream, type StreamHost } from './stream.js';
 
 /** What the headers of a request define. Calls with the same headers share it. */
 export interface CallHead {
@@ -31,6 +33,8 @@ export interface CallHead {
   readonly handler: MethodHandler;
   readonly timeoutMs: number | undefined;
   readonly encoding: Encoding;
+  /** The size of the fields, counted as in RFC 7541. */
+  readonly fieldBytes: number;
 }
 
 export interface CallOptions {
@@ -68,7 +72,7 @@ const smallPartBytes = 256;
 const smallMessageBytes = 8192;
 
 /** One call of gRPC, on a stream of HTTP/2. */
-export class GrpcCall extends Stream implements ServerCall {
+export class GrpcCall extends Stream implements ServerCall, FlowControl {
   onCancel: (() => void) | undefined;
   private areHeadersSent = false;
   private reader: MessageReader | undefined;
@@ -76,6 +80,10 @@ export class GrpcCall extends Stream implements ServerCall {
   /** The message of a `single` method, until the client ends the request. */
   private message: Buffer | undefined;
   private heldBytes = 0;
+  private isPaused = false;
+  /** What has arrived since a pause and is not delivered yet. */
+  private held: HeldData | undefined;
+  private delivery: NodeJS.Immediate | undefined;
   /** Parts of a reply are missing. */
   private isWithinMessage = false;
   private deadline: NodeJS.Timeout | undefined;
@@ -103,6 +111,22 @@ export class GrpcCall extends Stream implements ServerCall {
     return this.host.socket;
   }
 
+  get flow(): FlowControl {
+    return this;
+  }
+
+  override get memoryBytes(): number {
+    return callBytes + this.head.fieldBytes;
+  }
+
+  protected override isReceivingLater(): boolean {
+    return this.isPaused || this.held !== undefined;
+  }
+
+  get isBackedUp(): boolean {
+    return this.host.sendQueue.isFull || this.host.sendQueue.hasPostponed(this);
+  }
+
   private get receiveLimitBytes(): number {
     return this.head.handler.receiveLimitBytes ?? this.options.receiveLimitBytes;
   }
@@ -125,6 +149,11 @@ export class GrpcCall extends Stream implements ServerCall {
       return;
     }
     try {
+      if (this.isReceivingLater()) {
+        if (end - start < messagePrefixBytes) this.host.overhead.add();
+        this.hold(chunk, start, end);
+        return;
+      }
       const first = start + messagePrefixBytes;
       if (this.reader === undefined && first <= end && chunk[start] === 0) {
         const length = readUint32(chunk, start + 1);
@@ -142,11 +171,61 @@ export class GrpcCall extends Stream implements ServerCall {
   private receivePart(chunk: Buffer, start: number, end: number): void {
     // A client gains nothing by small frames, but each costs work.
     if (end - start < smallPartBytes) this.host.overhead.add();
+    const offset = this.read(chunk, start, end);
+    if (offset < end && !this.isFinished) this.hold(chunk, offset, end);
+    else this.countHeldBytes();
+  }
+
+  /** Delivers messages until the call is paused. Returns the offset behind what was read. */
+  private read(chunk: Buffer, start: number, end: number): number {
     this.reader ??= new MessageReader(this.head.encoding, this.receiveLimitBytes, (message) => {
       if (!this.isFinished) this.receiveMessage(message);
+      return !this.isPaused;
     });
-    this.reader.push(chunk, start, end);
+    return this.reader.push(chunk, start, end);
+  }
+
+  private hold(chunk: Buffer, start: number, end: number): void {
+    this.held ??= new HeldData();
+    this.held.add(chunk, start, end);
     this.countHeldBytes();
+  }
+
+  pause(): void {
+    this.isPaused = true;
+  }
+
+  resume(): void {
+    if (!this.isPaused) return;
+    this.isPaused = false;
+    this.deliverLater();
+  }
+
+  /** Delivers one block in each turn, because a window can hold hundreds of thousands of messages. */
+  private deliverLater(): void {
+    this.delivery ??= setImmediate(() => {
+      this.delivery = undefined;
+      if (this.isPaused || this.isFinished) return;
+      try {
+        this.deliverBlock();
+      } catch (error) {
+        this.fail(error);
+      }
+    });
+  }
+
+  private deliverBlock(): void {
+    const { held } = this;
+    held?.readBlock((chunk, start, end) => this.read(chunk, start, end));
+    if (this.isFinished) return;
+    this.countHeldBytes();
+    if (held !== undefined && held.heldBytes > 0) {
+      this.deliverLater();
+      return;
+    }
+    this.held = undefined;
+    if (held !== undefined && this.isRemoteEnded) this.receiveEnd();
+    else this.extendReceiveWindow();
   }
 
   private receiveMessage(message: Buffer): void {
@@ -166,12 +245,12 @@ export class GrpcCall extends Stream implements ServerCall {
     this.countHeldBytes();
   }
 
-  /** Counts the bytes of an incomplete request. */
+  /** Counts the bytes of requests that are incomplete or held. */
   private countHeldBytes(): void {
     if (this.isEnded) return;
     const { host } = this;
     const waiting = this.isRemoteEnded ? 0 : (this.message?.length ?? 0);
-    const bytes = waiting + (this.reader?.heldBytes ?? 0);
+    const bytes = waiting + (this.reader?.heldBytes ?? 0) + (this.held?.heldBytes ?? 0);
     host.requestBytes += bytes - this.heldBytes;
     this.heldBytes = bytes;
     if (host.requestBytes > host.maxRequestBytes)
@@ -182,7 +261,7 @@ export class GrpcCall extends Stream implements ServerCall {
   }
 
   receiveEnd(): void {
-    if (this.isFinished) return;
+    if (this.isFinished || this.held !== undefined) return;
     const { handler } = this.head;
     try {
       if (this.reader?.isBetweenMessages === false)
@@ -228,7 +307,7 @@ export class GrpcCall extends Stream implements ServerCall {
 
   whenTaken(send: () => void): void {
     const { sendQueue } = this.host;
-    if (!sendQueue.isFull && !sendQueue.hasPostponed(this)) send();
+    if (!this.isBackedUp) send();
     else if (!this.isFinished) {
       sendQueue.postpone(this, () => {
         try {
@@ -357,6 +436,7 @@ export class GrpcCall extends Stream implements ServerCall {
     this.host.requestBytes -= this.heldBytes;
     this.heldBytes = 0;
     this.message = undefined;
+    this.held = undefined;
     const { onCancel } = this;
     this.onCancel = undefined;
     if (onCancel !== undefined) this.guard(onCancel);

@@ -27,11 +27,13 @@ export class MessageReader {
   private prefixBytes = 0;
   private message = Buffer.alloc(0);
   private messageBytes = 0;
+  private takesMore = true;
 
   constructor(
     private readonly encoding: Encoding,
     private readonly limitBytes: number,
-    private readonly onMessage: (message: Buffer) => void,
+    /** Returns whether it takes a further message now. */
+    private readonly onMessage: (message: Buffer) => boolean,
   ) {}
 
   /** Bytes held for a message that is not complete. */
@@ -43,18 +45,20 @@ export class MessageReader {
     return this.prefixBytes === 0;
   }
 
-  /** @throws CallError */
-  push(chunk: Buffer, start: number, end: number): void {
+  /** Returns the offset behind what was read: `end`, unless `onMessage` took no more. @throws CallError */
+  push(chunk: Buffer, start: number, end: number): number {
     let offset = start;
     while (offset < end) {
       if (this.prefixBytes < messagePrefixBytes) {
         const copied = chunk.copy(this.prefix, this.prefixBytes, offset, end);
         this.prefixBytes += copied;
         offset += copied;
-        if (this.prefixBytes < messagePrefixBytes) return;
+        if (this.prefixBytes < messagePrefixBytes) break;
       }
       offset += this.pushMessage(chunk, offset, end);
+      if (this.isBetweenMessages && !this.takesMore) break;
     }
+    return offset;
   }
 
   /** Returns the number of bytes that belong to the current message. */
@@ -72,7 +76,9 @@ export class MessageReader {
     this.message = Buffer.alloc(0);
     this.messageBytes = 0;
     this.prefixBytes = 0;
-    this.onMessage(decodeMessage(this.prefix[0] ?? 0, message, this.encoding, this.limitBytes));
+    this.takesMore = this.onMessage(
+      decodeMessage(this.prefix[0] ?? 0, message, this.encoding, this.limitBytes),
+    );
     return used;
   }
 

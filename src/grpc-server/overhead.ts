@@ -13,12 +13,25 @@ const framesPerReset = 2 * framesPerMessage;
 export class Overhead {
   private frames = 0;
   private sinceMs = performance.now();
+  private resets = 0;
+  private resetsSinceMs = this.sinceMs;
+  private mostOpenCalls = 0;
 
   constructor(private readonly limitPerSecond: number) {}
 
-  /** A client can start calls without limit if it resets them at once. @throws ConnectionError */
-  addReset(): void {
-    this.add(framesPerReset);
+  /**
+   * A client can start calls without limit if it resets them at once. It may cancel all of its open calls once a second, though.
+   * @throws ConnectionError
+   */
+  addReset(openCalls: number): void {
+    const nowMs = performance.now();
+    if (nowMs - this.resetsSinceMs >= 1000)
+      [this.resetsSinceMs, this.resets, this.mostOpenCalls] = [nowMs, 0, 0];
+    this.mostOpenCalls = Math.max(this.mostOpenCalls, openCalls);
+    this.resets += 1;
+    if (this.resets > this.mostOpenCalls) this.add(framesPerReset);
+    // The frame was already counted like any other.
+    else this.frames = Math.max(0, this.frames - 1);
   }
 
   /** @throws ConnectionError */

@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream';
 import type { CallStatus, InjectFault, MethodHandler } from './call.js';
 import { Connection, type ConnectionLimits } from './connection.js';
 import { withFault } from './fault.js';
+import { maxStreamId } from './frames.js';
 import { GrpcCall, type CallHead, type CallOptions } from './grpc-call.js';
 import type { HttpRequest } from './http-request.js';
 import { forbidding, type AcceptHttp1 } from './http1.js';
@@ -12,11 +13,13 @@ import { ReadTurn } from './read-turn.js';
 import type { OpenStream } from './request-decoder.js';
 import { Backlog } from './send-queue.js';
 import { statusCode } from './status-code.js';
+import { StreamTable, type CallMemory } from './stream-table.js';
 
 export interface GrpcServerOptions extends Partial<ConnectionLimits> {
   /** The largest message that is accepted, also after decompression. */
   readonly receiveLimitBytes: number;
-  readonly maxConcurrentStreams: number;
+  /** The memory of the open calls of all connections. Beyond it, each connection may have 1,000 calls. */
+  readonly maxTotalCallBytes?: number;
   /** Replies of all connections that clients have not taken. Beyond it, each connection may hold little. */
   readonly maxBacklogBytes?: number;
   readonly injectFault?: InjectFault;
@@ -29,6 +32,9 @@ export interface GrpcServerOptions extends Partial<ConnectionLimits> {
 const mebibyte = 1024 * 1024;
 
 const defaultLimits = {
+  maxConcurrentStreams: maxStreamId,
+  maxCallBytes: 128 * mebibyte,
+  maxOverheadPerSecond: 10_000,
   maxHeaderListBytes: 16_384,
   maxRequestBytes: 64 * mebibyte,
   maxUnsentBytes: 128 * mebibyte,
@@ -49,6 +55,7 @@ export class GrpcServer {
   /** Sockets that are open, also those of connections that have ended. */
   private openSockets = 0;
   private readonly backlog: Backlog;
+  private readonly callMemory: CallMemory;
   private readonly turn = new ReadTurn();
   private readonly limits: ConnectionLimits;
   private readonly checks: NodeJS.Timeout;
@@ -57,12 +64,8 @@ export class GrpcServer {
   private closing: Promise<void> | undefined;
 
   constructor(private readonly options: GrpcServerOptions) {
-    this.limits = {
-      ...defaultLimits,
-      // A client may cancel all its calls at once.
-      maxOverheadPerSecond: Math.max(10_000, 10 * options.maxConcurrentStreams),
-      ...options,
-    };
+    this.limits = { ...defaultLimits, ...options };
+    this.callMemory = { bytes: 0, limitBytes: options.maxTotalCallBytes ?? 256 * mebibyte };
     this.backlog = new Backlog(options.maxBacklogBytes ?? 256 * mebibyte);
     this.callOptions = {
       receiveLimitBytes: options.receiveLimitBytes,
@@ -114,6 +117,7 @@ export class GrpcServer {
       socket,
       (request) => (refusal === undefined ? this.route(request) : this.refusing(request, refusal)),
       this.limits,
+      new StreamTable(this.limits.maxCallBytes, this.callMemory),
       this.backlog,
       this.turn,
       (error) => {
@@ -205,7 +209,14 @@ export class GrpcServer {
     const timeoutMs = timeout === undefined ? undefined : parseTimeout(timeout);
     if (timeout !== undefined && timeoutMs === undefined)
       return this.failing({ code: statusCode.invalidArgument, message: `invalid grpc-timeout ${timeout}` });
-    return expecting(contentLength, this.opener({ path, metadata, handler, timeoutMs, encoding }));
+    const fieldBytes = fields.reduce(
+      (sum, { name, value }) => sum + name.length + value.length + 32,
+      request.authority?.length ?? 0,
+    );
+    return expecting(
+      contentLength,
+      this.opener({ path, metadata, handler, timeoutMs, encoding, fieldBytes }),
+    );
   }
 
   private routePlain(request: HttpRequest): OpenStream {
@@ -246,7 +257,14 @@ export class GrpcServer {
       },
     };
     const metadata = new ReceivedMetadata([]);
-    const head: CallHead = { path: '', metadata, handler, timeoutMs: undefined, encoding: 'identity' };
+    const head: CallHead = {
+      path: '',
+      metadata,
+      handler,
+      timeoutMs: undefined,
+      encoding: 'identity',
+      fieldBytes: 0,
+    };
     return (id, host) => new GrpcCall(id, host, head, this.callOptions);
   }
 }

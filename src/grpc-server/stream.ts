@@ -19,7 +19,7 @@ export interface StreamHost {
   readonly overhead: Overhead;
   /** Bytes that a client may send on a new stream. */
   readonly streamWindow: number;
-  /** Bytes of requests that are not complete. */
+  /** Bytes of requests that are not complete, or wait for a paused call. */
   requestBytes: number;
   readonly maxRequestBytes: number;
   /** Removes a stream that has ended. Asks a client that still sends its request to stop. */
@@ -35,6 +35,9 @@ interface QueuedData {
 /** A stream sends this much before the next waiting stream has its turn. */
 const turnBytes = 4 * maxPayloadBytes;
 
+/** The approximate memory of an open call with its handler, such as a watch, without its headers. */
+export const callBytes = 8192;
+
 /** One stream of HTTP/2: a request, and its response under flow control. */
 export abstract class Stream implements QueuedStream {
   /** The client has sent its last frame. */
@@ -42,7 +45,7 @@ export abstract class Stream implements QueuedStream {
   /** Nothing can be sent any more. */
   isEnded = false;
   sendWindow: number;
-  receiveWindow: number;
+  private receiveWindow: number;
   /** Bytes that the request still has by its `content-length`, if it has one. */
   bytesLeft: number | undefined;
   private queue: QueuedData[] | undefined;
@@ -64,6 +67,30 @@ export abstract class Stream implements QueuedStream {
   abstract receiveEnd(): void;
   /** Called at the end of the stream, for whichever reason. */
   protected abstract onEnded(): void;
+
+  /** What the stream counts as while it is open. Does not change. */
+  get memoryBytes(): number {
+    return callBytes;
+  }
+
+  /** Whether received data waits for the handler. */
+  protected isReceivingLater(): boolean {
+    return false;
+  }
+
+  /** Counts DATA against the window of the stream. */
+  countReceived(length: number): void {
+    this.receiveWindow -= length;
+    if (this.receiveWindow < 0) this.reset(errorCode.flowControlError);
+    else this.extendReceiveWindow();
+  }
+
+  protected extendReceiveWindow(): void {
+    const { streamWindow, writer } = this.host;
+    if (this.receiveWindow >= streamWindow / 2 || this.isReceivingLater() || this.isRemoteEnded) return;
+    writer.windowUpdate(this.id, streamWindow - this.receiveWindow);
+    this.receiveWindow = streamWindow;
+  }
 
   /** Whether data of this length can be written at once. */
   protected canSend(length: number): boolean {

@@ -1,6 +1,7 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import {
   refusedStream,
+  type FlowControl,
   type MessageInParts,
   type MethodHandler,
   type ServerCall,
@@ -149,6 +150,7 @@ const ok = { code: 0 };
 export interface StreamContext extends CallContext {
   /** Ends the stream after the replies already sent, with the status of `error`. No message is received afterwards. */
   readonly end: (error?: unknown) => void;
+  readonly flow: FlowControl;
 }
 
 export interface StreamHandler<Request> {
@@ -211,7 +213,7 @@ export function mountStream<Reply>(
         end(error === undefined ? undefined : handlerError(error, hooks));
       let handler: StreamHandler<Buffer>;
       try {
-        handler = open(send, { signal, call, end: endByHandler });
+        handler = open(send, { signal, call, end: endByHandler, flow: call.flow });
       } catch (error) {
         endByHandler(error);
         return refusedStream;

@@ -44,9 +44,6 @@ const hasNoListener = (address: Address): Promise<boolean> =>
 /** Time for a client to receive the reason why its certificate is refused. */
 const refusalMs = 5000;
 
-/** Maximum concurrent streams of one connection. */
-const streamLimit = 1000;
-
 /** The server cannot listen on an address, for example because the address is in use. */
 export class ListenError extends Error {
   readonly code = 'SYNOD_CANNOT_LISTEN';
@@ -99,7 +96,6 @@ export class Server {
   ) {
     this.#grpc = new GrpcServer({
       receiveLimitBytes,
-      maxConcurrentStreams: streamLimit,
       ...(injectFault && { injectFault }),
     });
   }

@@ -151,7 +151,7 @@ export class FrameClient {
 
 /** A server with the methods `/echo/unary` and `/echo/stream`, which return each message. `/echo/never` does not answer. */
 export function echoServer(options: Partial<GrpcServerOptions> = {}): GrpcServer {
-  const server = new GrpcServer({ receiveLimitBytes: 1024 * 1024, maxConcurrentStreams: 1000, ...options });
+  const server = new GrpcServer({ receiveLimitBytes: 1024 * 1024, ...options });
   server.add('/echo/unary', { request: 'single', handle: (message, call) => call.reply(message) });
   server.add('/echo/never', { request: 'single', handle: () => undefined });
   server.add('/echo/stream', {

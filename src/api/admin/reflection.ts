@@ -15,8 +15,12 @@ import {
 } from '../../../gen/grpc/reflection/v1/reflection.js';
 import { ServerReflectionService as alphaDefinition } from '../../../gen/grpc/reflection/v1alpha/reflection.js';
 import { duplex, type Method } from '../method.js';
+import { RequestThrottle } from '../request-throttle.js';
 
 type Answer = NonNullable<ServerReflectionResponse['messageResponse']>;
+
+/** Responses of one stream that the client has not taken. Further requests wait. */
+const streamLimitRequests = 16;
 
 /**
  * The methods of `grpc.reflection.v1.ServerReflection` and `v1alpha`, which some tools still try first.
@@ -30,19 +34,25 @@ export function reflectionMethods(services: () => readonly string[], descriptors
     duplex<ServerReflectionRequest, ServerReflectionResponse>(
       serverReflectionInfo,
       { permission: 'user' },
-      (send) => ({
-        onMessage: (request) =>
-          send({
-            validHost: request.host,
-            originalRequest: request,
-            messageResponse: answerTo(
-              request,
-              (described ??= new DescribedFiles(descriptors)),
-              services().map((name) => ({ name })),
+      (send, { flow }) => {
+        const throttle = new RequestThrottle(flow, streamLimitRequests);
+        return {
+          onMessage: (request) =>
+            send(
+              {
+                validHost: request.host,
+                originalRequest: request,
+                messageResponse: answerTo(
+                  request,
+                  (described ??= new DescribedFiles(descriptors)),
+                  services().map((name) => ({ name })),
+                ),
+              },
+              throttle.begin(),
             ),
-          }),
-        onHalfClose: () => Promise.resolve(),
-      }),
+          onHalfClose: () => Promise.resolve(),
+        };
+      },
     ),
   );
 }

@@ -22,8 +22,6 @@ export const requestErrors = {
   duplicateKey: () => invalid('etcdserver: duplicate key given in txn request'),
   invalidSortOption: () => invalid('etcdserver: invalid sort option'),
   invalidCompare: () => invalid('etcdserver: invalid compare'),
-  tooManyRequests: () =>
-    new CallError({ code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', message: tooMany }),
   ttlTooLarge: () =>
     new CallError({
       code: 'OUT_OF_RANGE',

@@ -9,6 +9,7 @@ import type {
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
+import type { FlowControl } from '../../grpc-server/call.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { Lease } from '../../state/mvcc/leases.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
@@ -19,6 +20,7 @@ import { hash64Bytes, Hasher } from '../../runtime/hash.js';
 import type { Random } from '../../runtime/random.js';
 import { StoreRefused } from '../../state/read-view.js';
 import type { Caller } from '../caller.js';
+import { RequestThrottle } from '../request-throttle.js';
 import { refusalError, requestErrors } from './errors.js';
 import { Headers } from './header.js';
 import type { EtcdBackend } from './kv.js';
@@ -121,19 +123,22 @@ export class LeaseApi {
   }
 }
 
-/** Requests of one stream that are not answered, or whose responses the client has not taken. */
-const streamLimitRequests = 16_384;
+/** Requests of one stream that are not answered, or whose responses the client has not taken. Further ones wait. */
+const streamLimitRequests = 4096;
 
 /** Answers the requests of one stream of `LeaseKeepAlive` in their order. */
 export class KeepAliveStream {
-  #open = 0;
+  readonly #throttle: RequestThrottle;
   #answered: Promise<void> = Promise.resolve();
 
   constructor(
     private readonly api: LeaseApi,
     private readonly caller: Caller,
     private readonly send: SendReply<LeaseKeepAliveResponse>,
-  ) {}
+    flow: FlowControl | undefined,
+  ) {
+    this.#throttle = new RequestThrottle(flow, streamLimitRequests);
+  }
 
   /** Resolves when all requests so far are answered. */
   get answered(): Promise<void> {
@@ -142,14 +147,9 @@ export class KeepAliveStream {
 
   /** Rejects with the error that ends the stream. */
   receive(request: LeaseKeepAliveRequest): Promise<void> {
-    if (this.#open >= streamLimitRequests) throw requestErrors.tooManyRequests();
-    this.#open += 1;
+    const onSent = this.#throttle.begin();
     const response = this.api.keepAlive(request, this.caller);
-    this.#answered = Promise.all([response, this.#answered]).then(([reply]) =>
-      this.send(reply, () => {
-        this.#open -= 1;
-      }),
-    );
+    this.#answered = Promise.all([response, this.#answered]).then(([reply]) => this.send(reply, onSent));
     return this.#answered;
   }
 }

@@ -122,7 +122,7 @@ function keyMethods({ replica, traits, callerOf }: Setting, clock: Clock): Metho
 
 const watchMethod = ({ traits, callerOf }: Setting, watches: WatchApi): Method =>
   duplex({ ...watchService.watch, responseSerialize: encodeWatchReply }, traits, (send, context) => {
-    const stream = watches.open(send, callerOf(context, 'many'));
+    const stream = watches.open(send, callerOf(context, 'many'), context.flow);
     context.signal.addEventListener('abort', () => stream.close());
     return {
       onMessage: (request) => stream.receive(request),
@@ -143,7 +143,7 @@ const leaseMethods = ({ traits, callerOf }: Setting, leases: LeaseApi): Method[]
   ),
   unary(leaseService.leaseLeases, traits, (_request, context) => leases.leases(callerOf(context, 'one'))),
   duplex(leaseService.leaseKeepAlive, traits, (send, context) => {
-    const stream = new KeepAliveStream(leases, callerOf(context, 'many'), send);
+    const stream = new KeepAliveStream(leases, callerOf(context, 'many'), send, context.flow);
     return {
       onMessage: (request) => {
         stream.receive(request).catch((error: unknown) => context.end(toEtcdError(error)));

@@ -3,6 +3,7 @@ import {
   type WatchCreateRequest,
   type WatchRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
+import type { FlowControl } from '../../grpc-server/call.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { isTombstone } from '../../state/mvcc/version.js';
@@ -10,6 +11,7 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Caller } from '../caller.js';
+import { RequestThrottle } from '../request-throttle.js';
 import { refusalError, toCancelReason } from './errors.js';
 import { Headers } from './header.js';
 import { rangeOf } from './range.js';
@@ -36,7 +38,7 @@ export class WatchApi {
   }
 
   /** Opens a stream, which can have any number of watches. @throws CallError as long as the cluster has no versioned store */
-  open(send: SendReply<WatchReply>, caller: WatchingCaller): WatchStream {
+  open(send: SendReply<WatchReply>, caller: WatchingCaller, flow?: FlowControl): WatchStream {
     const view = this.backend.view();
     if (!view.isAvailable) throw refusalError('not-available');
     // The history is short until a client writes to the versioned store.
@@ -44,7 +46,7 @@ export class WatchApi {
       const transaction = { compares: [], success: [], failure: [] };
       caller.run({ kind: 'transaction', transaction }).catch(() => undefined);
     }
-    return new WatchStream(this, send, caller);
+    return new WatchStream(this, send, caller, flow);
   }
 }
 
@@ -54,6 +56,9 @@ const noWatchId = -1n;
 const smallestKey = Buffer.alloc(1);
 
 const replyOverheadBytes = 100;
+
+/** Responses without events that the client has not taken. Further requests wait. Events do not count, so they cannot delay a cancellation. */
+const streamLimitRequests = 1024;
 
 /** A watch that starts at the revision of a compaction must not see the versions that this compaction removed. */
 function visibleAfter(compactRevision: number, events: readonly StoreEvent[]): readonly StoreEvent[] {
@@ -77,6 +82,7 @@ export class WatchStream {
   readonly #held = new Set<Watch>();
   /** As in etcd, the id of a watch that ended by a compaction stays in use until the client cancels it. */
   readonly #compactedIds = new Set<bigint>();
+  readonly #throttle: RequestThrottle;
   #unsentBytes = 0;
   #nextId = 0n;
   #progressTimer: Timer | undefined;
@@ -85,7 +91,10 @@ export class WatchStream {
     private readonly api: WatchApi,
     private readonly send: SendReply<WatchReply>,
     private readonly caller: WatchingCaller,
-  ) {}
+    private readonly flow: FlowControl | undefined,
+  ) {
+    this.#throttle = new RequestThrottle(flow, streamLimitRequests);
+  }
 
   receive({ requestUnion }: WatchRequest): void {
     switch (requestUnion?.$case) {
@@ -117,7 +126,12 @@ export class WatchStream {
   }
 
   get #isFull(): boolean {
-    return this.#unsentBytes >= this.api.settings.unsentLimitBytes;
+    return this.#unsentBytes >= this.api.settings.unsentLimitBytes || this.#isBackedUp;
+  }
+
+  /** While its connection is backed up, a stream has one response in transit, so that many streams together stay within its limit. */
+  get #isBackedUp(): boolean {
+    return this.#unsentBytes > 0 && this.flow?.isBackedUp === true;
   }
 
   #create(request: WatchCreateRequest): void {
@@ -216,9 +230,12 @@ export class WatchStream {
   #send(revision: number, reply: WatchReply): void {
     const bytes = (reply.events ?? []).reduce((sum, event) => sum + eventBytes(event), replyOverheadBytes);
     this.#unsentBytes += bytes;
+    const onSent = reply.events === undefined ? this.#throttle.begin() : undefined;
     this.send({ header: this.api.headers.at(revision), ...reply }, () => {
       this.#unsentBytes -= bytes;
-      if (this.#held.size > 0 && this.#unsentBytes <= this.api.settings.unsentLimitBytes / 2) this.#resume();
+      onSent?.();
+      if (this.#held.size === 0 || this.#isBackedUp) return;
+      if (this.#unsentBytes <= this.api.settings.unsentLimitBytes / 2) this.#resume();
     });
   }
 

@@ -73,6 +73,7 @@ function callThrough(chain: Chain, method: Method, outer: ServerCall, metadata: 
   const call: ServerCall = {
     path: outer.path,
     socket: outer.socket,
+    flow: outer.flow,
     metadata: new ReceivedMetadata(toFields(entriesOf(metadata))),
     onCancel: undefined,
     whenTaken: (send) => outer.whenTaken(send),

@@ -20,7 +20,7 @@ export const entriesOf = (metadata: Metadata | null | undefined): MetadataEntry[
 
 /** Like grpc-js, the adapter hides these headers from interceptors. */
 const transportHeaders = /^(te|content-type|grpc-timeout|(grpc-)?(accept-)?encoding)$/;
-/** The server has no flow control for requests, so those that wait for an interceptor need a limit. */
+/** Only handlers pause a stream, so the requests that wait for an interceptor need a limit. */
 const waitingLimitBytes = 64 * 1024 * 1024;
 const requestOverheadBytes = 1024;
 const failed: CallStatus = { code: statusCode.unknown, message: 'an interceptor failed' };

@@ -54,7 +54,7 @@ export function mount(server: Server, methods: readonly Method[], options: Mount
         server,
         path,
         encoded,
-        (send, call) => method.open(send, { ...contextOf(call), end: call.end }),
+        (send, call) => method.open(send, { ...contextOf(call), end: call.end, flow: call.flow }),
         hooks,
       );
   }
