@@ -12,7 +12,8 @@ export interface DiskFile {
   read(offset: number, length: number): Promise<Uint8Array>;
   /**
    * Writes all of `bytes` at `offset`, or fails. The write is durable after the next `datasync`.
-   * @throws NoSpaceError, after which any part of `bytes` may have been written
+   * @throws NoSpaceError, after which any part of `bytes` may have been written. A copy-on-write file system also
+   * refuses to overwrite; each sector then has its old or its new content.
    */
   write(offset: number, bytes: Uint8Array): Promise<void>;
   /** Makes all earlier writes durable. A failed sync is final and must not be retried (R15). */

@@ -141,6 +141,7 @@ const fillDisks: Fault = (cluster, random) => {
   const victim = 1 + random.below(2 * cluster.ids.length);
   for (const id of cluster.ids) {
     const { disk } = cluster.machine(id);
+    disk.copiesOnWrite = random.below(2) === 0;
     if (id === victim || victim > cluster.ids.length) disk.capacityBytes = disk.usedBytes;
     const { process } = cluster.machine(id);
     if (random.below(2) === 0) process?.after(random.between(0, 300), () => cluster.crash(id));

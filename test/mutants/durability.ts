@@ -101,6 +101,18 @@ export const durabilityMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'refused-frame-acknowledged',
+    rule: 'R15: nothing of a frame is acknowledged whose write was refused for lack of space',
+    engine,
+    edits: [
+      {
+        file: 'storage/wal/group-commit.js',
+        find: 'this.#refused = draft;',
+        replace: 'this.#acknowledge(draft); this.#refused = { ...draft, records: [], appends: [] };',
+      },
+    ],
+  },
+  {
     name: 'checksum-not-checked',
     rule: 'R6: a frame with a wrong checksum is damaged',
     engine,
@@ -142,9 +154,8 @@ export const durabilityMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/wal/segment-files.js',
-        find: `await file.write(sectorBytes, frames);
-        await syncFile(file, name);`,
-        replace: 'await file.write(sectorBytes, frames);',
+        find: 'await syncFile(file, name);',
+        replace: "if (name.startsWith('reserve')) await syncFile(file, name);",
       },
     ],
   },

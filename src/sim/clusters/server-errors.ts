@@ -13,5 +13,5 @@ export function isExcused(error: unknown, { injectedFaults }: Machine): boolean 
     return (
       injectedFaults.has('full') && (injectedFaults.has('lost-directory') || injectedFaults.has('wiped'))
     );
-  return error instanceof StorageFailure && (injectedFaults.has('sync-error') || injectedFaults.has('full'));
+  return error instanceof StorageFailure && injectedFaults.has('sync-error');
 }

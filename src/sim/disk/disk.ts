@@ -2,7 +2,7 @@ export { sectorBytes, type Survival, type WriteLosses as WriteLosses } from './f
 import type { Random } from '../../runtime/random.js';
 import { NoSpaceError, type Disk, type DiskFile } from '../../storage/disk.js';
 import { SimulatedDirectory } from './directory.js';
-import { SimulatedFile, type SectorMapping, type Survival, type WriteLosses } from './file.js';
+import { sectorBytes, SimulatedFile, type SectorMapping, type Survival, type WriteLosses } from './file.js';
 
 export type OperationKind =
   | 'open'
@@ -59,8 +59,10 @@ export class SimulatedDisk implements Disk {
    * callback may crash the disk; the operation is then not executed.
    */
   beforeOperation: ((operation: DiskOperation) => void | Promise<void>) | undefined;
-  /** Limit for the total size of all files. Overwriting existing bytes needs no space. */
+  /** Limit for the total size of all files. Overwriting existing bytes needs no space, unless `copiesOnWrite`. */
   capacityBytes = Infinity;
+  /** As on btrfs, overwriting needs free space for all of its bytes. Without that, only some sectors are written. */
+  copiesOnWrite = false;
   /** Number of operations requested, by kind. */
   readonly counts = noCounts();
   private readonly syncFaults: SyncFault[] = [];
@@ -190,6 +192,7 @@ export class SimulatedDisk implements Disk {
   private successor(directory: SimulatedDirectory): SimulatedDisk {
     const disk = new SimulatedDisk(this.random, directory);
     disk.capacityBytes = this.capacityBytes;
+    disk.copiesOnWrite = this.copiesOnWrite;
     return disk;
   }
 
@@ -226,10 +229,28 @@ export class SimulatedDisk implements Disk {
       file.write(offset, bytes.subarray(0, this.random.below(bytes.length + 1)));
       throw fault.error;
     }
+    if (this.copiesOnWrite && offset < file.length && bytes.length > this.freeBytes) {
+      this.overwriteSomeSectors(file, offset, bytes.subarray(0, file.length - offset));
+      throw new NoSpaceError(file.name);
+    }
     const missingBytes = offset + bytes.length - file.length - this.freeBytes;
     const written = missingBytes > 0 ? Math.max(0, bytes.length - missingBytes) : bytes.length;
     file.write(offset, bytes.subarray(0, written), fault?.mapping);
     if (written < bytes.length) throw new NoSpaceError(file.name);
+  }
+
+  /** With `O_DSYNC`, the space can also run out in the sync. Any sectors, even all, can thus be visible but not durable. */
+  private overwriteSomeSectors(file: SimulatedFile, offset: number, bytes: Uint8Array): void {
+    const percent = [0, 50, 100][this.random.below(3000) % 3] ?? 0;
+    for (
+      let start = 0, end = sectorBytes - (offset % sectorBytes);
+      start < bytes.length;
+      end += sectorBytes
+    ) {
+      if (this.random.below(100) < percent) file.write(offset + start, bytes.subarray(start, end));
+      start = end;
+    }
+    file.failSync(file.mark(), 'random', this.random);
   }
 
   private truncate(file: SimulatedFile, length: number): void {

@@ -180,9 +180,7 @@ export class Nemesis {
         machine.disk.failNextSync(new Error('EIO: i/o error, fdatasync'));
         return true;
       case 'full-disk':
-        machine.injectedFaults.add('full');
-        machine.disk.capacityBytes = machine.disk.usedBytes + seededRandom(fault.seed).below(freeBytesLimit);
-        this.#endFault(fault, () => void (machine.disk.capacityBytes = Infinity));
+        this.#fillDisk(machine, fault);
         return true;
       case 'restore':
         return this.#restore(machine, durationMs);
@@ -193,6 +191,17 @@ export class Nemesis {
       case 'replace':
         return this.#replace(machine);
     }
+  }
+
+  #fillDisk(machine: Machine, fault: Fault): void {
+    const random = seededRandom(fault.seed);
+    const freeBytes = random.below(freeBytesLimit);
+    machine.injectedFaults.add('full');
+    machine.disk.copiesOnWrite = random.below(1000) < 500;
+    // Most frames have one sector, and would still fit.
+    machine.disk.capacityBytes =
+      machine.disk.usedBytes + (machine.disk.copiesOnWrite ? Math.floor(freeBytes / 4) : freeBytes);
+    this.#endFault(fault, () => void (machine.disk.capacityBytes = Infinity));
   }
 
   #partition(fault: Extract<Fault, { kind: 'partition' }>): boolean {

@@ -35,7 +35,7 @@ const begin = logRecord('begin', {});
 const end = logRecord('end', {});
 const delimiterBytes = recordBytes(begin);
 
-const hasWork = ({ records, firstSegment }: PendingAppend): boolean =>
+export const hasWork = ({ records, firstSegment }: PendingAppend): boolean =>
   records.length > 0 || firstSegment !== undefined;
 
 /** Appends waiting for a frame, in order. */

@@ -1,10 +1,10 @@
 import type { Timer } from '../../runtime/clock.js';
 import { NoSpaceError } from '../disk.js';
 import { StorageFailure } from '../errors.js';
-import { AppendQueue, type FrameDraft, type PendingAppend } from './append-queue.js';
+import { AppendQueue, hasWork, type FrameDraft, type PendingAppend } from './append-queue.js';
 import type { LogSettings } from './options.js';
 import { recordBytes, type LogRecord } from './record.js';
-import type { SegmentAllocator } from './segment-allocator.js';
+import { retryMs, type SegmentAllocator, type Urgency } from './segment-allocator.js';
 import { segmentName } from './segment-names.js';
 import { SegmentWriter } from './segment-writer.js';
 
@@ -20,8 +20,9 @@ const bytesOf = (records: readonly LogRecord[]): number =>
 export type AppendOptions = Partial<Pick<PendingAppend, 'lazy' | 'truncating' | 'firstSegment'>>;
 
 /**
- * Keeps one write and fsync in flight and batches later appends into the next frame. The first I/O error is fatal: all
- * pending appends reject, and nothing is retried (R15).
+ * Keeps one write and fsync in flight and batches later appends into the next frame. After a write that was refused
+ * for lack of space, the appends wait for a new segment. Any other I/O error is fatal: all pending appends reject, and
+ * nothing is retried (R15).
  */
 export class GroupCommit {
   readonly #settings: LogSettings;
@@ -29,6 +30,9 @@ export class GroupCommit {
   readonly #allocator: SegmentAllocator;
   readonly #queue: AppendQueue;
   #inFlight: readonly PendingAppend[] = [];
+  /** The first frame of the segment that an interrupted log waits for. Its appends are in flight. */
+  #refused: FrameDraft | undefined;
+  #retryTimer: Timer | undefined;
   #running: Promise<void> | undefined;
   #isRequested = false;
   #lazyTimer: Timer | undefined;
@@ -52,7 +56,7 @@ export class GroupCommit {
 
   /** Encoded size of the records waiting for a frame. */
   get queuedBytes(): number {
-    return this.#queue.bytes;
+    return this.#queue.bytes + bytesOf(this.#refused?.records ?? []);
   }
 
   get recordLimitBytes(): number {
@@ -65,7 +69,8 @@ export class GroupCommit {
     if (this.#closing) return Promise.reject(new Error('the log is closed'));
     const { lazy = false, truncating = false, firstSegment } = options;
     const isEmpty = records.length === 0 && firstSegment === undefined;
-    if (isEmpty && this.#queue.isEmpty && this.#running === undefined) return Promise.resolve();
+    const isIdle = this.#queue.isEmpty && this.#running === undefined && this.#refused === undefined;
+    if (isEmpty && isIdle) return Promise.resolve();
     return new Promise((resolve, reject) => {
       const bytes = bytesOf(records);
       this.#queue.push({ records, bytes, lazy, truncating, firstSegment, resolve, reject });
@@ -85,9 +90,9 @@ export class GroupCommit {
     const failure = error instanceof StorageFailure ? error : new StorageFailure('the log', error);
     this.#failure = failure;
     this.#lazyTimer?.cancel();
+    this.#retryTimer?.cancel();
     this.#allocator.halt();
-    for (const append of [...this.#inFlight, ...this.#queue.takeAll()]) append.reject(failure);
-    this.#inFlight = [];
+    this.#rejectAll(failure);
     this.#settings.onFatalError(failure);
   }
 
@@ -95,10 +100,16 @@ export class GroupCommit {
   async close(): Promise<void> {
     this.#closing = true;
     this.#lazyTimer?.cancel();
+    this.#retryTimer?.cancel();
+    this.#retryTimer = undefined;
     this.wake();
     await this.#running;
-    const unwritten = new NoSpaceError(segmentName(this.#writer.activeNumber + 1));
-    for (const append of this.#queue.takeAll()) append.reject(unwritten);
+    this.#rejectAll(new NoSpaceError(segmentName(this.#writer.activeNumber + 1)));
+  }
+
+  #rejectAll(error: Error): void {
+    for (const append of [...this.#inFlight, ...this.#queue.takeAll()]) append.reject(error);
+    this.#inFlight = [];
   }
 
   #armLazyTimer(): void {
@@ -132,6 +143,10 @@ export class GroupCommit {
     for (;;) {
       for (let turn = 0; turn < gatherTurns; turn += 1) await Promise.resolve();
       if (this.#failure !== undefined) return;
+      if (this.#refused !== undefined) {
+        if (await this.#resume(this.#refused)) continue;
+        return;
+      }
       if (!this.#isDue()) {
         this.#resolveEmpty();
         return;
@@ -177,10 +192,69 @@ export class GroupCommit {
   async #commit(draft: FrameDraft): Promise<void> {
     this.#inFlight = draft.appends;
     if (!this.#queue.hasRecords) this.#disarmLazyTimer();
-    await this.#writer.write(draft);
+    if (await this.#writer.write(draft)) this.#acknowledge(draft);
+    else this.#interrupt(draft);
+  }
+
+  #acknowledge(draft: FrameDraft): void {
     if (this.#failure !== undefined) return;
     this.#inFlight = [];
     for (const append of draft.appends) append.resolve();
+  }
+
+  #interrupt(draft: FrameDraft): void {
+    this.#refused = draft;
+    this.#allocator.suspend();
+  }
+
+  /** Tries to write the refused frame into a new segment, at most once in `retryMs`. Returns whether it is synced. */
+  async #resume(refused: FrameDraft): Promise<boolean> {
+    if (this.#retryTimer === undefined) {
+      const draft = this.#extend(refused);
+      const create = (number: number, head: Uint8Array) =>
+        this.#allocator.createWith(number, head, this.#urgency());
+      if (await this.#writer.resume(draft, create)) {
+        this.#refused = undefined;
+        this.#allocator.preallocate();
+        this.#acknowledge(draft);
+        return true;
+      }
+      this.#armRetryTimer();
+    }
+    // Lazy records without space must not delay empty appends, whose earlier records are synced.
+    if (this.#urgency() === 'lazy') {
+      for (const append of this.#inFlight) if (!hasWork(append)) append.resolve();
+      this.#resolveEmpty();
+    }
+    return false;
+  }
+
+  /** Adds the queued records to the refused frame, because the disk may refuse the next frame too. */
+  #extend(refused: FrameDraft): FrameDraft {
+    const more = this.#queue.take(SegmentWriter.payloadLimit(this.#settings) - bytesOf(refused.records));
+    if (more === undefined) return refused;
+    this.#refused = {
+      records: [...refused.records, ...more.records],
+      appends: [...refused.appends, ...more.appends],
+      continues: refused.continues,
+      firstSegment: more.firstSegment ?? refused.firstSegment,
+    };
+    this.#inFlight = this.#refused.appends;
+    return this.#refused;
+  }
+
+  #urgency(): Urgency {
+    if (this.#queue.isTruncating || this.#inFlight.some(({ truncating }) => truncating)) return 'truncation';
+    const isAwaited = this.#inFlight.some((append) => !append.lazy && hasWork(append));
+    return isAwaited || this.#queue.hasUrgentRecords ? 'awaited' : 'lazy';
+  }
+
+  #armRetryTimer(): void {
+    if (this.#closing || this.#failure !== undefined) return;
+    this.#retryTimer = this.#settings.clock.timer(retryMs, () => {
+      this.#retryTimer = undefined;
+      this.wake();
+    });
   }
 
   async #openNextSegment(): Promise<boolean> {
@@ -191,7 +265,14 @@ export class GroupCommit {
     }
     if (number === undefined || this.#failure !== undefined) return false;
     await this.#writer.openSegment(number);
-    this.#allocator.preallocate();
+    if (!this.#writer.isInterrupted) this.#allocator.preallocate();
+    else
+      this.#interrupt({
+        records: [],
+        appends: [],
+        continues: this.#queue.isInTransaction,
+        firstSegment: undefined,
+      });
     return true;
   }
 }

@@ -4,7 +4,7 @@ import { StorageFailure } from '../errors.js';
 import { syncDirectory } from '../file-operations.js';
 import type { LogSettings } from './options.js';
 import {
-  createZeroFile,
+  createPaddedFile,
   FileCreationCancelled,
   isZeroFile,
   publish,
@@ -13,9 +13,12 @@ import {
 import { reserveName, segmentName } from './segment-names.js';
 
 /** Interval of attempts to create the next segment on a full disk. */
-const retryMs = 1000;
+export const retryMs = 1000;
 /** Interval of attempts to create reserve files, and duration of a release of the reserve. */
 const reserveRetryMs = 10_000;
+
+/** What a segment is needed for. That determines how much of the reserve may be deleted for it. */
+export type Urgency = 'lazy' | 'awaited' | 'truncation';
 
 export interface SegmentAllocatorEvents {
   /** The next segment was created, or `hasSpace` changed. */
@@ -32,6 +35,8 @@ export class SegmentAllocator {
   #nextNumber: number;
   #isPreallocated = false;
   #isFull = false;
+  /** From a refused write until `createWith` succeeds. Nothing is preallocated meanwhile. */
+  #isSuspended = false;
   #stopped = false;
   /** The running preallocation or exclusive task. */
   #work: Promise<void> | undefined;
@@ -51,7 +56,7 @@ export class SegmentAllocator {
     for (const number of next.reserve) this.#reserve.add(number);
   }
 
-  /** False after the disk was too full for the next segment. */
+  /** False after the disk was too full for the next segment, or for a write into a segment. */
   get hasSpace(): boolean {
     return !this.#isFull;
   }
@@ -87,6 +92,32 @@ export class SegmentAllocator {
     this.#work ??= this.#run();
   }
 
+  /** Reports a full disk after a refused write. The log continues with `createWith`. */
+  suspend(): void {
+    this.#isSuspended = true;
+    this.#setFull(true);
+  }
+
+  /**
+   * Creates segment `number` with its first bytes, in place of the segments from that number on, which have no frames.
+   * Returns false if the disk is full. Otherwise the caller continues with `preallocate`.
+   */
+  async createWith(number: number, head: Uint8Array, urgency: Urgency): Promise<boolean> {
+    await this.#exclusively(async () => {
+      if (this.#stopped || (urgency === 'lazy' && this.#isReserveReleased())) return;
+      // Their zeros are of no use if overwriting needs space. The last one goes first, so that a crash leaves no gap.
+      for (let unused = this.#nextNumber; unused >= number; unused -= 1)
+        await this.#remove(segmentName(unused));
+      this.#isPreallocated = false;
+      this.#nextNumber = number;
+      const create = () => this.#create(segmentName(number), head);
+      if (!(await create()) && !((await this.#deleteReserveFor(urgency)) && (await create()))) return;
+      this.#nextNumber = number + 1;
+      this.#isSuspended = false;
+    });
+    return !this.#isSuspended;
+  }
+
   /** Ends a release of the reserve early. */
   refillReserve(): void {
     this.#reserveReleasedUntilMs = undefined;
@@ -113,11 +144,10 @@ export class SegmentAllocator {
    * again after 10 seconds or by `refillReserve`.
    */
   releaseReserve(): Promise<void> {
-    const { clock, disk, reserveSegments } = this.#settings;
-    const keptForRecovery = Math.floor(reserveSegments / 2);
+    const { clock, disk } = this.#settings;
     this.#reserveReleasedUntilMs = clock.now() + reserveRetryMs;
     return this.#exclusively(async () => {
-      for (const number of [...this.#reserve].slice(keptForRecovery)) {
+      for (const number of [...this.#reserve].slice(this.#keptForRecovery)) {
         this.#reserve.delete(number);
         await removeIfListed(disk, reserveName(number));
       }
@@ -135,6 +165,27 @@ export class SegmentAllocator {
   async stop(): Promise<void> {
     this.halt();
     await this.#work;
+  }
+
+  get #keptForRecovery(): number {
+    return Math.floor(this.#settings.reserveSegments / 2);
+  }
+
+  /** Deletes one reserve file. Returns false if none may be deleted. */
+  async #deleteReserveFor(urgency: Urgency): Promise<boolean> {
+    const kept = { lazy: Infinity, awaited: this.#keptForRecovery, truncation: 0 }[urgency];
+    const number = [...this.#reserve][kept];
+    if (number === undefined) return false;
+    this.#reserve.delete(number);
+    await this.#remove(reserveName(number));
+    return true;
+  }
+
+  async #remove(name: string): Promise<void> {
+    const { disk } = this.#settings;
+    if (!(await disk.list()).includes(name)) return;
+    await disk.remove(name);
+    await syncDirectory(disk);
   }
 
   async #run(): Promise<void> {
@@ -164,6 +215,7 @@ export class SegmentAllocator {
   }
 
   async #createMissing(): Promise<void> {
+    if (this.#isSuspended) return;
     if (this.#isReserveReleased()) {
       if (!this.#isPreallocated) this.#setFull(true);
       return;
@@ -175,7 +227,7 @@ export class SegmentAllocator {
       }
       this.#isPreallocated = true;
       this.#settings.trace('segment-preallocated');
-      this.#setFull(false);
+      this.#setFull(this.#isSuspended);
       this.#events.onChange();
     }
     await this.#fillReserve();
@@ -184,7 +236,7 @@ export class SegmentAllocator {
   async #fillReserve(): Promise<void> {
     for (const number of this.#missingReserve()) {
       // The next segment has priority over the reserve.
-      if (this.#isRequested || this.#isReserveReleased()) return;
+      if (this.#isRequested || this.#isSuspended || this.#isReserveReleased()) return;
       if (!(await this.#create(reserveName(number)))) return;
       this.#reserve.add(number);
     }
@@ -196,10 +248,10 @@ export class SegmentAllocator {
   }
 
   /** Returns false if the disk is full. */
-  async #create(name: string): Promise<boolean> {
+  async #create(name: string, head?: Uint8Array): Promise<boolean> {
     const { disk, segmentBytes } = this.#settings;
     try {
-      await createZeroFile(disk, name, segmentBytes, () => this.#stopped);
+      await createPaddedFile(disk, name, { head, bytes: segmentBytes }, () => this.#stopped);
       await publish(disk, name);
       return true;
     } catch (error) {

@@ -1,4 +1,4 @@
-import { isZero, sectorBytes } from '../bytes.js';
+import { isZero } from '../bytes.js';
 import { NoSpaceError, type Disk, type DiskFile } from '../disk.js';
 import { fileSize, syncDirectory, syncFile, withFile } from '../file-operations.js';
 import type { LogSettings } from './options.js';
@@ -10,10 +10,21 @@ const writeBytes = 1024 * 1024;
 /** The log was closed while a file was being created. The next recovery removes the partial file. */
 export class FileCreationCancelled extends Error {}
 
-async function fillWithZeros(file: DiskFile, bytes: number, isCancelled: () => boolean): Promise<void> {
+/** Content of a new file: `head`, then zeros up to a size of `bytes`. */
+export interface PaddedContent {
+  readonly head?: Uint8Array | undefined;
+  readonly bytes: number;
+}
+
+async function fill(
+  file: DiskFile,
+  { head, bytes }: PaddedContent,
+  isCancelled: () => boolean,
+): Promise<void> {
   await file.truncate(0);
+  if (head !== undefined) await file.write(0, head);
   const zeros = Buffer.alloc(Math.min(writeBytes, bytes));
-  for (let offset = 0; offset < bytes; offset += zeros.length) {
+  for (let offset = head?.length ?? 0; offset < bytes; offset += zeros.length) {
     if (isCancelled()) throw new FileCreationCancelled();
     await file.write(offset, zeros.subarray(0, bytes - offset));
   }
@@ -21,13 +32,13 @@ async function fillWithZeros(file: DiskFile, bytes: number, isCancelled: () => b
 }
 
 /**
- * Creates and syncs a file of `bytes` zeros under the temporary name of `name`.
+ * Creates and syncs a file under the temporary name of `name`. Overwrites nothing, so it needs no more than its size.
  * @throws NoSpaceError, after removing the partial file
  */
-export async function createZeroFile(
+export async function createPaddedFile(
   disk: Disk,
   name: string,
-  bytes: number,
+  content: PaddedContent,
   isCancelled: () => boolean = () => false,
 ): Promise<void> {
   const temporary = temporaryName(name);
@@ -36,7 +47,7 @@ export async function createZeroFile(
       disk,
       temporary,
       async (file) => {
-        await fillWithZeros(file, bytes, isCancelled);
+        await fill(file, content, isCancelled);
         await syncFile(file, temporary);
       },
       { create: true },
@@ -89,7 +100,7 @@ async function obtainZeros(
   const { disk, segmentBytes } = settings;
   if (preallocated !== undefined) return adopt(disk, preallocated, name);
   try {
-    await createZeroFile(disk, name, segmentBytes);
+    await createPaddedFile(disk, name, { bytes: segmentBytes });
   } catch (error) {
     if (!(error instanceof NoSpaceError)) throw error;
     for (const reserve of (await disk.list()).filter(isReserve)) {
@@ -97,6 +108,43 @@ async function obtainZeros(
     }
     throw error;
   }
+}
+
+/**
+ * Overwrites the start of the temporary file of `name`, and syncs it. If a copy-on-write file system has no space for
+ * that, removes the file and returns false.
+ */
+async function overwriteOrRemove(disk: Disk, name: string, parts: readonly Uint8Array[]): Promise<boolean> {
+  try {
+    await withFile(disk, temporaryName(name), async (file) => {
+      let offset = 0;
+      for (const part of parts) {
+        if (part.length > 0) await file.write(offset, part);
+        offset += part.length;
+      }
+      await syncFile(file, name);
+    });
+    return true;
+  } catch (error) {
+    if (!(error instanceof NoSpaceError)) throw error;
+    await disk.remove(temporaryName(name));
+    await syncDirectory(disk);
+    return false;
+  }
+}
+
+/** As `createPaddedFile`, but deletes reserve files until the file fits. @throws NoSpaceError */
+async function createInPlaceOfReserve(disk: Disk, name: string, content: PaddedContent): Promise<void> {
+  for (const reserve of (await disk.list()).filter(isReserve)) {
+    try {
+      return await createPaddedFile(disk, name, content);
+    } catch (error) {
+      if (!(error instanceof NoSpaceError)) throw error;
+    }
+    await disk.remove(reserve);
+    await syncDirectory(disk);
+  }
+  await createPaddedFile(disk, name, content);
 }
 
 /**
@@ -113,11 +161,7 @@ export async function recycleAsReserve(settings: LogSettings, name: string): Pro
   if (free === undefined || bytes !== segmentBytes) return disk.remove(name);
   await disk.rename(name, temporaryName(free));
   await syncDirectory(disk);
-  await withFile(disk, temporaryName(free), async (file) => {
-    await file.write(0, Buffer.alloc(segmentBytes));
-    await syncFile(file, free);
-  });
-  await publish(disk, free);
+  if (await overwriteOrRemove(disk, free, [Buffer.alloc(segmentBytes)])) await publish(disk, free);
 }
 
 /**
@@ -131,14 +175,12 @@ export async function createSegment(
   frames: Uint8Array,
   preallocated: string | undefined,
 ): Promise<void> {
-  const { disk, trace } = settings;
+  const { disk, segmentBytes, trace } = settings;
   const name = segmentName(header.number);
   await obtainZeros(settings, name, preallocated);
-  await withFile(disk, temporaryName(name), async (file) => {
-    await file.write(0, writeSegmentHeader(header));
-    if (frames.length > 0) await file.write(sectorBytes, frames);
-    await syncFile(file, name);
-  });
+  const parts = [writeSegmentHeader(header), frames];
+  if (!(await overwriteOrRemove(disk, name, parts)))
+    await createInPlaceOfReserve(disk, name, { head: Buffer.concat(parts), bytes: segmentBytes });
   trace('recovery-segment-synced');
   await disk.rename(temporaryName(name), name);
   trace('recovery-segment-renamed');

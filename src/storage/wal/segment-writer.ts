@@ -1,6 +1,6 @@
 import type { Slot } from '../../replicated-log/ids.js';
 import { checksumSeed, sectorBytes } from '../bytes.js';
-import type { DiskFile } from '../disk.js';
+import { NoSpaceError, type DiskFile } from '../disk.js';
 import { StorageFailure } from '../errors.js';
 import { syncFile } from '../file-operations.js';
 import type { FrameDraft } from './append-queue.js';
@@ -31,6 +31,17 @@ export interface ResumePoint {
   readonly bootCounter: number;
 }
 
+/** A frame, and the state of the log after it. */
+interface EncodedFrame {
+  readonly bytes: Uint8Array;
+  readonly lsn: number;
+  readonly checksum: number;
+  readonly records: readonly LogRecord[];
+  readonly hardState: HardState;
+  readonly firstSegment: number;
+  readonly transactions: TransactionAssembler;
+}
+
 /**
  * Kinds that keep their segment until a snapshot covers their slot. Promises are appended again instead (R5).
  */
@@ -50,9 +61,12 @@ const openActive = ({ disk }: LogSettings, number: number): Promise<DiskFile> =>
 export class SegmentWriter {
   readonly #settings: LogSettings;
   readonly #encoder: FrameEncoder;
-  readonly #transactions = new TransactionAssembler();
+  #transactions = new TransactionAssembler();
   readonly #bootCounter: number;
   #file: DiskFile;
+  #isOpen = true;
+  /** The header of the active segment, from a refused write until that segment is created. */
+  #unwrittenHeader: Uint8Array | undefined;
   #active: SegmentInfo;
   #sealed: readonly SegmentInfo[];
   #offset: number;
@@ -87,6 +101,7 @@ export class SegmentWriter {
 
   /** Upper bound of the records in the next frame of the active segment, in bytes. */
   get freeBytes(): number {
+    if (this.isInterrupted) return 0;
     const left = this.#settings.segmentBytes - this.#offset - frameHeaderBytes;
     return Math.min(left, SegmentWriter.payloadLimit(this.#settings));
   }
@@ -114,44 +129,103 @@ export class SegmentWriter {
     return this.#sealed;
   }
 
-  /** Writes and syncs one frame. */
-  async write(draft: FrameDraft): Promise<void> {
-    const { trace } = this.#settings;
-    trace('frame-begun');
-    const lsn = this.#lastLsn + 1;
-    const firstSegment = draft.firstSegment ?? this.#firstSegment;
-    const complete = this.#transactions.complete(draft.records, draft.continues);
-    const hardState = complete.reduce(foldHardState, this.#hardState);
-    const { records, continues } = draft;
-    const { bytes, checksum } = this.#encoder.encode({
-      lsn,
-      previousChecksum: this.#lastChecksum,
-      continues,
-      firstSegment,
-      hardState,
-      records,
-    });
-    await this.#write(`frame ${lsn}`, this.#offset, bytes, () => trace('frame-written'));
-    this.#offset += bytes.length;
-    this.#lastLsn = lsn;
-    this.#lastChecksum = checksum;
-    this.#hardState = hardState;
-    this.#firstSegment = firstSegment;
-    this.#active = {
-      number: this.#active.number,
-      highestSlot: highestSlotIn(records, this.#active.highestSlot),
-    };
-    this.#count(records);
-    trace('frame-synced');
+  /** Whether a write was refused for lack of space. The log then continues only with `resume`. */
+  get isInterrupted(): boolean {
+    return this.#unwrittenHeader !== undefined;
   }
 
-  /** Seals the active segment and continues in the preallocated segment `number`. */
+  /** Writes and syncs one frame. Returns false if the disk has no space for it, which ends the segment before it. */
+  async write(draft: FrameDraft): Promise<boolean> {
+    const { trace } = this.#settings;
+    trace('frame-begun');
+    const frame = this.#encode(draft);
+    if (!(await this.#write(`frame ${frame.lsn}`, this.#offset, frame.bytes, () => trace('frame-written')))) {
+      this.#unwrittenHeader = this.#seal(this.#active.number + 1);
+      return false;
+    }
+    this.#advance(frame);
+    return true;
+  }
+
+  /** Seals the active segment and continues in the preallocated segment `number`, unless that interrupts the log. */
   async openSegment(number: number): Promise<void> {
-    const { clusterId, directoryId, segmentBytes } = this.#settings;
-    const sealed = this.#active;
-    const end = this.#offset;
+    await this.#switchFile(number);
+    const header = this.#seal(number);
+    if (await this.#write('the header', 0, header)) this.#settings.trace('segment-opened');
+    else this.#unwrittenHeader = header;
+  }
+
+  /**
+   * Continues an interrupted log as a start does: in a new file that is synced, with its header and a frame, before it
+   * gets its name. Returns false if there is still no space.
+   */
+  async resume(
+    draft: FrameDraft,
+    create: (number: number, head: Uint8Array) => Promise<boolean>,
+  ): Promise<boolean> {
+    if (this.#unwrittenHeader === undefined) throw new Error('the log is not interrupted');
+    const { number } = this.#active;
+    const frame = this.#encode(draft);
+    // An open file would keep its space after its removal.
+    await this.close();
+    if (!(await create(number, Buffer.concat([this.#unwrittenHeader, frame.bytes])))) return false;
+    await this.#switchFile(number);
+    this.#unwrittenHeader = undefined;
+    this.#settings.trace('segment-opened');
+    this.#advance(frame);
+    return true;
+  }
+
+  /** Removes the first `count` sealed segments from the list. */
+  removeSealed(count: number): void {
+    this.#sealed = this.#sealed.slice(count);
+  }
+
+  async close(): Promise<void> {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
     await this.#file.close();
+  }
+
+  async #switchFile(number: number): Promise<void> {
+    await this.close();
     this.#file = await openActive(this.#settings, number);
+    this.#isOpen = true;
+  }
+
+  /** Changes no state, because the write of the frame may be refused. */
+  #encode({ records, continues, firstSegment = this.#firstSegment }: FrameDraft): EncodedFrame {
+    const lsn = this.#lastLsn + 1;
+    const transactions = this.#transactions.copy();
+    const hardState = transactions.complete(records, continues).reduce(foldHardState, this.#hardState);
+    const previousChecksum = this.#lastChecksum;
+    const content = { lsn, previousChecksum, continues, firstSegment, hardState, records };
+    const { bytes, checksum } = this.#encoder.encode(content);
+    return { lsn, firstSegment, hardState, records, bytes, checksum, transactions };
+  }
+
+  /** Moves past a synced frame. */
+  #advance(frame: EncodedFrame): void {
+    this.#offset += frame.bytes.length;
+    this.#lastLsn = frame.lsn;
+    this.#lastChecksum = frame.checksum;
+    this.#hardState = frame.hardState;
+    this.#firstSegment = frame.firstSegment;
+    this.#transactions = frame.transactions;
+    this.#active = {
+      number: this.#active.number,
+      highestSlot: highestSlotIn(frame.records, this.#active.highestSlot),
+    };
+    this.#count(frame.records);
+    this.#settings.trace('frame-synced');
+  }
+
+  /**
+   * Ends the active segment after its last synced frame, and returns the header of its successor. Called before the
+   * header is written, because a concurrent truncation reads the active and the sealed segments.
+   */
+  #seal(number: number): Uint8Array {
+    const { clusterId, directoryId, segmentBytes } = this.#settings;
     const header = writeSegmentHeader({
       clusterId,
       directoryId,
@@ -162,39 +236,31 @@ export class SegmentWriter {
       previousChecksum: this.#lastChecksum,
       hardState: this.#hardState,
       firstSegment: this.#firstSegment,
-      predecessor: { number: sealed.number, end },
+      predecessor: { number: this.#active.number, end: this.#offset },
     });
-    // Updated before the write, because a concurrent truncation reads the active and the sealed segments.
+    this.#sealed = [...this.#sealed, this.#active];
     this.#active = { number, highestSlot: -1 };
-    this.#sealed = [...this.#sealed, sealed];
-    await this.#write('the header', 0, header);
     this.#offset = sectorBytes;
-    this.#settings.trace('segment-opened');
+    return header;
   }
 
-  /** Removes the first `count` sealed segments from the list. */
-  removeSealed(count: number): void {
-    this.#sealed = this.#sealed.slice(count);
-  }
-
-  close(): Promise<void> {
-    return this.#file.close();
-  }
-
+  /** Returns false if the disk refuses the write for lack of space. Any of its sectors may have been written. */
   async #write(
     what: string,
     offset: number,
     bytes: Uint8Array,
     onWritten: () => void = () => undefined,
-  ): Promise<void> {
+  ): Promise<boolean> {
     const file = segmentName(this.#active.number);
     try {
       await this.#file.write(offset, bytes);
     } catch (error) {
+      if (error instanceof NoSpaceError) return false;
       throw new StorageFailure(`writing ${what} to ${file}`, error);
     }
     onWritten();
     await syncFile(this.#file, `${what} in ${file}`);
+    return true;
   }
 
   #count(records: readonly LogRecord[]): void {

@@ -66,7 +66,7 @@ export class WriteAheadLog implements Journal<LogRecord> {
     );
   }
 
-  /** False while the disk has no space for the next segment. */
+  /** False while the disk has no space for the next segment, or for writes into a segment. */
   get hasSpace(): boolean {
     return this.#allocator.hasSpace;
   }

@@ -200,6 +200,22 @@ describe('the simulated disk', () => {
     await durable(disk, 'more', '123456');
   });
 
+  it('refuses to overwrite without space if it copies on write, after writing any of the sectors', async () => {
+    const file = await durable(disk, 'log', sectors('ab'));
+    const outcomes = new Set<string>();
+    disk.copiesOnWrite = true;
+    for (let round = 0; round < 100; round += 1) {
+      disk.capacityBytes = 4 * sectorBytes;
+      await file.write(0, Buffer.from(sectors('ab')));
+      disk.capacityBytes -= 1;
+      await rejection(file.write(0, Buffer.from(sectors('cd'))), NoSpaceError);
+      outcomes.add(text(disk.fileContent('log')));
+    }
+    expect([...outcomes]).to.have.members(
+      ['ab', 'ad', 'cb', 'cd'].map((each) => text(Buffer.from(sectors(each)))),
+    );
+  });
+
   it('loses a write that it acknowledged and synced', async () => {
     const file = await durable(disk, 'log', sectors('ab'));
     disk.loseNextWrite('log');
