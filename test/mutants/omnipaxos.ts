@@ -252,7 +252,7 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/sequence-paxos.js',
-        find: `if (this.#hasOtherBallot(step, from, ballot))
+        find: `if (!cannotPromise && this.#hasOtherBallot(step, from, ballot))
             return;
         step.send(from, { kind: 'confirmed', ballot, number });`,
         replace: "step.send(from, { kind: 'confirmed', ballot, number });",

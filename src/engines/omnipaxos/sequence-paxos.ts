@@ -288,7 +288,10 @@ export class SequencePaxos {
   }
 
   #handleConfirm(step: StepBuilder, from: ReplicaId, { ballot, number }: Confirm): void {
-    if (this.#hasOtherBallot(step, from, ballot)) return;
+    // A full disk keeps this replica from promising the ballot. A read only needs to know that it has promised no higher one (R7).
+    const cannotPromise =
+      !this.#options.hasSpace() && this.#log.isIntact && compareBallots(ballot, this.#log.promised) > 0;
+    if (!cannotPromise && this.#hasOtherBallot(step, from, ballot)) return;
     step.send(from, { kind: 'confirmed', ballot, number });
   }
 
