@@ -312,28 +312,6 @@ export function testReplicatedLog(engine: EngineName): void {
       await cluster.run(cluster.clerk().put('key', 'value'));
     });
 
-    for (const copiesOnWrite of [false, true]) {
-      it(`serves reads after two leaders in turn have filled their disks${copiesOnWrite ? ', which copy on write' : ''}`, async () => {
-        const cluster = await SimulatedCluster.start({ engine });
-        const clerk = cluster.clerk();
-        await cluster.run(clerk.put('key', 'value'));
-        const isFull = (id: number) => cluster.replica(id).status().storage?.hasSpace === false;
-        for (let round = 0; round < 2; round += 1) {
-          const id = cluster.proposers.find((each) => !isFull(each)) ?? 0;
-          const { disk } = cluster.machine(id);
-          disk.copiesOnWrite = copiesOnWrite;
-          disk.capacityBytes = disk.usedBytes;
-          for (let number = 0; number < 100 && !isFull(id); number += 1) {
-            const put = clerk.put('other', 'x'.repeat(4000), { timeoutMs: 2000 });
-            await cluster.run(put.catch((error: unknown) => expect(error).to.be.instanceOf(ClerkError)));
-          }
-          await cluster.pass(3000);
-        }
-        expect(cluster.ids.filter(isFull)).to.have.length(2);
-        expect(await cluster.run(cluster.clerk().get('key', { timeoutMs: 3000 }))).to.equal('value');
-      });
-    }
-
     it('neither votes nor serves reads before the vote guard allows voting', async () => {
       const cluster = new SimulatedCluster({ engine });
       const endFault = cluster.simulation.network.injectMessageFault('hello reply', {

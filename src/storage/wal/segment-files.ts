@@ -137,7 +137,8 @@ async function overwriteOrRemove(disk: Disk, name: string, parts: readonly Uint8
 async function createInPlaceOfReserve(disk: Disk, name: string, content: PaddedContent): Promise<void> {
   for (const reserve of (await disk.list()).filter(isReserve)) {
     try {
-      return await createPaddedFile(disk, name, content);
+      await createPaddedFile(disk, name, content);
+      return;
     } catch (error) {
       if (!(error instanceof NoSpaceError)) throw error;
     }

@@ -112,7 +112,9 @@ describe('the write-ahead log on a full copy-on-write disk', () => {
   it('never writes to the segment again', async () => {
     const { log, disk, clock } = await logWith(2);
     const written: string[] = [];
-    disk.beforeOperation = ({ kind, file }) => void (kind === 'write' && written.push(file));
+    disk.beforeOperation = ({ kind, file }) => {
+      if (kind === 'write') written.push(file);
+    };
     disk.failNextWrite(new NoSpaceError('log'), segmentName(1));
     await log.append([vote(2)]);
     clock.advance(1000);
