@@ -240,8 +240,7 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   get hasLeader(): boolean {
-    const { helloIntervalMs } = this.#settings;
-    return this.engine.isReady && this.registry.hasActiveMajority(2 * helloIntervalMs);
+    return this.engine.isReady && this.registry.hasActiveMajority(this.helloProtocol.contactLimitMs);
   }
 
   get electionTimeoutMs(): number {
@@ -307,7 +306,7 @@ export class Replica<Opened extends Engine = Engine> {
       log: this.engine.log,
       helloProtocol: this.helloProtocol,
       serving: this.serving,
-      inContact: this.registry.activeReplicas(2 * this.#settings.helloIntervalMs),
+      inContact: this.registry.activeReplicas(this.helloProtocol.contactLimitMs),
       directory: this.#settings.directory,
       agreedCheckpoint: this.#divergenceDetector.agreed,
       digestChecks: { ...this.#divergenceDetector.checks },
@@ -364,8 +363,8 @@ export class Replica<Opened extends Engine = Engine> {
   /** Why the cluster cannot execute requests, as far as this replica can see; empty if it can. */
   #outage(): string {
     const { registry } = this;
-    const { helloIntervalMs } = this.#settings;
-    if (!registry.hasActiveMajority(2 * helloIntervalMs)) return 'no contact with a majority of the replicas';
+    if (!registry.hasActiveMajority(this.helloProtocol.contactLimitMs))
+      return 'no contact with a majority of the replicas';
     if (!this.engine.isReady) return 'no leader that can commit';
     const writable = registry.members.map(({ id }) => id).filter((id) => !this.#isDiskFull(id));
     return includesMajority(registry.epochs.current, writable)

@@ -1,5 +1,6 @@
 import type { Clock } from '../runtime/clock.js';
 import { Listeners } from '../runtime/events.js';
+import { Patience } from '../runtime/patience.js';
 import { AddressBook, type AddressSource } from './address-book.js';
 import { groupId, protocolVersion, type Envelope, type Header } from './header.js';
 import type { Incarnation, ReplicaId, Slot } from './ids.js';
@@ -126,6 +127,8 @@ export class PeerRegistry {
   /** Number of starts of this data directory; 0 in memory. */
   readonly bootCounter: number;
   readonly watermarks: TruncationWatermarks;
+  /** Shared by everything that takes a silent peer for a failed one. */
+  readonly patience: Patience;
   readonly refusals = new Map<RefusalCause, number>();
   /** The addresses for clients, this replica's included, as far as they are known. */
   readonly clientAddresses = new Map<ReplicaId, string>();
@@ -154,6 +157,7 @@ export class PeerRegistry {
     this.clusterId = options.clusterId;
     this.incarnation = options.incarnation;
     this.#clock = options.clock;
+    this.patience = new Patience(options.clock);
     this.bootCounter = options.bootCounter ?? 0;
     this.#durableLsn = options.durableLsn ?? (() => 0);
     this.#onRefusal = options.onRefusal ?? (() => undefined);
@@ -487,11 +491,8 @@ export class PeerRegistry {
       );
     }
     if (header.to !== this.me) {
-      throw this.refuse(
-        'wrong-receiver',
-        `message for replica ${header.to} arrived at replica ${this.me}`,
-        from,
-      );
+      const problem = `message for replica ${header.to} arrived at replica ${this.me}`;
+      throw this.refuse('wrong-receiver', problem, from);
     }
     if (record === undefined)
       throw this.refuse('unknown-sender', `replica ${from} is not a peer of replica ${this.me}`);

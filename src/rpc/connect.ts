@@ -1,5 +1,7 @@
 import { ChannelCredentials, credentials, type experimental } from '@grpc/grpc-js';
 import { connect, type Socket } from 'node:net';
+import type { Clock } from '../runtime/clock.js';
+import { Patience } from '../runtime/patience.js';
 import { secureSocket, type ConnectionTls } from '../tls/connect.js';
 import type { Address } from './address.js';
 
@@ -14,7 +16,7 @@ export const connectionLimits = {
   connectMs: 500,
   /** Interval of pings while a call is running, which a peer answers even if it has nothing to send. */
   pingMs: 250,
-  /** End of a connection on which no answer arrives. */
+  /** End of a connection on which no answer arrives. Measured delays extend it. */
   silenceMs: 800,
 } as const;
 
@@ -39,7 +41,11 @@ export const probe = (address: Address, limitMs: number): Promise<void> =>
       sockets.push(socket.once('error', fail));
     };
     const attempts = setInterval(attempt, connectionLimits.attemptMs);
-    const timeout = setTimeout(() => fail(new Error(`no connection within ${limitMs} ms`)), limitMs);
+    // After a stall, the timer fires before the event of a connection that was accepted in time.
+    const timeout = setTimeout(
+      () => setImmediate(fail, new Error(`no connection within ${limitMs} ms`)),
+      limitMs,
+    );
     attempt();
   });
 
@@ -48,6 +54,9 @@ export const probe = (address: Address, limitMs: number): Promise<void> =>
  * shows that the peer can be reached. Without `tls`, connections are not encrypted.
  */
 export class CredentialsWithinLimits extends ChannelCredentials {
+  /** Outlives the connections of the channel. */
+  readonly #patience = new Patience(performance);
+
   constructor(
     private readonly address: Address,
     private readonly tls?: ConnectionTls,
@@ -71,7 +80,7 @@ export class CredentialsWithinLimits extends ChannelCredentials {
       ...connector,
       waitForReady: () => probe(address, connectionLimits.connectMs),
       connect: async (socket) => {
-        endWhenSilent(socket);
+        endWhenSilent(socket, this.#patience);
         if (tls === undefined) return connector.connect(socket);
         return { socket: await secureSocket(socket, host, tls), secure: true };
       },
@@ -81,21 +90,49 @@ export class CredentialsWithinLimits extends ChannelCredentials {
 
 type ConnectorArguments = Parameters<ChannelCredentials['_createSecureConnector']>;
 
-const checksInSilence = 5;
+type Traffic = Pick<Socket, 'bytesRead' | 'bytesWritten'>;
+
+export const silenceCheckMs = connectionLimits.silenceMs / 5;
 
 /**
- * Destroys a socket on which nothing arrives after something was sent. Counts checks instead of time, because a process that
- * was suspended has not yet read what arrived meanwhile.
+ * Detects a connection on which nothing arrives after something was sent. Counts checks instead of time, because a process that
+ * was suspended has not yet read what arrived meanwhile. Late responses and late checks extend the limit.
  */
-const endWhenSilent = (socket: Socket): void => {
-  let [bytesRead, bytesWritten] = [0, 0];
-  let silentChecks = 0;
+export class SilenceDetector {
+  #answered: Traffic = { bytesRead: 0, bytesWritten: 0 };
+  #silentChecks = 0;
+  #checkedMs: number;
+
+  constructor(
+    private readonly patience: Patience,
+    private readonly clock: Pick<Clock, 'now'>,
+  ) {
+    this.#checkedMs = clock.now();
+  }
+
+  /** Returns whether the connection has failed. To be called every `silenceCheckMs`. */
+  check({ bytesRead, bytesWritten }: Traffic): boolean {
+    const nowMs = this.clock.now();
+    this.patience.observeDelay(nowMs - this.#checkedMs - silenceCheckMs);
+    this.#checkedMs = nowMs;
+    if (bytesRead > this.#answered.bytesRead || bytesWritten === this.#answered.bytesWritten) {
+      // The first silent check may have come just after the request.
+      this.patience.observeDelay((this.#silentChecks - 1) * silenceCheckMs);
+      this.#answered = { bytesRead, bytesWritten };
+      this.#silentChecks = 0;
+      return false;
+    }
+    this.#silentChecks += 1;
+    const limitMs = this.patience.extend(connectionLimits.silenceMs);
+    return this.#silentChecks >= Math.floor(limitMs / silenceCheckMs);
+  }
+}
+
+const endWhenSilent = (socket: Socket, patience: Patience): void => {
+  const detector = new SilenceDetector(patience, performance);
   const check = () => {
-    const isAnswered = socket.bytesRead > bytesRead || socket.bytesWritten === bytesWritten;
-    silentChecks = isAnswered ? 0 : silentChecks + 1;
-    if (isAnswered) [bytesRead, bytesWritten] = [socket.bytesRead, socket.bytesWritten];
-    if (silentChecks === checksInSilence) socket.destroy();
+    if (detector.check(socket)) socket.destroy();
   };
-  const checks = setInterval(check, connectionLimits.silenceMs / checksInSilence).unref();
+  const checks = setInterval(check, silenceCheckMs).unref();
   socket.once('close', () => clearInterval(checks));
 };

@@ -51,7 +51,15 @@ export function membersIn(statuses: readonly EndpointStatus[]): MembersReport | 
 function memberOf(
   { id: observer, applied }: ReachableStatus,
   { ids, leaving }: VotersReport,
-  { id, address, peerAddress, lastHeardMsAgo, applied: appliedThere, unreachableReason }: PeerReport,
+  {
+    id,
+    address,
+    peerAddress,
+    lastHeardMsAgo,
+    applied: appliedThere,
+    unreachableReason,
+    inContact,
+  }: PeerReport,
 ): MemberReport {
   const isObserver = id === observer;
   const isUnknown = lastHeardMsAgo === null && !isObserver;
@@ -60,7 +68,7 @@ function memberOf(
     part: ids.includes(id) ? 'voter' : leaving.includes(id) ? 'leaving' : 'learner',
     address,
     peerAddress,
-    inContact: isObserver || (lastHeardMsAgo ?? Infinity) <= silentAfterMs,
+    inContact: isObserver || inContact || (lastHeardMsAgo ?? Infinity) <= silentAfterMs,
     lastHeardMsAgo: isObserver ? 0 : lastHeardMsAgo,
     behindSlots: isUnknown ? null : Math.max(0, (applied ?? -1) - (appliedThere ?? -1)),
     unreachableReason,

@@ -39,7 +39,7 @@ export interface OmnipaxosLogOptions<Result> {
 /** Limit of open slots in the status. */
 const maxOpenSlots = 64;
 
-/** How long requests wait without a leader, in election timeouts: an election is faster than a client retry. */
+/** How long requests wait without a leader, in election timeouts: an election is faster than a client retry. Measured delays extend it. */
 const leaderlessElectionTimeouts = 5;
 
 /** Undecided slots up to which the log is filled at a time. The commands of clients pass between these slices. */
@@ -77,6 +77,8 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   #gatherTimer: Timer | undefined;
   /** Election timeouts since this replica last had a leader. */
   #leaderlessTicks = 0;
+  /** Whether requests have stopped waiting for a leader. */
+  #isLeaderOverdue = false;
   #closed = false;
 
   constructor(options: OmnipaxosLogOptions<Result>) {
@@ -140,7 +142,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   /** Whether this replica leads or follows a leader, and has not lost it for longer than requests wait. */
   get hasLeader(): boolean {
     const { kind } = this.#peer.core.phase;
-    return (kind === 'leading' || kind === 'following') && this.#leaderlessTicks < leaderlessElectionTimeouts;
+    return (kind === 'leading' || kind === 'following') && !this.#isLeaderOverdue;
   }
 
   propose(command: Uint8Array, signal: CancelSignal): Promise<Result> {
@@ -233,8 +235,8 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     const { core, leadership, registry } = this.#peer;
     const leader = leadership.kind === 'following' ? leadership.leader : undefined;
     const canSubmit = leader === undefined || (core.isConnected(leader) && acceptsSubmissions(core.phase));
-    if (core.hasLeader) this.#leaderlessTicks = 0;
-    if (canSubmit && this.#leaderlessTicks < leaderlessElectionTimeouts) return undefined;
+    if (core.hasLeader) this.#onLeaderAlive();
+    if (canSubmit && !this.#isLeaderOverdue) return undefined;
     return { kind: 'not-leader', hint: leader && registry.clientAddresses.get(leader) };
   }
 
@@ -280,9 +282,17 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return false;
   }
 
+  #onLeaderAlive(): void {
+    this.#leaderlessTicks = 0;
+    this.#isLeaderOverdue = false;
+  }
+
   #tick(): void {
-    this.#leaderlessTicks = this.#peer.core.hasLeader ? 0 : this.#leaderlessTicks + 1;
-    if (this.#leaderlessTicks !== leaderlessElectionTimeouts) return;
+    if (this.#peer.core.hasLeader) this.#onLeaderAlive();
+    else this.#leaderlessTicks += 1;
+    const limitTicks = Math.max(leaderlessElectionTimeouts, this.#peer.patienceTimeouts);
+    if (this.#isLeaderOverdue || this.#leaderlessTicks < limitTicks) return;
+    this.#isLeaderOverdue = true;
     this.#leadershipChanged();
     this.#barrier.restart();
   }

@@ -67,7 +67,7 @@ export class OmnipaxosPeer {
   readonly #journal: Journal<OmnipaxosRecord>;
   readonly #clock: Clock;
   readonly #ticker: Ticker;
-  readonly #roundLength = new RoundLength();
+  readonly #roundLength: RoundLength;
   readonly #trace: Trace;
   readonly #onFatalError: (error: unknown) => void;
   readonly #unapplied: Map<Slot, Uint8Array>;
@@ -119,13 +119,14 @@ export class OmnipaxosPeer {
     this.#leadership = this.#core.leadership;
     this.#reportedDecidedEnd = this.decidedEnd;
     this.#durablyDecidedEnd = this.decidedEnd;
+    this.#roundLength = new RoundLength({ ...options, patience: registry.patience });
     this.#connections = new PeerConnections({
       registry,
       links,
       clock,
       openTimeoutMs: options.roundTimeoutMs ?? 1000,
-      onConnected: (peer) => this.#run(() => this.#core.connected(peer)),
-      onDisconnected: (peer) => this.#run(() => this.#core.disconnected(peer)),
+      onConnected: (peer) => this.#connected(peer),
+      onDisconnected: (peer) => this.#disconnected(peer),
       onMessage: (peer, message) => this.#receive(peer, message),
       trace,
     });
@@ -133,7 +134,7 @@ export class OmnipaxosPeer {
       clock,
       random: options.random,
       intervalMs: options.electionTimeoutMs,
-      tick: (stallMs) => this.#tick(stallMs / options.electionTimeoutMs),
+      tick: (stallMs) => this.#tick(stallMs),
     });
     registry.watermarks.onAdvance(() => this.#raiseFloor());
     this.#reportDecided();
@@ -239,6 +240,11 @@ export class OmnipaxosPeer {
     };
   }
 
+  /** How many election timeouts a silent peer is waited for at present. */
+  get patienceTimeouts(): number {
+    return this.#roundLength.limitTimeouts;
+  }
+
   /** The value of a decided slot. Recovered values below the floor are returned once, for the state machine. */
   decided(slot: Slot): Uint8Array | undefined {
     if (slot >= this.decidedEnd) return undefined;
@@ -316,22 +322,28 @@ export class OmnipaxosPeer {
     this.#reportLeadership();
   }
 
+  #connected(peer: ReplicaId): void {
+    this.#roundLength.onConnected(peer);
+    this.#run(() => this.#core.connected(peer));
+  }
+
+  #disconnected(peer: ReplicaId): void {
+    this.#roundLength.onDisconnected(peer);
+    this.#run(() => this.#core.disconnected(peer));
+  }
+
   /** @throws PeerRefusal if no healthy peer sends this message, which ends the stream */
   #receive(peer: ReplicaId, message: Message): void {
     const problem = messageProblem(this.#checks, peer, message);
     if (problem !== undefined) throw this.registry.refuse('garbled', `${message.kind}: ${problem}`, peer);
-    if (message.kind === 'heartbeat') {
-      // The request may have left at the end of its round, so the first late round proves no delay.
-      const delayedRounds = this.#core.election.round - message.round - 1;
-      this.#roundLength.observeDelay(delayedRounds * this.#roundLength.timeouts);
-    }
+    if (message.kind === 'heartbeat') this.#roundLength.onHeartbeat(peer, message.round);
     traceReceived(this.#trace, message);
     this.#run(() => this.#core.receive(peer, message));
   }
 
-  /** Counts an election timeout. @param stall how late it is, in election timeouts */
-  #tick(stall: number): void {
-    this.#roundLength.observeDelay(stall);
+  /** Counts an election timeout. @param stallMs how late it is */
+  #tick(stallMs: number): void {
+    this.registry.patience.observeDelay(stallMs);
     if (this.#roundLength.tick(this.#core.isLeaderGone)) this.#run(() => this.#core.tick());
     this.#onTick.emit();
   }

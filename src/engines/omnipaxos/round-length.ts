@@ -1,39 +1,77 @@
-/** Longest heartbeat round, in election timeouts. */
-const limit = 5;
-/** Rounds without a delay after which the next round is one timeout shorter. */
-const calmRounds = 5;
+import type { ReplicaId } from '../../replicated-log/ids.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { Patience } from '../../runtime/patience.js';
+
+export interface RoundLengthOptions {
+  readonly clock: Pick<Clock, 'now'>;
+  readonly patience: Patience;
+  readonly electionTimeoutMs: number;
+}
+
+interface ConnectedPeer {
+  readonly connectedMs: number;
+  /** Election timeouts since its last heartbeat. */
+  silentTimeouts: number;
+  hasResponded: boolean;
+}
+
+/** The delay of a heartbeat is measured if it responds to one of this many latest rounds. */
+const measuredRounds = 64;
 
 /**
- * The length of a heartbeat round, in election timeouts: one, or twice the longest recent delay of a heartbeat or a timer. On an
- * overloaded machine a fixed timeout would depose one leader after the other.
+ * Decides when a heartbeat round ends: after one election timeout if all connected peers have responded, otherwise when the patience
+ * with them is used up. It counts timeouts instead of time, so that a stall of this process is not held against a peer.
  */
 export class RoundLength {
-  #timeouts = 1;
-  #elapsed = 0;
-  #calmRounds = 0;
+  readonly #options: RoundLengthOptions;
+  readonly #peers = new Map<ReplicaId, ConnectedPeer>();
+  /** The start of each recent round, by its number in the election. */
+  readonly #startsMs = new Map<number, number>();
+  #round = 0;
+  #elapsedTimeouts = 0;
 
-  get timeouts(): number {
-    return this.#timeouts;
+  constructor(options: RoundLengthOptions) {
+    this.#options = options;
+    this.#startsMs.set(this.#round, options.clock.now());
   }
 
-  /** Lengthens this round and the next ones if they are shorter than twice this delay. */
-  observeDelay(timeouts: number): void {
-    const needed = Math.min(limit, Math.ceil(2 * timeouts));
-    if (needed < this.#timeouts || needed === 1) return;
-    this.#timeouts = needed;
-    this.#calmRounds = 0;
+  /** The longest round at present, in election timeouts. */
+  get limitTimeouts(): number {
+    const { patience, electionTimeoutMs } = this.#options;
+    return Math.floor(patience.extend(electionTimeoutMs) / electionTimeoutMs);
   }
 
-  /** Counts a timeout. Returns whether the round ends, which `mayEndEarly` permits before its time. */
+  onConnected(peer: ReplicaId): void {
+    this.#peers.set(peer, { connectedMs: this.#options.clock.now(), silentTimeouts: 0, hasResponded: false });
+  }
+
+  onDisconnected(peer: ReplicaId): void {
+    this.#peers.delete(peer);
+  }
+
+  onHeartbeat(from: ReplicaId, round: number): void {
+    const { clock, patience } = this.#options;
+    const [peer, startMs] = [this.#peers.get(from), this.#startsMs.get(round)];
+    if (peer === undefined) return;
+    peer.silentTimeouts = 0;
+    peer.hasResponded ||= round === this.#round;
+    // A peer that connects during a round gets its request only then.
+    if (startMs !== undefined) patience.observeDelay(clock.now() - Math.max(startMs, peer.connectedMs));
+  }
+
+  /** Counts a timeout. Returns whether the round ends, which `mayEndEarly` permits although a heartbeat is missing. */
   tick(mayEndEarly: boolean): boolean {
-    this.#elapsed += 1;
-    if (this.#elapsed < this.#timeouts && !mayEndEarly) return false;
-    this.#elapsed = 0;
-    this.#calmRounds += 1;
-    if (this.#calmRounds > calmRounds && this.#timeouts > 1) {
-      this.#timeouts -= 1;
-      this.#calmRounds = 0;
-    }
+    const { limitTimeouts } = this;
+    const peers = [...this.#peers.values()];
+    this.#elapsedTimeouts += 1;
+    for (const peer of peers) peer.silentTimeouts += 1;
+    const isAwaited = (peer: ConnectedPeer) => !peer.hasResponded && peer.silentTimeouts <= limitTimeouts;
+    if (!mayEndEarly && this.#elapsedTimeouts < limitTimeouts && peers.some(isAwaited)) return false;
+    for (const peer of peers) peer.hasResponded = false;
+    this.#elapsedTimeouts = 0;
+    this.#round += 1;
+    this.#startsMs.set(this.#round, this.#options.clock.now());
+    this.#startsMs.delete(this.#round - measuredRounds);
     return true;
   }
 }

@@ -155,6 +155,12 @@ export class HelloProtocol {
     return this.#closing.signal.aborted;
   }
 
+  /** The silence after which a peer is out of contact, and a Hello fails. */
+  get contactLimitMs(): number {
+    const { registry, intervalMs } = this.#options;
+    return registry.patience.extend(2 * intervalMs);
+  }
+
   lastHello(peer: ReplicaId): Hello | undefined {
     return this.#lastHellos.get(peer);
   }
@@ -188,19 +194,28 @@ export class HelloProtocol {
   async #helloLoop(peer: ReplicaId): Promise<void> {
     const { links, clock, intervalMs, registry, ownHello, onOutcome } = this.#options;
     let retryMs = firstRetryMs;
+    // The time to connect says nothing about the load, so the first response is not measured.
+    let isConnected = false;
     this.#greeted.add(peer);
     for (let link; !this.#isClosed() && (link = links.get(peer)) !== undefined;) {
       const address = registry.addressOf(peer);
+      const [askedMs, timeoutMs] = [clock.now(), this.contactLimitMs];
       try {
-        const askedMs = clock.now();
-        const answer = await link.hello(registry.envelope(peer, ownHello()), { timeoutMs: 2 * intervalMs });
+        const answer = await link.hello(registry.envelope(peer, ownHello()), { timeoutMs });
+        if (isConnected) registry.patience.observeDelay(clock.now() - askedMs);
+        isConnected = true;
         await this.#receive(answer, askedMs);
         this.#failures.delete(peer);
         onOutcome(peer, answer.body);
         retryMs = firstRetryMs;
+        const dueMs = clock.now() + intervalMs;
         await clock.sleep(intervalMs, this.#closing.signal);
+        registry.patience.observeDelay(clock.now() - dueMs);
       } catch (error) {
         if (this.#isClosed()) break;
+        isConnected = false;
+        // A timeout that fires late shows a stall of this process.
+        registry.patience.observeDelay(clock.now() - askedMs - timeoutMs);
         onOutcome(peer, error instanceof Error ? error : new Error(String(error)));
         this.#failures.set(peer, {
           reason: `cannot be reached at its peer address ${address} (${describeCallError(errorMessage(error))})`,

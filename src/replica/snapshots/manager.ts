@@ -100,7 +100,9 @@ export class SnapshotManager {
     const { registry, peerTimeoutMs } = this.#options;
     return registry.peers
       .map((peer) => registry.peer(peer))
-      .filter(({ lastContactMsAgo }) => (lastContactMsAgo ?? Infinity) <= peerTimeoutMs)
+      .filter(
+        ({ lastContactMsAgo }) => (lastContactMsAgo ?? Infinity) <= registry.patience.extend(peerTimeoutMs),
+      )
       .map(({ decidedThrough }) => decidedThrough);
   }
 }

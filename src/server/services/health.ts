@@ -17,11 +17,17 @@ export function watchHealth(
 ): () => void {
   let reported: ServingStatus | undefined;
   let timer: Timer | undefined;
+  const pollMs = helloIntervalMs / 4;
   const poll = () => {
     const status = serving() ? 'SERVING' : 'NOT_SERVING';
     if (status !== reported) onChange(status);
     reported = status;
-    timer = clock.timer(helloIntervalMs / 4, poll);
+    const dueMs = clock.now() + pollMs;
+    timer = clock.timer(pollMs, () => {
+      // After a stall, the replica first has to read the messages that have arrived meanwhile.
+      if (clock.now() - dueMs > pollMs && !serving()) timer = clock.timer(pollMs, poll);
+      else poll();
+    });
   };
   poll();
   return () => timer?.cancel();
