@@ -158,8 +158,8 @@ export const versionedStoreMutants: readonly Mutant[] = [
     name: 'expiry-ignores-renewals',
     rule: 'leases: a renewal that is in the log before an expiry wins',
     engine,
-    // Clients renew their leases at the last moment.
-    setting: [{ file: 'client/lease.js', find: 'ttlMs / 3', replace: 'ttlMs - 60' }],
+    // A simulation rarely shows it: a replica passes a read barrier just before it proposes an expiry.
+    detectedBy: 'replica/lease-expiry',
     edits: [
       {
         file: 'state/mvcc/operation.js',
