@@ -80,10 +80,14 @@ export class RoundRobinSelector implements EndpointSelector {
   }
 }
 
+const noConnections: readonly ReplicaConnection[] = [];
+
 /** The position of one call. With a shared position, concurrent failures would skip replicas. */
 class RoundRobinCursor implements EndpointCursor {
   #current: ReplicaConnection;
   #attempts = 0;
+  /** The replicas that have failed in this round. */
+  #failed: readonly ReplicaConnection[] = noConnections;
 
   constructor(private readonly selector: RoundRobinSelector) {
     this.#current = selector.preferred;
@@ -110,7 +114,15 @@ class RoundRobinCursor implements EndpointCursor {
     if (failure.kind === 'wait') return this.#current;
     const leader = failure.kind === 'other-replica' ? failure.address : undefined;
     this.selector.moved.emit();
-    return this.selector.leaderFrom(this.#current, leader) ?? this.selector.after(this.#current);
+    const failed = [...this.#failed, this.#current];
+    const isRoundOver = this.selector.connections.every((connection) => failed.includes(connection));
+    this.#failed = isRoundOver ? noConnections : failed;
+    // Stale hints could otherwise lead past the only replica that can respond, in every round.
+    const named = this.selector.leaderFrom(this.#current, leader);
+    if (named !== undefined && !this.#failed.includes(named)) return named;
+    let next = this.selector.after(this.#current);
+    while (this.#failed.includes(next)) next = this.selector.after(next);
+    return next;
   }
 
   /** Backs off only after a full round in which every replica failed. */

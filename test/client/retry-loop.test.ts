@@ -71,6 +71,18 @@ describe('retries of a clerk', () => {
     expect(endpoints.map((endpoint) => endpoint.count('operation'))).to.deep.equal([1, 0, 1, 0]);
   });
 
+  it('reach every replica in a round, although stale hints lead past it', async () => {
+    for (const back of [{}, { leader: 'endpoint-0' }]) {
+      const { clerk, endpoints, pass } = clerkFixture(3);
+      endpoints[0]!.answer = () => callError({ reason: 'NOT_PROPOSED', leader: 'endpoint-2' });
+      endpoints[2]!.answer = () => callError({ reason: 'NOT_PROPOSED', ...back });
+      const call = new Watched(clerk.get('k'));
+      await pass(100);
+      expect(endpoints.map((endpoint) => endpoint.count('operation'))).to.deep.equal([1, 1, 1]);
+      expect(call.outcome).to.equal('resolved');
+    }
+  });
+
   it('go to the leader that an answer names, if it is a known endpoint', async () => {
     const { clerk, endpoints, finish } = clerkFixture(3);
     endpoints[0]!.leader = 'elsewhere';
