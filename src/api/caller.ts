@@ -11,6 +11,7 @@ import type { StoreOperation } from '../state/mvcc/operation.js';
 import type { Outcome } from '../state/mvcc/transaction.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { GetOperation, Result, Session, SessionRequest } from '../state/operation.js';
+import type { SetAlarm } from '../state/quota.js';
 import { StoreRefused, type ReadView } from '../state/read-view.js';
 import { storeOperationProblem } from '../state/store-validate.js';
 import type { AccessControl } from './access/access-control.js';
@@ -121,6 +122,15 @@ export class Caller {
   async renewLease(id: LeaseId): Promise<void> {
     this.rights?.checkLease(id, this.#keysOfLease());
     await this.frontend.propose({ kind: 'renew-lease', id }, this.origin);
+  }
+
+  /** For methods in which only some requests need the role `root`. */
+  checkAdmin(action: string): void {
+    this.rights?.checkMethod(action, 'admin');
+  }
+
+  async setAlarm(command: SetAlarm): Promise<void> {
+    await this.frontend.propose(command, this.origin);
   }
 
   #keysOfLease(): KeysOfLease {

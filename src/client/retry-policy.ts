@@ -28,6 +28,7 @@ export function retryDecision({ code, reason, retryAfterMs, leader }: CallError)
       if (reason === 'WRONG_CLUSTER') return { kind: 'next-replica', executed: 'no' };
       return reason === 'SESSION_EXPIRED' ? { kind: 'session-expired' } : { kind: 'final' };
     case 'RESOURCE_EXHAUSTED':
+      if (reason === 'QUOTA_EXCEEDED') return { kind: 'recorded' };
       // Other replicas may have disk space.
       if (reason === 'DISK_FULL') return { kind: 'next-replica', executed: 'no' };
       // The recorded replies that exhaust the limit may include the reply of an earlier attempt.

@@ -13,6 +13,7 @@ const refusalDetails: Record<Refusal, Omit<CallErrorDetails, 'message'>> = {
   'value-limit': { code: 'FAILED_PRECONDITION', reason: 'VALUE_LIMIT' },
   'not-text': { code: 'FAILED_PRECONDITION', reason: 'NOT_TEXT' },
   'request-id-reused': { code: 'INVALID_ARGUMENT', reason: 'REQUEST_ID_REUSED' },
+  'no-space': { code: 'RESOURCE_EXHAUSTED', reason: 'QUOTA_EXCEEDED' },
   'never-issued': { code: 'INVALID_ARGUMENT', reason: 'SESSION_NEVER_ISSUED' },
   expired: { code: 'FAILED_PRECONDITION', reason: 'SESSION_EXPIRED' },
   'already-acknowledged': { code: 'FAILED_PRECONDITION', reason: 'ALREADY_ACKNOWLEDGED' },

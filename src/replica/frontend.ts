@@ -140,6 +140,7 @@ export class KeyValueFrontend implements Frontend {
       case 'open-session':
         return this.#log.propose(encodeCommand(openSessionCommand(this.#options.random)), signal);
       case 'close-session':
+      case 'set-alarm':
         return this.#log.propose(encodeCommand(proposal), signal);
       case 'renew-lease':
         return this.#renewLease(proposal.id, signal);

@@ -6,6 +6,7 @@ import type { Result } from '../state/operation.js';
 import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/result-wire.js';
 import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
 import { ReadView } from '../state/read-view.js';
+import { withMembership } from '../state/versions.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { Listeners } from '../runtime/events.js';
 import type { Clock } from '../runtime/clock.js';
@@ -63,7 +64,13 @@ export class PrimaryBackupServer implements ServiceBackend {
       me: serverAddress(address),
       results: { encode: encodeResult, decode: decodeResult, coversEarlierCopies },
       newState: () =>
-        new KeyValueStateMachine({ sessionParameters, observer, ...(onApplied && { onApply: onApplied }) }),
+        new KeyValueStateMachine({
+          // This engine sets no limits, and servers of the previous release can load this version.
+          initialStateVersion: withMembership.number,
+          sessionParameters,
+          observer,
+          ...(onApplied && { onApply: onApplied }),
+        }),
       trace: (event, details) => {
         options.trace?.(event);
         logger.debug(event, event, details);
@@ -101,6 +108,7 @@ export class PrimaryBackupServer implements ServiceBackend {
   }
 
   readonly membersHash = 0;
+  readonly space = { limits: undefined, members: [], fullDisks: [] };
   readonly memberOperations = undefined;
   readonly stateChanged = new Listeners<[]>();
   readonly hasLeader = false;

@@ -9,7 +9,7 @@ import type { Random } from '../runtime/random.js';
 import type { SliceLimits } from '../runtime/time-slices.js';
 import type { DataDirectory } from './directory/data-directory.js';
 import type { Engine, EngineFactory, RecoveredEngine } from './engine.js';
-import type { HelloLink } from './membership/handshake.js';
+import type { HelloLink, LimitsProposal } from './membership/handshake.js';
 import type { LogLimits } from './snapshots/compactor.js';
 import type { SnapshotLink } from './snapshots/transfer.js';
 import type { LogObserver } from '../replicated-log/observer.js';
@@ -38,6 +38,8 @@ export interface ReplicaSettings {
   readonly initialStateVersion?: number;
   /** Keeps the cluster at its current state version, so that older software can still run it. Default false. */
   readonly holdStateVersion?: boolean;
+  /** Without it, the replica proposes no limits. */
+  readonly proposedLimits?: LimitsProposal | undefined;
   /** For tests: the latest state version that earlier software applies. */
   readonly maximumStateVersion?: number;
   /** For tests: smaller limits of the store's history. */

@@ -1,13 +1,13 @@
 import { encodeCommand } from '../state/codec/command.js';
 import { stateVersions } from '../state/versions.js';
 import type { LeaseCommand } from '../state/operation.js';
-import { KeyValueStateMachine } from '../state/machine.js';
+import type { KeyValueStateMachine } from '../state/machine.js';
 import { ReadView } from '../state/read-view.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
 import { includesMajority, type Membership } from '../replicated-log/membership.js';
-import { PeerRegistry } from '../replicated-log/peer-registry.js';
+import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
@@ -16,15 +16,17 @@ import { DivergenceDetector, type CheckpointMismatch } from './divergence.js';
 import type { Engine, EngineName, EngineOptions, RecoveredEngine } from './engine.js';
 import { KeyValueFrontend } from './frontend.js';
 import { LeaseExpiry } from './lease-expiry.js';
+import { maintainLimits } from './limits.js';
 import { VotingAdmission } from './membership/admission.js';
 import { HelloProtocol, type Hello } from './membership/handshake.js';
 import { linksToMembers } from './membership/links.js';
 import { engineJournal, MembershipStore } from './membership/membership-store.js';
-import { epochsOf, MembershipManager } from './membership/manager.js';
+import { MembershipManager } from './membership/manager.js';
 import type { MemberOperations } from './membership/operations.js';
 import { raiseStateVersion } from './membership/state-version.js';
+import { newState, registryOf } from './opening.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
-import type { BackendIdentity } from './service-backend.js';
+import type { BackendIdentity, Space } from './service-backend.js';
 import { SnapshotManager } from './snapshots/manager.js';
 import { readyToSave, type SnapshotProvider } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -211,6 +213,16 @@ export class Replica<Opened extends Engine = Engine> {
       intervalMs: this.#settings.helloIntervalMs,
       closing: this.#closing.signal,
     });
+    void maintainLimits({
+      ...{ settings: this.#settings, state: this.#state, registry: this.registry, log: this.engine.log },
+      ...{ isServing: () => this.serving, precedence: () => this.#precedence() },
+      ...{ helloProtocol: this.helloProtocol, closing: this.#closing.signal },
+    });
+  }
+
+  get space(): Space {
+    const members = this.registry.members.map(({ id }) => id);
+    return { limits: this.#state.limits, members, fullDisks: members.filter((id) => this.#isDiskFull(id)) };
   }
 
   get membersHash(): number {
@@ -432,35 +444,10 @@ export class Replica<Opened extends Engine = Engine> {
       reachedMembers: this.registry.reachedMembers,
       lostVoters: this.#membership.lostVoters,
       leases: this.#leaseExpiry.report(),
+      proposedLimits: this.#settings.proposedLimits,
     };
   }
 }
 
 /** Whether the replica was not there from the beginning. The log has given its id to its directory then, and to no other one (R19). */
 const hasJoined = ({ members, me }: ReplicaSettings): boolean => !members.some(({ id }) => id === me);
-
-const newState = (settings: ReplicaSettings, divergenceDetector: DivergenceDetector): KeyValueStateMachine =>
-  new KeyValueStateMachine({
-    ...settings,
-    ...(settings.directory && { initialStateVersion: settings.directory.initialStateVersion }),
-    onCheckpoint: (slot, digest) => divergenceDetector.recordOwn({ slot, digest }),
-    ...(settings.onApplied && { onApply: settings.onApplied }),
-  });
-
-/** Restores the peers' incarnations and log positions from the data directory. */
-const registryOf = (options: ReplicaSettings, state: KeyValueStateMachine): PeerRegistry => {
-  const { directory, logger } = options;
-  return new PeerRegistry({
-    ...options,
-    members: options.knownMembers ?? options.members,
-    epochs: epochsOf(state),
-    ...(directory && {
-      bootCounter: directory.log.bootCounter,
-      durableLsn: () => directory.log.durableLsn,
-      recorded: MembershipStore.recordedPeers(directory),
-    }),
-    handshake: 'required',
-    onRefusal: (message) =>
-      logger.warn('peer-message-refused', 'rejected a message from a peer', { why: message }),
-  });
-};

@@ -1,5 +1,6 @@
 import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded-write.js';
 import type { GetOperation, Result, Session, SessionRequest } from '../state/operation.js';
+import type { ClusterLimits, SetAlarm } from '../state/quota.js';
 import type { ReadView } from '../state/read-view.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
@@ -15,6 +16,15 @@ export interface BackendIdentity {
   readonly round: number;
 }
 
+/** What limits the growth of the state, as far as one replica knows. */
+export interface Space {
+  /** Undefined if the state version, or the engine, has none. */
+  readonly limits: ClusterLimits | undefined;
+  readonly members: readonly number[];
+  /** The members whose disks are full. */
+  readonly fullDisks: readonly number[];
+}
+
 /** What a client asks the log to agree on. */
 export type Proposal =
   /** With a session or a request id, a write is applied at most once. Without either, it is applied at most once for each attempt. */
@@ -25,6 +35,7 @@ export type Proposal =
       readonly requestId: string | undefined;
     }
   | { readonly kind: 'renew-lease'; readonly id: LeaseId }
+  | SetAlarm
   | SessionRequest;
 
 /** Where a request comes from. */
@@ -71,6 +82,7 @@ export interface ServiceBackend {
   readonly membersHash: number;
   /** Changes the members. Undefined for an engine whose view service names the servers. */
   readonly memberOperations: Pick<MemberOperations, 'change' | 'announce' | 'setPolicy'> | undefined;
+  readonly space: Space;
   /** Reported by the health service. */
   readonly serving: boolean;
   status(): ReplicaStatus;

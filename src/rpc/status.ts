@@ -39,6 +39,7 @@ const reasons: ReadonlySet<string> = new Set<CallReason>([
   'WRONG_RECEIVER',
   'CHANGED_INCARNATION',
   'DISK_FULL',
+  'QUOTA_EXCEEDED',
   'WRONG_CLUSTER',
   'INVALID_CREDENTIALS',
   'ACCESS_DENIED',

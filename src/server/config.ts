@@ -44,6 +44,7 @@ export interface ReplicaConfig extends NodeConfig {
   /** The address at which the other replicas reach this one. */
   readonly peerAddress: Address;
   readonly advertise: Address | undefined;
+  readonly quotaBytes: number;
   readonly settings: Pick<
     ReplicaSettings,
     'helloIntervalMs' | 'electionTimeoutMs' | 'rebuild' | 'holdStateVersion' | 'reads' | 'logLimits'
@@ -85,6 +86,11 @@ function nodeDefaults({
   };
 }
 
+function checkQuota(bytes: number): number {
+  if (!Number.isSafeInteger(bytes)) throw new OptionsError(`quotaBytes must be a whole number, not ${bytes}`);
+  return bytes;
+}
+
 const optionalAddress = (text: string | undefined): Address | undefined =>
   text === undefined ? undefined : checkAddress(text);
 
@@ -103,6 +109,7 @@ export function replicaConfig(
     cluster,
     peerAddress,
     advertise: optionalAddress(options.advertise),
+    quotaBytes: checkQuota(options.quotaBytes ?? 0),
     watches: {
       progressIntervalMs: checkPositive(
         'watchProgressIntervalMs',

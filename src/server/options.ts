@@ -80,6 +80,11 @@ interface ReplicaProcessOptions extends NodeOptions {
    * versions stay unavailable. Default false.
    */
   readonly holdStateVersion?: boolean;
+  /**
+   * The quota that this replica proposes for keys, values and leases; the lowest of all members applies. Negative for none. Default 0: a
+   * quota that fits the memory of the smallest member.
+   */
+  readonly quotaBytes?: number;
   /** A log larger than either limit is truncated even if a peer is down; default 16,384 slots and 16 MiB of values. */
   readonly logLimitSlots?: number;
   readonly logLimitBytes?: number;

@@ -1,4 +1,5 @@
 import { realClock } from '../nodejs/clock.js';
+import { usableHeapBytes } from '../nodejs/memory.js';
 import { realRandom } from '../nodejs/random.js';
 import type { Replica } from '../replica/replica.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
@@ -94,12 +95,13 @@ function storageFor(
 }
 
 const settingsOf = (
-  { settings, roundTimeoutMs, logger, trace, onFailure }: ReplicaConfig,
+  { settings, quotaBytes, roundTimeoutMs, logger, trace, onFailure }: ReplicaConfig,
   { monitoring }: Node,
   storage: ReplicaStorage,
 ): ReplicaSettings => ({
   ...storage,
   ...settings,
+  proposedLimits: { heapBytes: usableHeapBytes(), quotaBytes },
   roundTimeoutMs,
   clock: realClock,
   random: realRandom,

@@ -58,6 +58,8 @@ export class Clients {
   #endMs = 0;
   /** Number of answered operations. */
   #answered = 0;
+  /** Writes that the quota refused. They count as finished, because the cluster has decided them. */
+  #overQuota = 0;
 
   constructor(simulation: Simulation, cluster: SimulatedCluster, plan: Plan) {
     this.#simulation = simulation;
@@ -134,8 +136,8 @@ export class Clients {
 
   recordFinalCounters(): void {
     const { counters } = this.#simulation;
-    counters.add('operations finished', this.#answered);
-    counters.add('operations certainly not executed', this.recorder.notExecuted);
+    counters.add('operations finished', this.#answered + this.#overQuota);
+    counters.add('operations certainly not executed', this.recorder.notExecuted - this.#overQuota);
   }
 
   /** A copy of a write that the restored backup does not contain would run in the new cluster. */
@@ -218,6 +220,7 @@ export class Clients {
     } catch (error) {
       if (!(error instanceof ClerkError)) throw error;
       if (error.reason !== undefined && unexpectedReasons.includes(error.reason)) throw error;
+      if (error.reason === 'QUOTA_EXCEEDED' && error.outcome === 'not-executed') this.#overQuota += 1;
       counters.add(
         `calls that ${error.outcome === 'unknown' ? 'ended unknown' : 'did not execute'}: ${error.kind}`,
       );

@@ -151,6 +151,7 @@ export const counterGroups: readonly CounterGroup[] = [
       'snapshot-transfer-failed',
       'idle sessions opened',
       'sessions expired',
+      'quotas reached',
       'restored backups',
       'state-version-raised',
       'replicas replaced',

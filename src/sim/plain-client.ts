@@ -75,7 +75,8 @@ export class PlainClient implements CallableClient {
         mayHaveExecuted ||= !hasNotExecuted(error);
         const outcome = mayHaveExecuted ? 'unknown' : 'not-executed';
         // Earlier software does not remember request ids.
-        const isFinal = error.reason === 'NOT_AVAILABLE' || (mayHaveExecuted && !isRepeatable);
+        const isFinal =
+          reason === 'NOT_AVAILABLE' || reason === 'QUOTA_EXCEEDED' || (mayHaveExecuted && !isRepeatable);
         if (isFinal || this.#clock.now() + retryMs >= endMs) {
           throw new ClerkError({ kind: 'refused', message, outcome, reason, failures: [] });
         }

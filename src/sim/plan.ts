@@ -1,5 +1,6 @@
 import type { SessionParameters } from '../state/limits.js';
 import type { AnyEngineName } from '../replica/engine.js';
+import type { LimitsProposal } from '../replica/membership/handshake.js';
 import type { LogLimits } from '../replica/snapshots/compactor.js';
 import { seededRandom, type Random } from '../runtime/random.js';
 import type { SliceLimits } from '../runtime/time-slices.js';
@@ -49,6 +50,8 @@ export interface Plan {
   readonly sliceLimits: SliceLimits | undefined;
   readonly logLimits: LogLimits;
   readonly segmentBytes: number;
+  /** Undefined for a run without a quota. */
+  readonly proposedLimits: LimitsProposal | undefined;
   readonly clients: readonly ClientPlan[];
   /** Clients for transactions and watches of the versioned store. */
   readonly storeClients: number;
@@ -112,6 +115,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     sliceLimits: deriveSeed(seed, 'slices') % 2 === 0 ? tinySlices : undefined,
     logLimits: { slots: 12 + random.below(25), bytes: 64 * 1024 },
     segmentBytes: sizes[random.below(sizes.length)] ?? sizes[0],
+    proposedLimits: drawLimits(engine, seed, hasLongKeys),
     clients,
     ...drawStoreClients(engine, seed),
     keyCount: 3 + random.below(hasBursts ? 3 : 8),
@@ -134,6 +138,13 @@ function drawStoreClients(engine: AnyEngineName, seed: number): Pick<Plan, 'stor
   if (engine === 'primary-backup') return { storeClients: 0, lockClients: 0 };
   const hasLocks = deriveSeed(seed, 'locks') % 3 === 0;
   return hasLocks ? { storeClients: 1, lockClients: 2 } : { storeClients: 3, lockClients: 0 };
+}
+
+/** Every tenth seed has a quota of about the size that its state reaches. More would leave too few writes for the other checks. */
+function drawLimits(engine: AnyEngineName, seed: number, hasLongKeys: boolean): LimitsProposal | undefined {
+  if (engine === 'primary-backup' || deriveSeed(seed, 'has quota') % 10 !== 0) return undefined;
+  const quotaBytes = (hasLongKeys ? 4000 : 2000) + (deriveSeed(seed, 'quota') % 1500);
+  return { heapBytes: 2 ** 30, quotaBytes };
 }
 
 /** Conditions while no fault is active. */

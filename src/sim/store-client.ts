@@ -31,6 +31,7 @@ const expectedReasons: readonly (CallReason | undefined)[] = [
   undefined,
   'REVISION_COMPACTED',
   'NOT_AVAILABLE',
+  'QUOTA_EXCEEDED',
   'UNKNOWN',
 ];
 

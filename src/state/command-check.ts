@@ -44,7 +44,10 @@ export function commandProblem(bytes: Uint8Array, limits: CommandLimits): string
         ? undefined
         : `the offset ${command.idOffset} of session ids is too high`;
     case 'close-session':
+    case 'set-alarm':
       return undefined;
+    case 'set-limits':
+      return command.historyBytes > 0 ? undefined : 'the limit of the history is 0';
     case 'raise-version':
       return command.stateVersion <= limits.maximumStateVersion
         ? undefined

@@ -1,6 +1,7 @@
 import type { StoreCounters } from './mvcc/store.js';
 import type { Membership } from '../replicated-log/membership.js';
 import { hash64Bytes, Hasher, type Hash64 } from '../runtime/hash.js';
+import { quotaOrigins, type ClusterLimits } from './quota.js';
 import { latestVersion, type StateVersion } from './versions.js';
 
 /** Input of the state digest (R13). */
@@ -18,6 +19,15 @@ export interface DigestedState {
   readonly version: StateVersion;
   /** Covered from state version 5 on. */
   readonly membership: Membership;
+  /** Absent before state version 6. */
+  readonly limits?: ClusterLimits | undefined;
+}
+
+function hashLimits({ origin, quotaBytes, historyBytes, isFull, alarms }: ClusterLimits): Hash64 {
+  const hash = new Hasher().number(quotaOrigins.indexOf(origin)).number(quotaBytes).number(historyBytes);
+  hash.number(Number(isFull));
+  for (const member of alarms) hash.text(member).number(member.length);
+  return hash.finish();
 }
 
 /** Hashes everything in a defined order: a membership is small, and digests are rare. */
@@ -38,7 +48,14 @@ function hashMembership({ epochs, replicas, nextId, replaceAfterMs }: Membership
  * Encodes sums, hashes, counts, counters and version, big-endian. Equal states have equal digests. The digest of an earlier
  * state version ends before the fields that it does not have.
  */
-export function digestOf({ store, sessions, requests, version, membership }: DigestedState): Uint8Array {
+export function digestOf({
+  store,
+  sessions,
+  requests,
+  version,
+  membership,
+  limits,
+}: DigestedState): Uint8Array {
   const bytes = new Uint8Array(latestVersion.digestBytes);
   const view = new DataView(bytes.buffer);
   bytes.set(hash64Bytes(store.sum), 0);
@@ -59,5 +76,6 @@ export function digestOf({ store, sessions, requests, version, membership }: Dig
   view.setUint32(112, requests.size);
   bytes.set(hash64Bytes(requests.sum), 116);
   bytes.set(hash64Bytes(hashMembership(membership)), 124);
+  if (limits !== undefined) bytes.set(hash64Bytes(hashLimits(limits)), 132);
   return bytes.slice(0, version.digestBytes);
 }

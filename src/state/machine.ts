@@ -2,6 +2,7 @@ import type { HistoryLimits } from './mvcc/history.js';
 import { expireLease, renewLeases, run } from './mvcc/operation.js';
 import { bumpedStore } from './mvcc/restore.js';
 import { emptyStore, type VersionedStore } from './mvcc/store.js';
+import type { Admission } from './mvcc/transaction.js';
 import type { Slot } from '../replicated-log/ids.js';
 import {
   applyMemberCommand,
@@ -29,12 +30,24 @@ import { versionedStoreOf } from './legacy/upgrade.js';
 import { textHashOf } from './legacy/write-hash.js';
 import { initialHistoryLimits, usedHistoryLimitBytes, type SessionParameters } from './limits.js';
 import type { Command, Result, Session, StoreCommand, WriteResult } from './operation.js';
+import {
+  afterFreeing,
+  applyLimitsCommand,
+  entryBytes,
+  exceedsQuota,
+  hasAlarm,
+  inheritedLimits,
+  newLimits,
+  usedBytes,
+  type ClusterLimits,
+  type LimitsCommand,
+} from './quota.js';
 import { RecentRequests } from './recent-requests.js';
 import { Sessions } from './sessions.js';
 import { StateBuilder } from './snapshot/builder.js';
 import { createSnapshot } from './snapshot/writer.js';
 import type { StateStore } from './store.js';
-import { VersionedTexts } from './versioned-texts.js';
+import { noSpace, VersionedTexts } from './versioned-texts.js';
 import { latestVersion, stateVersionOf, stateVersions, type StateVersion } from './versions.js';
 import { bytesWriteOf, decodeBytesWrite, type BytesWrite } from './codec/write-decoder.js';
 import { BytesWriteIdentity, identityOf, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
@@ -109,7 +122,7 @@ export interface KeyValueStateOptions {
 }
 
 /**
- * The replicated state: store, sessions, membership and state version. Deterministic; changes only by `apply` and by installing a
+ * The replicated state: store, sessions, membership, limits and state version. Deterministic; changes only by `apply` and by installing a
  * snapshot.
  */
 export class KeyValueStateMachine implements StateMachine<Result>, CommandChecker, Snapshotable {
@@ -122,6 +135,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   #requests = new RecentRequests();
   #version: StateVersion;
   #membership: Membership;
+  #limits: ClusterLimits | undefined;
   #applied: Slot | undefined;
 
   constructor(options: KeyValueStateOptions) {
@@ -133,6 +147,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#schedule = new CheckpointSchedule(options.checkpointIntervalSlots);
     this.#sessions = new Sessions(options.sessionParameters);
     this.#membership = this.#founders();
+    this.#limits = this.#version.hasLimits ? newLimits : undefined;
   }
 
   get store(): StateStore {
@@ -172,6 +187,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#membership;
   }
 
+  /** Undefined before state version 6. */
+  get limits(): ClusterLimits | undefined {
+    return this.#limits;
+  }
+
   /** The last slot applied or covered by an installed snapshot. */
   get applied(): Slot | undefined {
     return this.#applied;
@@ -183,10 +203,17 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return slot <= (this.#applied ?? -1) + distance ? epochOfSlot(this.#membership, slot) : undefined;
   }
 
-  /** Covers store, sessions, requests, counters, membership and state version (R13). */
+  /** Covers store, sessions, requests, counters, membership, limits and state version (R13). */
   digest(): Uint8Array {
-    const { store, sessions, version, membership } = this;
-    return digestOf({ store: store.counters, sessions, requests: this.#requests, version, membership });
+    const { store, sessions, version, membership, limits } = this;
+    return digestOf({
+      store: store.counters,
+      sessions,
+      requests: this.#requests,
+      version,
+      membership,
+      limits,
+    });
   }
 
   /**
@@ -198,7 +225,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
     this.#applied = slot;
     this.#options.observer?.onApplyStart(slot);
-    const results = commands.map((command) => this.#run(slot, command));
+    const results = commands.map((command) => this.#runAndClearAlarm(slot, command));
     this.versions?.sweep();
     this.#options.onApply?.(slot, commands, results);
     this.changed.emit();
@@ -230,6 +257,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       through: this.#applied,
       version: this.#version,
       membership: this.#membership,
+      limits: this.#limits,
       sessionParameters: this.#options.sessionParameters,
       store: this.#store.snapshot(),
       sessions: this.#sessions.view(),
@@ -250,6 +278,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       this.#requests = requests;
       this.#version = version;
       this.#membership = version.hasMembership ? membership : this.#founders(membership.nextId);
+      this.#limits = built.limits;
       this.#applied = through;
       this.#schedule.reset();
       this.changed.emit();
@@ -257,7 +286,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   /**
-   * Makes this the initial state of a new cluster (R11): with its own members, without sessions, and with the latest state
+   * Makes this the initial state of a new cluster (R11): with its own members, without sessions, limits and alarms, and with the latest state
    * version. The cluster will issue ids that this state has never contained. The change is not in the log.
    * @param revisionBump is added to the revision; unless it is 0, all earlier revisions are compacted
    */
@@ -268,6 +297,36 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#membership = this.#founders(nextId);
     if (revisionBump > 0 && this.versions !== undefined)
       this.#store = new VersionedTexts(bumpedStore(this.versions, revisionBump));
+    this.#limits = inheritedLimits;
+  }
+
+  #runAndClearAlarm(slot: Slot, bytes: Uint8Array): Result {
+    if (this.#limits?.isFull !== true) return this.#run(slot, bytes);
+    const usedBefore = usedBytes(this.versions);
+    const result = this.#run(slot, bytes);
+    const used = usedBytes(this.versions);
+    if (used < usedBefore) this.#limits = afterFreeing(this.#limits, used);
+    return result;
+  }
+
+  /** Raises the alarm if the quota is the cause of a refusal. */
+  readonly #admits: Admission = (entries, bytes) => {
+    const limits = this.#limits;
+    if (limits === undefined) return true;
+    if (hasAlarm(limits)) return false;
+    if (!exceedsQuota(limits, usedBytes(this.versions) + entries * entryBytes + bytes)) return true;
+    this.#limits = { ...limits, isFull: true };
+    return false;
+  };
+
+  #changeLimits(command: LimitsCommand): Result {
+    const { versions, hasShortHistory } = this;
+    // A faulty replica that proposes the command before its state version must not stop the others.
+    if (this.#limits !== undefined && versions !== undefined) {
+      this.#limits = applyLimitsCommand(this.#limits, command, usedBytes(versions));
+      if (!hasShortHistory || !this.hasShortHistory) versions.setHistoryLimit(this.#usedHistoryLimitBytes);
+    }
+    return { kind: 'limits-set' };
   }
 
   #run(slot: Slot, bytes: Uint8Array): Result {
@@ -311,6 +370,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       case 'change-members':
       case 'settle-members':
         return this.#changeMembership(slot, command);
+      case 'set-limits':
+      case 'set-alarm':
+        return this.#changeLimits(command);
     }
   }
 
@@ -319,7 +381,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       case 'store-write': {
         const { session, operation, requestId } = command;
         const identity = storeWriteIdentity(bytes);
-        const write = (): WriteResult => ({ kind: 'stored', outcome: run(store, operation) });
+        const write = (): WriteResult => ({ kind: 'stored', outcome: run(store, operation, this.#admits) });
         store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
         return (
           this.#repeated(session, identity) ??
@@ -350,7 +412,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const result = this.#record(
       session,
       identity,
-      this.#runOnce(requestId, identity, () => store.apply(write)),
+      this.#runOnce(requestId, identity, () =>
+        this.#admits(1, write.key.text.length + write.value.text.length) ? store.apply(write) : noSpace,
+      ),
     );
     // A request id can have returned the result of an earlier copy.
     if (result.kind !== 'put' || requestId !== undefined || store.versions === undefined) return result;
@@ -394,6 +458,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (version.hasVersionedStore && !this.#version.hasVersionedStore)
       this.#store = versionedStoreOf(this.#store, this.#historyLimits);
     if (version.hasMembership && !this.#version.hasMembership) this.#membership = this.#founders();
+    if (version.hasLimits) this.#limits ??= inheritedLimits;
     this.#version = version;
   }
 
@@ -407,7 +472,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   get #usedHistoryLimitBytes(): number {
     const { usedHistoryLimitBytes: given, historyLimits } = this.#options;
-    return given ?? historyLimits?.historyBytes ?? usedHistoryLimitBytes;
+    const highest = given ?? historyLimits?.historyBytes ?? usedHistoryLimitBytes;
+    const set = this.#limits?.historyBytes ?? 0;
+    return set > 0 ? Math.min(set, highest) : highest;
   }
 
   get #historyLimits(): HistoryLimits {

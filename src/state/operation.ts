@@ -2,6 +2,7 @@ import type { StoreOperation } from './mvcc/operation.js';
 import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { MemberCommand, MemberResult } from '../replicated-log/membership.js';
+import type { LimitsCommand } from './quota.js';
 
 declare const brand: unique symbol;
 
@@ -52,7 +53,8 @@ export type Command =
   | { readonly kind: 'raise-version'; readonly stateVersion: number }
   | StoreCommand
   /** From state version 5 on. */
-  | MemberCommand;
+  | MemberCommand
+  | LimitsCommand;
 
 /** Commands from state version 4 on. */
 export type StoreCommand =
@@ -80,9 +82,9 @@ export type WriteResult =
 
 /**
  * `value-limit`: an Append would exceed the limit. `not-text`: the value, written through another API, is not UTF-8.
- * `request-id-reused`: the request id belongs to another write.
+ * `request-id-reused`: the request id belongs to another write. `no-space`: the quota or an alarm forbids more data.
  */
-export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused';
+export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused' | 'no-space';
 
 /** Reasons to reject a write because of its session. These results are not recorded. */
 export type SessionRefusal =
@@ -98,6 +100,8 @@ export type Result =
   | { readonly kind: 'leases-renewed'; readonly ids: readonly LeaseId[] }
   | { readonly kind: 'lease-expired'; readonly expired: boolean }
   | MemberResult
+  /** Of a `LimitsCommand`, which has no effect before state version 6. */
+  | { readonly kind: 'limits-set' }
   | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };
 
 export type SessionRequest =

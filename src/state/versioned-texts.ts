@@ -25,6 +25,12 @@ export const valueTooLarge = (bytes: number): WriteResult => ({
   detail: `the value would grow to ${bytes} bytes; the limit is ${valueLimitBytes}`,
 });
 
+export const noSpace: WriteResult = {
+  kind: 'refused',
+  refusal: 'no-space',
+  detail: 'database space exceeded: the alarm NOSPACE is active',
+};
+
 const notText = (key: string) =>
   ({ kind: 'refused', refusal: 'not-text', detail: `the value of "${key}" is not valid UTF-8` }) as const;
 

@@ -15,6 +15,8 @@ export interface StateVersion {
   readonly expiresUnusedSessionsFirst: boolean;
   /** The membership is part of the state, and commands can change it. */
   readonly hasMembership: boolean;
+  /** The quota, the limit of the history and the alarms are part of the state, and commands can change them. */
+  readonly hasLimits: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -32,6 +34,7 @@ const initial: StateVersion = {
   hasRequestIds: false,
   expiresUnusedSessionsFirst: false,
   hasMembership: false,
+  hasLimits: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -56,7 +59,7 @@ export const withVersionedStore: StateVersion = {
   digestBytes: 124,
 };
 
-const withMembership: StateVersion = {
+export const withMembership: StateVersion = {
   ...withVersionedStore,
   number: 5,
   hasMembership: true,
@@ -64,10 +67,18 @@ const withMembership: StateVersion = {
   digestBytes: 132,
 };
 
-const all = [initial, withWriteHashes, withByteHashes, withVersionedStore, withMembership];
+const withLimits: StateVersion = {
+  ...withMembership,
+  number: 6,
+  hasLimits: true,
+  snapshotFormat: 4,
+  digestBytes: 140,
+};
+
+const all = [initial, withWriteHashes, withByteHashes, withVersionedStore, withMembership, withLimits];
 
 /** New clusters start with this version. */
-export const latestVersion = withMembership;
+export const latestVersion = withLimits;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

@@ -44,6 +44,7 @@ const reasons: Readonly<Record<CallReason, true>> = {
   WRONG_RECEIVER: true,
   CHANGED_INCARNATION: true,
   DISK_FULL: true,
+  QUOTA_EXCEEDED: true,
   WRONG_CLUSTER: true,
   INVALID_CREDENTIALS: true,
   ACCESS_DENIED: true,
@@ -72,6 +73,7 @@ const clientErrors = [
     [
       'value-limit',
       'not-text',
+      'no-space',
       'never-issued',
       'expired',
       'already-acknowledged',

@@ -10,7 +10,7 @@ describe('Synod and etcd without a quota', () => {
 
   before(async () => {
     servers.push(await startEtcd(['--quota-backend-bytes', '-1']));
-    servers.push(await startSynod({}));
+    servers.push(await startSynod({ quotaBytes: -1 }));
   });
   after(() => Promise.all(servers.map((server) => server.close())));
 

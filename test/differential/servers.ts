@@ -74,7 +74,9 @@ export async function startEtcd(flags: readonly string[] = []): Promise<Server> 
   }
 }
 
-export async function startSynod(options: Pick<StartReplicaOptions, 'engine' | 'access'>): Promise<Server> {
+export async function startSynod(
+  options: Pick<StartReplicaOptions, 'engine' | 'access' | 'quotaBytes'>,
+): Promise<Server> {
   // The test is not about elections, so a busy machine should not cause one.
   const cluster = await startLocalCluster(memberCount, { ...options, electionTimeoutMs: 2000 });
   const clients = cluster.endpoints.map((endpoint) => new EtcdClient(endpoint));

@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.js';
 
-/** Mutants of upgrades, and of the snapshots that follow them. */
+/** Mutants of upgrades, of the snapshots that follow them, and of the limits in the state. */
 export const upgradeMutants: readonly Mutant[] = [
   {
     name: 'converted-keys-joined',
@@ -14,6 +14,25 @@ export const upgradeMutants: readonly Mutant[] = [
     engine: 'omnipaxos',
     detectedBy: 'state/snapshot/extremes',
     edits: [{ file: 'state/snapshot/reader.js', find: 'this.#keyStart += chunk.text;', replace: '' }],
+  },
+  {
+    name: 'quota-ignored-by-transactions',
+    rule: 'R14: the quota in the replicated state refuses every write that adds data',
+    engine: 'omnipaxos',
+    edits: [
+      {
+        file: 'state/machine.js',
+        find: 'run(store, operation, this.#admits)',
+        replace: 'run(store, operation)',
+      },
+    ],
+  },
+  {
+    name: 'limits-not-installed',
+    rule: 'R14: a replica takes the limits and alarms from a snapshot',
+    engine: 'omnipaxos',
+    detectedBy: 'state/quota',
+    edits: [{ file: 'state/machine.js', find: 'this.#limits = built.limits;', replace: '' }],
   },
   {
     name: 'state-version-not-held',

@@ -167,6 +167,8 @@ describe('replicas that receive impossible messages', () => {
                 reachedMembers: [],
                 lostVoters: [],
                 leases: undefined,
+                heapBytes: 0,
+                quotaBytes: 0,
                 clientAddress: '',
               },
             }),

@@ -27,6 +27,7 @@ const reasons: readonly CallReason[] = [
   'SESSION_EXPIRED',
   'ALREADY_ACKNOWLEDGED',
   'VALUE_LIMIT',
+  'QUOTA_EXCEEDED',
   'REQUEST_TOO_LARGE',
   'NOT_TEXT',
   'NOT_PROPOSED',

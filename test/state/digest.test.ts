@@ -123,14 +123,16 @@ describe('the digest of the state', () => {
     );
   });
 
-  it('ends with a hash of the membership from state version 5 on', () => {
+  it('has a hash of the membership from state version 5 on', () => {
     fc.assert(
       fc.property(logsWithDuplicates, (log) => {
         const [machine, reference] = [smallMachine(), new ReferenceState(smallParameters, 5)];
         for (const command of log) {
           applyNext(machine, command);
           reference.apply(command);
-          expect(digestHex(machine).slice(-16)).to.equal(referenceMembershipHash(reference.membership));
+          expect(digestHex(machine).slice(2 * 124, 2 * 132)).to.equal(
+            referenceMembershipHash(reference.membership),
+          );
         }
       }),
     );

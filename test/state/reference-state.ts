@@ -75,6 +75,8 @@ export class ReferenceState {
       case 'store-write':
       case 'renew-leases':
       case 'expire-lease':
+      case 'set-limits':
+      case 'set-alarm':
         throw new RangeError(`the reference has no ${command.kind}`);
       case 'register':
       case 'announce':

@@ -25,7 +25,7 @@ const unexpected = (): never => {
 };
 
 function requestOf(proposal: Proposal): Request {
-  if (proposal.kind === 'renew-lease') return unexpected();
+  if (proposal.kind === 'renew-lease' || proposal.kind === 'set-alarm') return unexpected();
   if (proposal.kind !== 'write') return proposal;
   const { key, value } = PutRequest.decode(proposal.write.fields);
   const kind = proposal.write.kind as WriteOperation['kind'];

@@ -11,6 +11,7 @@ const invalid = (message: string): CallError =>
 export const notOffered = (message: string): CallError =>
   new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message });
 const tooMany = 'etcdserver: too many requests';
+const spaceExceeded = 'etcdserver: mvcc: database space exceeded';
 
 /** Errors of invalid requests. Clients of etcd compare codes and texts. */
 export const requestErrors = {
@@ -77,6 +78,7 @@ const refusals: Record<StoreRefusal, CallErrorDetails> = {
     reason: 'REVISION_IN_FUTURE',
     message: 'etcdserver: mvcc: required revision is a future revision',
   },
+  'no-space': { code: 'RESOURCE_EXHAUSTED', reason: 'QUOTA_EXCEEDED', message: spaceExceeded },
   'not-available': {
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
@@ -138,7 +140,8 @@ export function toEtcdError(error: unknown): unknown {
     case 'REPLIES_FULL':
       return translated({ message: tooMany });
     case 'DISK_FULL':
-      return translated({ message: 'etcdserver: mvcc: database space exceeded' });
+    case 'QUOTA_EXCEEDED':
+      return translated({ message: spaceExceeded });
     case 'ACCESS_DENIED':
       return translated({ message: permissionDenied });
     default:

@@ -19,6 +19,7 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import { Hasher } from '../../runtime/hash.js';
 import type { ReadView } from '../../state/read-view.js';
+import type { Caller } from '../caller.js';
 import { isLearner } from './cluster.js';
 import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
@@ -61,7 +62,9 @@ const indexOf = (slot: number | undefined): bigint => BigInt((slot ?? -1) + 1);
 export class MaintenanceApi {
   readonly #headers: Headers;
 
-  constructor(private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'status'>) {
+  constructor(
+    private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'status' | 'space' | 'serving'>,
+  ) {
     this.#headers = new Headers(backend);
   }
 
@@ -70,6 +73,7 @@ export class MaintenanceApi {
     const status = this.backend.status();
     const header = this.#headers.current;
     const leader = leaderOf(status);
+    const quotaBytes = this.backend.space.limits?.quotaBytes ?? 0;
     // The size is never 0, because etcdctl divides by it.
     const size = BigInt(Math.max(1, dataBytes(status, this.backend.view())));
     return {
@@ -77,7 +81,7 @@ export class MaintenanceApi {
       version: apiVersion,
       dbSize: size,
       dbSizeInUse: size,
-      dbSizeQuota: noQuota,
+      dbSizeQuota: quotaBytes > 0 ? BigInt(quotaBytes) : noQuota,
       leader: leader === undefined ? 0n : memberNumber(status.clusterId, leader),
       raftIndex: indexOf(status.log.max),
       raftAppliedIndex: indexOf(status.log.applied),
@@ -93,10 +97,30 @@ export class MaintenanceApi {
     };
   }
 
-  /** An alarm ends by itself when its cause does, so there is nothing to deactivate. */
-  alarm({ action }: AlarmRequest): AlarmResponse {
-    if (action === AlarmAction.ACTIVATE) throw notOffered('Synod raises alarms automatically');
-    return { header: this.#headers.current, alarms: action === AlarmAction.GET ? this.#alarms() : [] };
+  /** Responds with the active alarms, or with the one that the request has raised or cleared. */
+  async alarm(
+    { action, memberID, alarm }: AlarmRequest,
+    caller: Pick<Caller, 'checkAdmin' | 'barrier' | 'setAlarm'>,
+  ): Promise<AlarmResponse> {
+    const respond = (alarms: AlarmMember[]): AlarmResponse => ({ header: this.#headers.current, alarms });
+    if (action !== AlarmAction.GET) caller.checkAdmin('Alarm to raise or clear an alarm');
+    // Full disks can keep the cluster from serving, and their alarms must be listed then.
+    if (this.backend.serving) await caller.barrier();
+    if (action === AlarmAction.GET) return respond(this.#alarms());
+    const isActive = action === AlarmAction.ACTIVATE;
+    const { limits } = this.backend.space;
+    if (isActive && alarm === AlarmType.CORRUPT)
+      throw notOffered('Synod stops a corrupt replica automatically');
+    if (isActive && limits === undefined)
+      throw notOffered(
+        'alarms cannot be raised until all replicas are upgraded and run without --hold-state-version',
+      );
+    if (alarm !== AlarmType.NOSPACE || limits === undefined) return respond([]);
+    const member = String(memberID);
+    const isClearable = limits.isFull || limits.alarms.includes(member);
+    if (!isActive && !(action === AlarmAction.DEACTIVATE && isClearable)) return respond([]);
+    await caller.setAlarm({ kind: 'set-alarm', member, isActive });
+    return respond([{ memberID, alarm }]);
   }
 
   /** Synod frees space by itself. */
@@ -141,10 +165,12 @@ export class MaintenanceApi {
     return { header: this.#headers.current, version: apiVersion };
   }
 
-  /** A replica knows its own disk only. */
+  /** All members hold the same state, so each has the alarm of the quota. */
   #alarms(): AlarmMember[] {
-    const { storage } = this.backend.status();
-    if (storage?.hasSpace !== false) return [];
-    return [{ memberID: this.#headers.current.memberId, alarm: AlarmType.NOSPACE }];
+    const { limits, members, fullDisks } = this.backend.space;
+    const { clusterId } = this.backend.identity;
+    const full = (limits?.isFull === true ? members : fullDisks).map((id) => memberNumber(clusterId, id));
+    const all = new Set([...full, ...(limits?.alarms ?? []).map(BigInt)]);
+    return Array.from(all, (memberID) => ({ memberID, alarm: AlarmType.NOSPACE }));
   }
 }

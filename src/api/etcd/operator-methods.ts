@@ -29,7 +29,9 @@ export function operatorMethods(
   const { authStatus, authenticate, ...userManagement } = authService;
   return [
     unary(maintenanceService.status, user, () => maintenance.status()),
-    unary(maintenanceService.alarm, user, (request) => maintenance.alarm(request)),
+    unary(maintenanceService.alarm, user, (request, context) =>
+      maintenance.alarm(request, Caller.of(replica, access, context, 'one')),
+    ),
     unary(maintenanceService.defragment, admin, () => maintenance.defragment()),
     unary(maintenanceService.hash, admin, () => maintenance.hash()),
     unary(maintenanceService.hashKv, admin, (request) => maintenance.hashKv(request)),

@@ -51,6 +51,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly inMemory?: boolean;
   readonly rebuild?: boolean;
   readonly holdStateVersion?: boolean;
+  readonly quotaBackendBytes?: number;
   readonly logLimitSlots: number;
   readonly logLimitBytes: number;
   readonly reads: ReadPath;
@@ -122,6 +123,7 @@ const replicaOptions = (flags: ServeFlags) => ({
   electionTimeoutMs: flags.electionTimeout,
   rebuild: flags.rebuild,
   holdStateVersion: flags.holdStateVersion,
+  quotaBytes: flags.quotaBackendBytes,
   logLimitSlots: flags.logLimitSlots,
   logLimitBytes: flags.logLimitBytes,
   reads: flags.reads,

@@ -120,6 +120,18 @@ const clusterOptions = (): Option[] => [
   ),
 ];
 
+function parseQuota(text: string): number {
+  if (text === 'auto' || text === '0') return 0;
+  return text === '-1' ? -1 : parseSize(text);
+}
+
+const quotaOption = (): Option =>
+  valueOption(
+    '--quota-backend-bytes <size>',
+    'maximum size of keys and values, such as 2GiB, or -1 for no quota; the default fits the memory of the smallest member',
+    parseQuota,
+  ).default(undefined, 'auto');
+
 export const serveOptions = (): Option[] => [
   fileOption('--config', 'YAML file with values for the other flags; the command line takes precedence'),
   ...clusterOptions(),
@@ -135,6 +147,7 @@ export const serveOptions = (): Option[] => [
     '--hold-state-version',
     'keep the cluster at its current state version, so that it can be downgraded to the previous release',
   ),
+  quotaOption(),
   valueOption(
     '--log-limit-slots <count>',
     'maximum log slots to retain for a disconnected replica; beyond this it needs a snapshot',

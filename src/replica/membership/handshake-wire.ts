@@ -34,6 +34,8 @@ const helloToWire = (hello: Hello): HelloMessage => ({
   reachedMembers: hello.reachedMembers.map(memberToWire),
   lostVoters: [...hello.lostVoters],
   leases: hello.leases && leaseReportToWire(hello.leases),
+  heapBytes: hello.proposedLimits?.heapBytes ?? 0,
+  quotaBytes: hello.proposedLimits?.quotaBytes ?? 0,
   clientAddress: hello.clientAddress ?? '',
 });
 
@@ -85,6 +87,9 @@ function helloFromWire(message: HelloMessage | undefined): Hello {
     reachedMembers: message.reachedMembers.map(memberFromWire),
     lostVoters: message.lostVoters.map(replicaId),
     ...(message.leases && { leases: leaseReportFromWire(message.leases) }),
+    ...(message.heapBytes > 0 && {
+      proposedLimits: { heapBytes: message.heapBytes, quotaBytes: message.quotaBytes },
+    }),
     clientAddress:
       message.clientAddress === '' ? undefined : addressFromWire('client', message.clientAddress),
   };

@@ -30,6 +30,14 @@ export interface ReportedPeer extends LogPosition {
   readonly incarnation: Incarnation;
 }
 
+/** What one replica contributes to the limits of the cluster. Only a command in the log changes them (R14). */
+export interface LimitsProposal {
+  /** The heap that the replica can fill. */
+  readonly heapBytes: number;
+  /** As in etcd: 0 for the default, and negative for no quota. */
+  readonly quotaBytes: number;
+}
+
 /** Exchanged between all replicas at a fixed interval, independent of the engine. */
 export interface Hello extends ClusterIdentity {
   /** The sender's address for clients; undefined if it sends none. */
@@ -53,6 +61,8 @@ export interface Hello extends ClusterIdentity {
   readonly lostVoters: readonly ReplicaId[];
   /** Undefined if the sender has no leases, or is of a release that does not report them. */
   readonly leases?: LeaseReport | undefined;
+  /** Earlier releases send none. */
+  readonly proposedLimits?: LimitsProposal | undefined;
 }
 
 export interface HelloLink {

@@ -1,3 +1,4 @@
+import type { LimitsProposal } from '../../replica/membership/handshake.js';
 import { stateVersions } from '../../state/versions.js';
 import type { Machine } from '../core/machine.js';
 
@@ -6,6 +7,8 @@ export interface Installation {
   /** The latest state version that the release applies. */
   readonly maximumStateVersion: number;
   readonly holdStateVersion: boolean;
+  /** Default: those of the cluster's options. */
+  readonly proposedLimits?: LimitsProposal;
 }
 
 export const latestRelease: Installation = {

@@ -35,7 +35,7 @@ import { SimulatedApi } from './api.js';
 import { differenceBetween, hostLogger, replicaOf, runningAt, staysDown, type Host } from './voting-host.js';
 import { VotingPeriod } from './voting-period.js';
 
-export interface VotingClusterOptions {
+export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLimits'> {
   readonly engine: EngineName;
   readonly replicaCount: number;
   readonly sessionParameters: SessionParameters;
@@ -133,7 +133,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
           // Without its directory, a replica begins with a state that the cluster never had.
           // The learner in its place can be the first to apply a change.
           if (!machine.injectedFaults.has('lost-directory') || host.joined !== undefined)
-            this.#period.storeChanges.follow(running.replica);
+            this.#period.follow(running.replica);
           host.checksUntilStateCheck = 0;
           running.replica.registry.clientAddresses.set(host.id, machine.host);
           running.replica.start();
@@ -338,6 +338,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       clusterId: directory.clusterId,
       incarnation: directory.directoryId,
       sessionParameters: this.#options.sessionParameters,
+      proposedLimits: this.#options.proposedLimits,
       ...this.software.on(host.machine),
       chunkLimitFragments: this.software.chunkLimitFragments,
       ...history,

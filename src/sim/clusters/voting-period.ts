@@ -1,10 +1,12 @@
 import type { EngineName } from '../../replica/engine.js';
+import type { Replica } from '../../replica/replica.js';
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import type { Simulation } from '../core/simulation.js';
 import type { Impostor } from '../faults/impostor.js';
 import { AgreementMonitor } from '../monitors/agreement.js';
 import { ApplyOrder } from '../monitors/apply-order.js';
+import { QuotaMonitor } from '../monitors/quota.js';
 import { StoreChanges } from '../monitors/store-changes.js';
 import { Voters } from '../monitors/voters.js';
 import type { Period } from '../periods.js';
@@ -31,11 +33,13 @@ export class VotingPeriod implements Period {
   readonly storeChanges: StoreChanges;
   readonly engine: SimulatedEngine;
   readonly agreement: AgreementMonitor;
+  readonly #quota: QuotaMonitor;
 
   constructor(simulation: Simulation, options: VotingPeriodOptions) {
     const { initial, clusterId, engine, members, changeDistanceSlots, replicaAt, impostor } = options;
     this.beginMs = simulation.time.nowMs;
     this.storeChanges = new StoreChanges(() => simulation.time.nowMs);
+    this.#quota = new QuotaMonitor(simulation);
     this.initial = initial;
     this.revisionBump = options.revisionBump ?? 0;
     this.clusterId = clusterId;
@@ -51,5 +55,11 @@ export class VotingPeriod implements Period {
         if (replica !== undefined) this.engine.monitor.onApplied(replica, slot, value);
       },
     });
+  }
+
+  /** Must be called with each replica when it starts. */
+  follow(replica: Replica): void {
+    this.storeChanges.follow(replica);
+    this.#quota.follow(replica);
   }
 }

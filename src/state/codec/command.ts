@@ -22,6 +22,12 @@ function kindToWire(command: Exclude<Command, { readonly kind: 'write' | 'store-
       return { $case: 'renewLeases', value: { ids: [...command.ids] } };
     case 'expire-lease':
       return { $case: 'expireLease', value: { id: command.id, renewal: command.renewal } };
+    case 'set-limits': {
+      const { quotaBytes, historyBytes, isDefault } = command;
+      return { $case: 'setLimits', value: { quotaBytes, historyBytes, isDefault } };
+    }
+    case 'set-alarm':
+      return { $case: 'setAlarm', value: { member: command.member, isActive: command.isActive } };
     default:
       return memberCommandToWire(command);
   }
@@ -93,6 +99,10 @@ export function decodeGenerically(bytes: Uint8Array): Command {
       return { kind: 'close-session', clientId: clientId(kind.value.clientId) };
     case 'raiseVersion':
       return { kind: 'raise-version', stateVersion: kind.value.stateVersion };
+    case 'setLimits':
+      return { kind: 'set-limits', ...kind.value };
+    case 'setAlarm':
+      return { kind: 'set-alarm', ...kind.value };
     default: {
       const command = storeCommandFromWire(kind, () => sessionOf(session)) ?? memberCommandFromWire(kind);
       if (command === undefined) throw new UnknownCommand();

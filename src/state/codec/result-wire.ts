@@ -8,6 +8,7 @@ const coversAllCopies: Readonly<Record<Refusal, boolean>> = {
   'value-limit': true,
   'not-text': true,
   'request-id-reused': true,
+  'no-space': true,
   'sequence-reused': true,
   'replies-full': true,
   'never-issued': false,
@@ -37,6 +38,7 @@ const kindToWire = (result: Result): CommandResult['kind'] => {
     case 'stored':
     case 'leases-renewed':
     case 'lease-expired':
+    case 'limits-set':
     case 'registered':
     case 'members-changed':
     case 'members-refused':

@@ -144,6 +144,11 @@ export class History {
       this.currentLimits = { ...this.currentLimits, historyBytes };
   }
 
+  /** A lower limit takes effect with the next `dropAboveLimit`. */
+  setLimit(historyBytes: number): void {
+    this.currentLimits = { ...this.currentLimits, historyBytes };
+  }
+
   /** Must be called before the first change of each revision. */
   begin(revision: number): void {
     const { changes, bytes } = this.#last;

@@ -3,6 +3,7 @@ import type { VersionedStore } from './store.js';
 import {
   revisionRefusal,
   transact,
+  type Admission,
   type Outcome,
   type StoreRefusal,
   type Transaction,
@@ -19,10 +20,14 @@ export type StoreOperation =
   | { readonly kind: 'revoke-lease'; readonly id: LeaseId };
 
 /** Runs an operation, or refuses it and changes nothing. */
-export function run(store: VersionedStore, operation: StoreOperation): Outcome | StoreRefusal {
+export function run(
+  store: VersionedStore,
+  operation: StoreOperation,
+  admits?: Admission,
+): Outcome | StoreRefusal {
   switch (operation.kind) {
     case 'transaction':
-      return transact(store, operation.transaction);
+      return transact(store, operation.transaction, admits);
     case 'compact': {
       const { revision } = operation;
       if (revision <= store.compactRevision) return 'revision-compacted';
@@ -33,6 +38,7 @@ export function run(store: VersionedStore, operation: StoreOperation): Outcome |
     }
     case 'grant-lease':
       if (store.leases.get(operation.id) !== undefined) return 'lease-exists';
+      if (admits?.(1, 0) === false) return 'no-space';
       store.leases.renew(operation.id, operation.ttlSeconds);
       return unchanged(store);
     case 'revoke-lease':

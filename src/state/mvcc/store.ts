@@ -213,6 +213,11 @@ export class VersionedStore implements StoreCounters {
     this.#history.raiseLimit(historyBytes);
   }
 
+  /** A lower limit takes effect with the next revision. */
+  setHistoryLimit(historyBytes: number): void {
+    this.#history.setLimit(historyBytes);
+  }
+
   /** Returns the version of a key, now or at a position that is not compacted. */
   get(key: string, at?: Position): Version | undefined {
     return live(visibleAt(at, this.#newest.get(key), this.#before));

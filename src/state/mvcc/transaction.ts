@@ -42,6 +42,8 @@ const storeRefusals = [
   'lease-exists',
   'revision-compacted',
   'revision-in-future',
+  /** The quota or an alarm forbids more data. */
+  'no-space',
   /** The state version has no such operation. */
   'not-available',
 ] as const;
@@ -51,6 +53,9 @@ export type StoreRefusal = (typeof storeRefusals)[number];
 
 export const isStoreRefusal = (text: string): text is StoreRefusal =>
   storeRefusals.some((refusal) => refusal === text);
+
+/** Decides whether the store may grow by a number of keys or leases, whose keys and values have `bytes` in all. */
+export type Admission = (entries: number, bytes: number) => boolean;
 
 /** Record of an operation. Enough to repeat the reply of a transaction from the history. */
 export interface Outcome {
@@ -168,14 +173,23 @@ function run(store: VersionedStore, operation: Taken): void {
  * Runs a transaction: decides all compares, nested ones too, on the state before it; then checks the operations of the
  * branches taken; then runs them in order. All changes have one revision. A refused transaction changes nothing.
  */
-export function transact(store: VersionedStore, transaction: Transaction): Outcome | StoreRefusal {
+export function transact(
+  store: VersionedStore,
+  transaction: Transaction,
+  admits?: Admission,
+): Outcome | StoreRefusal {
   const succeeded: boolean[] = [];
   const taken: Taken[] = [];
   decide(store, transaction, succeeded, taken);
+  let [puts, putBytes] = [0, 0];
   for (const operation of taken) {
     const refusal = refusalOf(store, operation);
     if (refusal !== undefined) return refusal;
+    if (operation.kind !== 'put') continue;
+    puts += 1;
+    putBytes += operation.key.length + (operation.value?.length ?? 0);
   }
+  if (puts > 0 && admits?.(puts, putBytes) === false) return 'no-space';
   for (const operation of taken) run(store, operation);
   const changes = store.commit();
   return { revision: store.revision, changes, succeeded };

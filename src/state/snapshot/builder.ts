@@ -7,6 +7,7 @@ import type { SnapshotBuilder } from '../../replicated-log/state-machine.js';
 import { digestOf } from '../digest.js';
 import { Hasher } from '../../runtime/hash.js';
 import { describeSessionParameters, type SessionParameters } from '../limits.js';
+import type { ClusterLimits } from '../quota.js';
 import { RecentRequests } from '../recent-requests.js';
 import { Sessions } from '../sessions.js';
 import { StoreBuilder as TextStoreBuilder } from '../legacy/store.js';
@@ -33,6 +34,7 @@ export interface BuiltState {
   readonly version: StateVersion;
   readonly through: Slot | undefined;
   readonly membership: Membership;
+  readonly limits: ClusterLimits | undefined;
 }
 
 type Phase =
@@ -53,7 +55,7 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
       `its state version is ${header.stateVersion}; this release supports ${minimum} to ${maximum}`,
     );
   }
-  const { snapshotFormat, hasVersionedStore } = stateVersionOf(header.stateVersion);
+  const { snapshotFormat, hasVersionedStore, hasLimits } = stateVersionOf(header.stateVersion);
   const isOwnFormat =
     header.formatVersion === snapshotFormat && hasVersionedStore === (header.revisions !== undefined);
   if (!isOwnFormat && !hasVersionsOfThree(header)) {
@@ -61,6 +63,8 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
       `its format version is ${header.formatVersion}, which does not match state version ${header.stateVersion}`,
     );
   }
+  if (hasLimits !== (header.limits !== undefined))
+    throw new InvalidSnapshot(`its limits do not match state version ${header.stateVersion}`);
   const problem = membershipProblem(header.membership);
   if (problem !== undefined) throw new InvalidSnapshot(`its membership is invalid: ${problem}`);
   const theirs = describeSessionParameters(header.sessionParameters);
@@ -119,9 +123,9 @@ export class StateBuilder implements SnapshotBuilder {
     return this.#whileBuilding(() => {
       const { completed } = this.#reader;
       if (completed === undefined) throw new InvalidSnapshot('it has no footer');
-      const { stateVersion, through, membership } = completed.header;
+      const { stateVersion, through, membership, limits } = completed.header;
       const version = stateVersionOf(stateVersion);
-      const rest = { sessions: this.#sessions, requests: this.#requests, version, membership };
+      const rest = { sessions: this.#sessions, requests: this.#requests, version, membership, limits };
       const isConverted = hasVersionsOfThree(completed.header);
       const digest = digestOf({
         ...rest,

@@ -7,6 +7,7 @@ import type { Hash64 } from '../../runtime/hash.js';
 import type { HashedText } from '../hashed-text.js';
 import type { SessionParameters } from '../limits.js';
 import type { ClientId, WriteResult } from '../operation.js';
+import type { ClusterLimits } from '../quota.js';
 
 /** Limit of an encoded chunk. */
 export const chunkLimitBytes = 256 * 1024;
@@ -27,6 +28,8 @@ export interface SnapshotHeader {
   readonly entryCount: number;
   /** Undefined in format 1. */
   readonly revisions: StoreHeader | undefined;
+  /** Absent before format 4. */
+  readonly limits?: ClusterLimits | undefined;
 }
 
 export type StoreHeader = StoreRevisions & Pick<LeasesView, 'lastRenewal'>;

@@ -22,6 +22,7 @@ import {
   type StoreHeader,
   type VersionFragment,
 } from './format.js';
+import { limitsFromWire, limitsToWire } from './limits-wire.js';
 import { membershipFromWire, membershipToWire } from './membership-wire.js';
 import { decodeVersions, encodeVersions } from './versions.js';
 
@@ -42,10 +43,11 @@ const headerToWire = ({ membership, ...header }: SnapshotHeader): HeaderMessage 
   ...membershipToWire(membership, header),
   sessionParameters: { ...header.sessionParameters },
   revisions: header.revisions && storeToWire(header.revisions),
+  limits: header.limits && limitsToWire(header.limits),
 });
 
 function headerFromWire(message: HeaderMessage): SnapshotHeader {
-  const { sessionParameters, through, members, membership, ...counters } = message;
+  const { sessionParameters, through, members, membership, limits, ...counters } = message;
   if (sessionParameters === undefined) throw new InvalidSnapshot('it has no session parameters');
   return {
     ...counters,
@@ -53,6 +55,7 @@ function headerFromWire(message: HeaderMessage): SnapshotHeader {
     membership: membershipFromWire({ members, membership }),
     sessionParameters,
     revisions: message.revisions && storeFromWire(message.revisions),
+    ...(limits && { limits: limitsFromWire(limits) }),
   };
 }
 
@@ -60,6 +63,7 @@ const refusalCases = {
   'value-limit': 'valueLimit',
   'not-text': 'notText',
   'request-id-reused': 'requestIdReused',
+  'no-space': 'noSpace',
 } as const;
 
 function resultToWire(result: WriteResult): ReplyMessage['result'] {
@@ -95,6 +99,8 @@ function resultFromWire(result: ReplyMessage['result']): WriteResult {
       return { kind: 'refused', refusal: 'not-text', detail: result.value.detail };
     case 'requestIdReused':
       return { kind: 'refused', refusal: 'request-id-reused', detail: result.value.detail };
+    case 'noSpace':
+      return { kind: 'refused', refusal: 'no-space', detail: result.value.detail };
     case 'stored': {
       const { refusal, ...outcome } = result.value;
       if (refusal === '') return { kind: 'stored', outcome };

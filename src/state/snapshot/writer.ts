@@ -7,6 +7,7 @@ import type { StateSnapshot } from '../../replicated-log/state-machine.js';
 import { digestOf } from '../digest.js';
 import { hash64Bytes, Hasher, HashSum } from '../../runtime/hash.js';
 import type { SessionParameters } from '../limits.js';
+import type { ClusterLimits } from '../quota.js';
 import { SessionEntry } from '../session-entry.js';
 import type { RestoredSession } from '../sessions.js';
 import { RecentRequests, type RecordedRequest } from '../recent-requests.js';
@@ -28,6 +29,7 @@ export interface StateView extends StateContent {
   readonly through: Slot | undefined;
   readonly version: StateVersion;
   readonly membership: Membership;
+  readonly limits: ClusterLimits | undefined;
   readonly sessionParameters: SessionParameters;
   /** Default 1,024. */
   readonly chunkLimitFragments?: number | undefined;
@@ -46,6 +48,7 @@ const headerOf = (view: StateView): SnapshotHeader => ({
   stateVersion: view.version.number,
   through: view.through,
   membership: view.membership,
+  limits: view.limits,
   sessionParameters: view.sessionParameters,
   firstClientId: view.sessions.firstClientId,
   nextClientId: view.sessions.nextClientId,
@@ -117,6 +120,7 @@ class DigestRecomputation implements SnapshotSink {
       requests: this.#requests,
       version: stateVersionOf(stateVersion),
       membership,
+      limits: this.#header.limits,
     });
   }
 }

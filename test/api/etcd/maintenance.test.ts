@@ -1,8 +1,14 @@
 import { expect } from 'chai';
+import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../gen/etcdserverpb/rpc.js';
+import { Rights } from '../../../src/api/access/rights.js';
+import type { User } from '../../../src/api/access/policy.js';
+import { memberNumber } from '../../../src/api/etcd/header.js';
 import { MaintenanceApi } from '../../../src/api/etcd/maintenance.js';
 import type { ReplicaStatus } from '../../../src/replica/status.js';
 import { seededRandom } from '../../../src/runtime/random.js';
+import { CallError } from '../../../src/rpc/call-error.js';
 import { restored } from '../../state/mvcc/restored.js';
+import { rejection } from '../../support/rejection.js';
 import { seed } from '../../support/run-settings.js';
 import { WatchedStore } from './watched-store.js';
 
@@ -18,6 +24,8 @@ describe('the Maintenance service', () => {
   const apiWith = (changes: object = {}): MaintenanceApi =>
     new MaintenanceApi({
       identity: store.identity,
+      space: { limits: undefined, members: [1, 2, 3], fullDisks: [2] },
+      serving: false,
       view: () => store.view(),
       status: () => ({ ...inMemory, ...changes }) as unknown as ReplicaStatus,
     });
@@ -43,6 +51,28 @@ describe('the Maintenance service', () => {
     store.delete('a');
     store.compact(store.put(['c', '']));
     expect(dbSize()).to.be.within(100_000, 101_000);
+  });
+
+  const alarm = (action: AlarmAction, isAdmin: boolean) =>
+    apiWith().alarm(
+      { action, memberID: 1n, alarm: AlarmType.NOSPACE },
+      {
+        checkAdmin: (what) => new Rights(() => ({ name: 'a', isAdmin }) as User).checkMethod(what, 'admin'),
+        barrier: () => expect.fail('a barrier without a majority'),
+        setAlarm: () => expect.fail('a command that earlier releases do not know'),
+      },
+    );
+
+  it('lists the full disk of another member for any user, also without a majority', async () => {
+    const { alarms } = await alarm(AlarmAction.GET, false);
+    expect(alarms).to.deep.equal([{ memberID: memberNumber('c', 2), alarm: AlarmType.NOSPACE }]);
+  });
+
+  it('lets only root raise and clear alarms, and proposes neither before state version 6', async () => {
+    for (const action of [AlarmAction.ACTIVATE, AlarmAction.DEACTIVATE])
+      expect((await rejection(alarm(action, false), CallError)).code).to.equal('PERMISSION_DENIED');
+    expect((await rejection(alarm(AlarmAction.ACTIVATE, true), CallError)).code).to.equal('UNIMPLEMENTED');
+    expect((await alarm(AlarmAction.DEACTIVATE, true)).alarms).to.deep.equal([]);
   });
 
   it('reports a learner, but not a voter that is leaving', () => {

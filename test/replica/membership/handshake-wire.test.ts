@@ -24,6 +24,7 @@ const helloFrom = (clientAddress: string | undefined): Hello => ({
   isDiskFull: false,
   reachedMembers: [{ id: replicaId(1), address: '127.0.0.1:7201' }],
   lostVoters: [replicaId(3)],
+  proposedLimits: { heapBytes: 2 ** 33, quotaBytes: -1 },
 });
 
 const received = (clientAddress: string | undefined): Hello =>

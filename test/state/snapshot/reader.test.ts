@@ -248,11 +248,11 @@ describe('InvalidSnapshot describes', () => {
   });
 
   it('an unsupported format or state version, with the supported ones', () => {
-    expect(problemOf(withHeader({ formatVersion: 4 }))).to.include(
-      'format version is 4; this release supports up to 3',
+    expect(problemOf(withHeader({ formatVersion: 5 }))).to.include(
+      'format version is 5; this release supports up to 4',
     );
-    expect(problemOf(withHeader({ stateVersion: 6 }))).to.include(
-      'state version is 6; this release supports 1 to 5',
+    expect(problemOf(withHeader({ stateVersion: 7 }))).to.include(
+      'state version is 7; this release supports 1 to 6',
     );
     expect(problemOf(withHeader({ stateVersion: 4 }))).to.include(
       'format version is 1, which does not match state version 4',

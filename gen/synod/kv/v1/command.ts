@@ -43,6 +43,10 @@ export interface Command {
     | { $case: "settleMembers"; value: SettleMembersOperation }
     | { $case: "announce"; value: AnnounceOperation }
     | { $case: "setMemberPolicy"; value: SetMemberPolicyOperation }
+    | //
+    /** The following exist from state version 6 on. */
+    { $case: "setLimits"; value: SetLimitsOperation }
+    | { $case: "setAlarm"; value: SetAlarmOperation }
     | undefined;
   /**
    * Id with which a client without a session identifies a write, so that retries do
@@ -222,6 +226,29 @@ export interface SetMemberPolicyOperation {
   replaceAfterMs: number;
 }
 
+/**
+ * SetLimitsOperation replaces the limits of the cluster. A further limit is a further
+ * field, which a later state version applies.
+ */
+export interface SetLimitsOperation {
+  /** Limit of keys, values and leases; 0 for none. */
+  quotaBytes: number;
+  /**
+   * No operator has chosen the quota. It is then not applied to an upgraded or restored
+   * state that already exceeds it.
+   */
+  isDefault: boolean;
+  /** Limit of the history. */
+  historyBytes: number;
+}
+
+/** SetAlarmOperation raises or clears the alarm NOSPACE. */
+export interface SetAlarmOperation {
+  /** Id of a member in the etcd API. */
+  member: string;
+  isActive: boolean;
+}
+
 function createBaseCommand(): Command {
   return { session: undefined, kind: undefined, requestId: "" };
 }
@@ -285,6 +312,12 @@ export const Command: MessageFns<Command> = {
         break;
       case "setMemberPolicy":
         SetMemberPolicyOperation.encode(message.kind.value, writer.uint32(162).fork()).join();
+        break;
+      case "setLimits":
+        SetLimitsOperation.encode(message.kind.value, writer.uint32(170).fork()).join();
+        break;
+      case "setAlarm":
+        SetAlarmOperation.encode(message.kind.value, writer.uint32(178).fork()).join();
         break;
     }
     if (message.requestId !== "") {
@@ -459,6 +492,22 @@ export const Command: MessageFns<Command> = {
               $case: "setMemberPolicy",
               value: SetMemberPolicyOperation.decode(reader, reader.uint32()),
             };
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.kind = { $case: "setLimits", value: SetLimitsOperation.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.kind = { $case: "setAlarm", value: SetAlarmOperation.decode(reader, reader.uint32()) };
             continue;
           }
           case 15: {
@@ -1649,6 +1698,131 @@ export const SetMemberPolicyOperation: MessageFns<SetMemberPolicyOperation> = {
             }
 
             message.replaceAfterMs = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSetLimitsOperation(): SetLimitsOperation {
+  return { quotaBytes: 0, isDefault: false, historyBytes: 0 };
+}
+
+export const SetLimitsOperation: MessageFns<SetLimitsOperation> = {
+  encode(message: SetLimitsOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.quotaBytes !== 0) {
+      writer.uint32(8).uint64(message.quotaBytes);
+    }
+    if (message.isDefault !== false) {
+      writer.uint32(16).bool(message.isDefault);
+    }
+    if (message.historyBytes !== 0) {
+      writer.uint32(24).uint64(message.historyBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetLimitsOperation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetLimitsOperation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.quotaBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isDefault = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.historyBytes = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSetAlarmOperation(): SetAlarmOperation {
+  return { member: "0", isActive: false };
+}
+
+export const SetAlarmOperation: MessageFns<SetAlarmOperation> = {
+  encode(message: SetAlarmOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.member !== "0") {
+      writer.uint32(8).uint64(message.member);
+    }
+    if (message.isActive !== false) {
+      writer.uint32(16).bool(message.isActive);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetAlarmOperation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetAlarmOperation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.member = reader.uint64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isActive = reader.bool();
             continue;
           }
         }

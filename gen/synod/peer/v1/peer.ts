@@ -132,7 +132,13 @@ export interface Hello {
   /** Voters that the sender has not reached for longer than the cluster's policy allows. */
   lostVoters: number[];
   /** Absent if the sender has no leases, or is of a release that does not report them. */
-  leases: LeaseReport | undefined;
+  leases:
+    | LeaseReport
+    | undefined;
+  /** Heap that the sender can fill; 0 if it proposes no limits. */
+  heapBytes: number;
+  /** Quota that the sender proposes: 0 for the default, negative for none. */
+  quotaBytes: number;
 }
 
 /**
@@ -748,6 +754,8 @@ function createBaseHello(): Hello {
     reachedMembers: [],
     lostVoters: [],
     leases: undefined,
+    heapBytes: 0,
+    quotaBytes: 0,
   };
 }
 
@@ -804,6 +812,12 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.leases !== undefined) {
       LeaseReport.encode(message.leases, writer.uint32(130).fork()).join();
+    }
+    if (message.heapBytes !== 0) {
+      writer.uint32(136).uint64(message.heapBytes);
+    }
+    if (message.quotaBytes !== 0) {
+      writer.uint32(144).int64(message.quotaBytes);
     }
     return writer;
   },
@@ -957,6 +971,22 @@ export const Hello: MessageFns<Hello> = {
             }
 
             message.leases = LeaseReport.decode(reader, reader.uint32());
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.heapBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.quotaBytes = longToNumber(reader.int64());
             continue;
           }
         }

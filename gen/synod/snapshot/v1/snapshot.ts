@@ -60,7 +60,7 @@ export interface Part {
 
 /** Opening is the snapshot header. */
 export interface Opening {
-  /** Version of the snapshot format: 1 up to state version 3, 2 in state version 4, later 3. */
+  /** Version of the snapshot format: 1 up to state version 3, 2 in version 4, 3 in 5, later 4. */
   formatVersion: number;
   /** Active state version at the slot of the snapshot. */
   stateVersion: number;
@@ -88,7 +88,28 @@ export interface Opening {
     | StoreRevisions
     | undefined;
   /** Present from format 3 on. */
-  membership: Membership | undefined;
+  membership:
+    | Membership
+    | undefined;
+  /** Present from format 4 on. */
+  limits: Limits | undefined;
+}
+
+/** Limits contains the limits and the alarms of the cluster. */
+export interface Limits {
+  /**
+   * Origin of the quota: 0 not set in a new state, 1 not set in an upgraded or restored
+   * state, 2 the default, 3 an operator, 4 none because the state exceeded the default.
+   */
+  origin: number;
+  /** 0 for no quota. */
+  quotaBytes: number;
+  /** 0 until it is set. */
+  historyBytes: number;
+  /** A write has run into the quota, and the alarm is not cleared yet. */
+  isFull: boolean;
+  /** Members for which an operator has raised the alarm, with their ids in the etcd API. */
+  alarms: string[];
 }
 
 /** Membership contains the members of the cluster. */
@@ -167,9 +188,15 @@ export interface Reply {
     | { $case: "notText"; value: NotText }
     | { $case: "stored"; value: Stored }
     | { $case: "requestIdReused"; value: RequestIdReused }
+    | { $case: "noSpace"; value: NoSpace }
     | undefined;
   /** Hash of the write (8 bytes). Absent if the write was applied in state version 1. */
   writeHash?: Buffer | undefined;
+}
+
+/** NoSpace is the refusal of a write during the alarm NOSPACE. */
+export interface NoSpace {
+  detail: string;
 }
 
 /**
@@ -524,6 +551,7 @@ function createBaseOpening(): Opening {
     firstClientId: 0,
     revisions: undefined,
     membership: undefined,
+    limits: undefined,
   };
 }
 
@@ -564,6 +592,9 @@ export const Opening: MessageFns<Opening> = {
     }
     if (message.membership !== undefined) {
       Membership.encode(message.membership, writer.uint32(98).fork()).join();
+    }
+    if (message.limits !== undefined) {
+      Limits.encode(message.limits, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -676,6 +707,114 @@ export const Opening: MessageFns<Opening> = {
 
             message.membership = Membership.decode(reader, reader.uint32());
             continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.limits = Limits.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLimits(): Limits {
+  return { origin: 0, quotaBytes: 0, historyBytes: 0, isFull: false, alarms: [] };
+}
+
+export const Limits: MessageFns<Limits> = {
+  encode(message: Limits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.origin !== 0) {
+      writer.uint32(8).uint32(message.origin);
+    }
+    if (message.quotaBytes !== 0) {
+      writer.uint32(16).uint64(message.quotaBytes);
+    }
+    if (message.historyBytes !== 0) {
+      writer.uint32(24).uint64(message.historyBytes);
+    }
+    if (message.isFull !== false) {
+      writer.uint32(32).bool(message.isFull);
+    }
+    for (const v of message.alarms) {
+      writer.uint32(40).uint64(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Limits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLimits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.origin = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.quotaBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.historyBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isFull = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag === 40) {
+              message.alarms.push(reader.uint64().toString());
+
+              continue;
+            }
+
+            if (tag === 42) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.alarms.push(reader.uint64().toString());
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1194,6 +1333,9 @@ export const Reply: MessageFns<Reply> = {
       case "requestIdReused":
         RequestIdReused.encode(message.result.value, writer.uint32(74).fork()).join();
         break;
+      case "noSpace":
+        NoSpace.encode(message.result.value, writer.uint32(82).fork()).join();
+        break;
     }
     if (message.writeHash !== undefined) {
       writer.uint32(50).bytes(message.writeHash);
@@ -1278,12 +1420,66 @@ export const Reply: MessageFns<Reply> = {
             message.result = { $case: "requestIdReused", value: RequestIdReused.decode(reader, reader.uint32()) };
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.result = { $case: "noSpace", value: NoSpace.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 6: {
             if (tag !== 50) {
               break;
             }
 
             message.writeHash = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNoSpace(): NoSpace {
+  return { detail: "" };
+}
+
+export const NoSpace: MessageFns<NoSpace> = {
+  encode(message: NoSpace, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.detail !== "") {
+      writer.uint32(10).string(message.detail);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NoSpace {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNoSpace();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.detail = reader.string();
             continue;
           }
         }

@@ -1,0 +1,15 @@
+import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+
+/** V8 reports its limit with the young generation, which holds no lasting data and can be larger than a small old one. */
+function oldSpaceFlagBytes(): number {
+  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
+  const mebibytes = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
+  return Number(mebibytes) * 2 ** 20 || Infinity;
+}
+
+/** The heap that this process can fill. Half of the machine or container is left to buffers and to the garbage collector. */
+export function usableHeapBytes(): number {
+  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
+  return Math.floor(Math.min(getHeapStatistics().heap_size_limit, oldSpaceFlagBytes(), memoryBytes / 2));
+}

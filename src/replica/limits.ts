@@ -1,0 +1,109 @@
+import type { PeerRegistry } from '../replicated-log/peer-registry.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
+import { encodeCommand } from '../state/codec/command.js';
+import { usedHistoryLimitBytes } from '../state/limits.js';
+import type { KeyValueStateMachine } from '../state/machine.js';
+import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../state/quota.js';
+import type { ProposableLog } from './frontend.js';
+import type { HelloProtocol, LimitsProposal } from './membership/handshake.js';
+import type { ReplicaSettings } from './replica-options.js';
+
+/** Heap for the program itself and for requests in transit. */
+const reservedBytes = 48 * 2 ** 20;
+const leastSpareBytes = 8 * 2 ** 20;
+/** A replica that installs a snapshot holds two states, and the garbage collector needs the rest. */
+const stateShare = 0.4;
+
+const warningIntervalMs = 60_000;
+
+/** The limits that suit all of the given members: the lowest quota of an operator, or else one that fits the smallest heap. */
+export function limitsFor(proposals: readonly LimitsProposal[]): SetLimits {
+  const heapBytes = Math.min(...proposals.map((proposal) => proposal.heapBytes));
+  const stateBytes = Math.floor(stateShare * Math.max(heapBytes - reservedBytes, leastSpareBytes));
+  const historyBytes = Math.min(usedHistoryLimitBytes, Math.floor(stateBytes / 3));
+  const chosen = proposals.map(({ quotaBytes }) => quotaBytes).filter((bytes) => bytes !== 0);
+  if (chosen.length === 0)
+    return { kind: 'set-limits', quotaBytes: stateBytes - historyBytes, historyBytes, isDefault: true };
+  const limited = chosen.filter((bytes) => bytes > 0);
+  const quotaBytes = limited.length === 0 ? 0 : Math.min(...limited);
+  return { kind: 'set-limits', quotaBytes, historyBytes, isDefault: false };
+}
+
+export interface LimitsOptions {
+  readonly settings: Pick<ReplicaSettings, 'proposedLimits' | 'helloIntervalMs' | 'clock' | 'logger'>;
+  readonly state: KeyValueStateMachine;
+  readonly registry: Pick<PeerRegistry, 'peers' | 'activeReplicas'>;
+  readonly helloProtocol: Pick<HelloProtocol, 'lastHello'>;
+  readonly log: ProposableLog;
+  readonly isServing: () => boolean;
+  /** The number of replicas that act before this one. */
+  readonly precedence: () => number;
+  readonly closing: CancelSignal;
+}
+
+const isUnset = ({ limits }: KeyValueStateMachine): boolean => limits?.historyBytes === 0;
+
+/** The command that brings the state in line with the Hellos; undefined if there is nothing to do. */
+function dueCommand(options: LimitsOptions, own: LimitsProposal): SetLimits | undefined {
+  const { state, registry, helloProtocol, settings } = options;
+  const { limits } = state;
+  if (limits === undefined || !options.isServing()) return undefined;
+  const active = registry.activeReplicas(2 * settings.helloIntervalMs);
+  const others = registry.peers
+    .filter((peer) => active.includes(peer))
+    .flatMap((peer) => helloProtocol.lastHello(peer)?.proposedLimits ?? []);
+  // An absent member can be the smallest, or the one with the flag. Only the first limits do not wait for it.
+  if (others.length < registry.peers.length && !isUnset(state)) return undefined;
+  const command = limitsFor([own, ...others]);
+  const next = applyLimitsCommand(limits, command, usedBytes(state.versions));
+  const fields = ['origin', 'quotaBytes', 'historyBytes'] as const;
+  return fields.some((field) => next[field] !== limits[field]) ? command : undefined;
+}
+
+async function proposeIfDue(options: LimitsOptions, own: LimitsProposal): Promise<void> {
+  const { settings, log, state, closing } = options;
+  if (dueCommand(options, own) === undefined) return;
+  await settings.clock.sleep(options.precedence() * settings.helloIntervalMs, closing);
+  if (dueCommand(options, own) === undefined) return;
+  // A replica that is behind must not undo limits that it has not applied yet.
+  await log.readBarrier(closing);
+  const command = dueCommand(options, own);
+  if (command === undefined) return;
+  const isChange = !isUnset(state);
+  await log.propose(encodeCommand(command), closing);
+  if (!isChange) return;
+  const { quotaBytes, historyBytes } = state.limits ?? command;
+  settings.logger.info('limits-changed', 'changed the limits of the cluster', { quotaBytes, historyBytes });
+}
+
+/** Returns whether there was a cause for a warning. */
+function warn({ state, settings: { logger } }: LimitsOptions): boolean {
+  const { limits, versions } = state;
+  if (limits === undefined) return false;
+  const fields = { usedBytes: usedBytes(versions), quotaBytes: limits.quotaBytes };
+  if (hasAlarm(limits)) {
+    const message =
+      'alarm NOSPACE: writes are rejected; delete keys, raise --quota-backend-bytes or disarm the alarm';
+    logger.warn('no-space-alarm', message, fields);
+  } else if (limits.origin === 'waived') {
+    const message =
+      'running without a quota because the data exceeded the default; set --quota-backend-bytes';
+    logger.warn('quota-missing', message, fields);
+  }
+  return hasAlarm(limits) || limits.origin === 'waived';
+}
+
+/** Proposes the limits that follow from the flags and the memory of all members (R14), and warns of alarms. Every replica does this. */
+export async function maintainLimits(options: LimitsOptions): Promise<void> {
+  const { settings, state, closing } = options;
+  const { proposedLimits, clock, helloIntervalMs } = settings;
+  if (proposedLimits === undefined) return;
+  let nextWarningMs = -Infinity;
+  while (!closing.aborted) {
+    // The next round shows whether a proposal that failed is still due.
+    await proposeIfDue(options, proposedLimits).catch(() => undefined);
+    if (clock.now() >= nextWarningMs && warn(options)) nextWarningMs = clock.now() + warningIntervalMs;
+    // Clients can fill a small heap within one interval.
+    await clock.sleep(isUnset(state) ? helloIntervalMs / 10 : helloIntervalMs, closing);
+  }
+}
