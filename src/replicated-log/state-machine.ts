@@ -1,6 +1,9 @@
 import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
 import type { Slot } from './ids.js';
 
+/** The results of a slot, or the work that produces them. */
+export type SlotWork<Result> = Result[] | Sliced<Result[]>;
+
 /** Deterministic: the same commands in the same order produce the same state and the same results. */
 export interface StateMachine<Result> {
   /**
@@ -12,11 +15,7 @@ export interface StateMachine<Result> {
    * As `apply`, but returns the work instead of the results if the slot needs more than one slice. Until that work ends, no reader sees
    * a part of a command. Work that is given up leaves a state that only a snapshot can continue.
    */
-  applyInSlices?(
-    slot: Slot,
-    commands: readonly Uint8Array[],
-    budget: SliceBudget,
-  ): Result[] | Sliced<Result[]>;
+  applyInSlices?(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result>;
   /**
    * Returns the recorded result of a command that has already executed. Answers commands that were in flight when a
    * snapshot replaced the state (R12).

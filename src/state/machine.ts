@@ -1,6 +1,6 @@
-import type { HistoryLimits } from './mvcc/history.js';
 import { expireLease, renewLeases, run } from './mvcc/operation.js';
 import { bumpedStore } from './mvcc/restore.js';
+import { expireLeaseInSlices, runInSlices, type Slicing } from './mvcc/sliced.js';
 import { emptyStore, type VersionedStore } from './mvcc/store.js';
 import type { Admission } from './mvcc/transaction.js';
 import type { Slot } from '../replicated-log/ids.js';
@@ -8,27 +8,29 @@ import {
   applyMemberCommand,
   changeDistanceSlots,
   epochOfSlot,
-  foundedBy,
   type Epoch,
   type MemberCommand,
   type MemberResult,
   type Membership,
 } from '../replicated-log/membership.js';
-import type { Member } from '../replicated-log/peer-registry.js';
 import type {
   CommandChecker,
+  SlotWork,
   Snapshotable,
   StateMachine,
   StateSnapshot,
 } from '../replicated-log/state-machine.js';
 import { Listeners } from '../runtime/events.js';
+import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
+import { CheckpointSchedule } from './checkpoint-schedule.js';
 import { commandProblem } from './command-check.js';
 import { decodeCommand } from './codec/command.js';
 import { digestOf } from './digest.js';
 import { Store } from './legacy/store.js';
 import { versionedStoreOf } from './legacy/upgrade.js';
 import { textHashOf } from './legacy/write-hash.js';
-import { initialHistoryLimits, usedHistoryLimitBytes, type SessionParameters } from './limits.js';
+import { usedHistoryLimitBytes } from './limits.js';
+import { foundersOf, historyLimitsOf, type KeyValueStateOptions } from './machine-options.js';
 import type { Command, Result, Session, StoreCommand, WriteResult } from './operation.js';
 import {
   afterFreeing,
@@ -47,79 +49,19 @@ import { Sessions } from './sessions.js';
 import { StateBuilder } from './snapshot/builder.js';
 import { createSnapshot } from './snapshot/writer.js';
 import type { StateStore } from './store.js';
+import { decodeUnbounded, spendIfShort, type Decoded, type UnboundedCommand } from './unbounded-commands.js';
 import { noSpace, VersionedTexts } from './versioned-texts.js';
-import { latestVersion, stateVersionOf, stateVersions, type StateVersion } from './versions.js';
+import {
+  latestVersion,
+  stateVersionOf,
+  stateVersions,
+  UnsupportedVersion,
+  type StateVersion,
+} from './versions.js';
 import { bytesWriteOf, decodeBytesWrite, type BytesWrite } from './codec/write-decoder.js';
 import { BytesWriteIdentity, identityOf, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
-import type { LogObserver } from '../replicated-log/observer.js';
 
-/** Interval at which the replicas compare their digests (R13). */
-const defaultCheckpointIntervalSlots = 1024;
-/** A checkpoint is also due after a window of this many slots */
-const windowSlots = 64;
-/** if its commands have at least this many bytes. */
-const windowBytes = 4 * 1024 * 1024;
-
-/**
- * Decides after which slots a checkpoint is due: at multiples of the interval (R13), and earlier if the log grows fast,
- * because truncation happens at checkpoints and must bound the log in bytes. Depends only on the log, so all replicas
- * agree. A replica that starts within a window can miss the checkpoint at the end of that window.
- */
-export class CheckpointSchedule {
-  readonly #intervalSlots: number;
-  #bytes = 0;
-
-  constructor(intervalSlots = defaultCheckpointIntervalSlots) {
-    this.#intervalSlots = intervalSlots;
-  }
-
-  /** Must be called for every slot in order. */
-  isDueAfter(slot: Slot, commands: readonly Uint8Array[]): boolean {
-    this.#bytes += commands.reduce((sum, { length }) => sum + length, 0);
-    const isFull = this.#bytes >= windowBytes;
-    if (slot % windowSlots === 0) this.#bytes = 0;
-    return slot > 0 && (slot % this.#intervalSlots === 0 || (slot % windowSlots === 0 && isFull));
-  }
-
-  /** Called after the installation of a snapshot. */
-  reset(): void {
-    this.#bytes = 0;
-  }
-}
-
-/** A RaiseVersion to a version that this software cannot apply (R14). */
-export class UnsupportedVersion extends Error {
-  constructor(version: number, maximum: number) {
-    super(`the log requires state version ${version}, but this release supports only up to ${maximum}`);
-    this.name = 'UnsupportedVersion';
-  }
-}
-
-/** Called after each applied slot with its commands and results. Used by the simulator. */
-export type ApplyObserver = (slot: Slot, commands: readonly Uint8Array[], results: readonly Result[]) => void;
-
-export interface KeyValueStateOptions {
-  readonly sessionParameters: SessionParameters;
-  /** Before the first command; default: the latest. */
-  readonly initialStateVersion?: number;
-  /** For tests: the latest version that earlier software applies. */
-  readonly maximumStateVersion?: number;
-  /** For tests: smaller limits of the history, the same on all replicas. */
-  readonly historyLimits?: HistoryLimits;
-  /** For tests: the limit once the versioned store is used. Default: that of `historyLimits`, if they are given. */
-  readonly usedHistoryLimitBytes?: number;
-  /** The voters of a new cluster, the same on all replicas; default: none, for engines that do not vote. */
-  readonly members?: readonly Member[];
-  /** For tests: a shorter distance from a change of the members to its first slot, the same on all replicas. */
-  readonly changeDistanceSlots?: number;
-  /** For tests: fewer fragments in each chunk of a snapshot, so that a small state has several. */
-  readonly chunkLimitFragments?: number | undefined;
-  /** Called at each checkpoint with the digest after `slot`. */
-  readonly onCheckpoint?: (slot: Slot, digest: Uint8Array) => void;
-  readonly checkpointIntervalSlots?: number;
-  readonly onApply?: ApplyObserver;
-  readonly observer?: LogObserver | undefined;
-}
+export type { ApplyObserver, KeyValueStateOptions } from './machine-options.js';
 
 /**
  * The replicated state: store, sessions, membership, limits and state version. Deterministic; changes only by `apply` and by installing a
@@ -137,16 +79,18 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   #membership: Membership;
   #limits: ClusterLimits | undefined;
   #applied: Slot | undefined;
+  /** While a slot is applied in slices: the state before it, for digests and snapshots (R22). */
+  #beforeSlot: StateSnapshot | undefined;
 
   constructor(options: KeyValueStateOptions) {
     this.#options = options;
     this.#version = stateVersionOf(options.initialStateVersion ?? stateVersions.maximum);
     this.#store = this.#version.hasVersionedStore
-      ? new VersionedTexts(emptyStore(this.#historyLimits))
+      ? new VersionedTexts(emptyStore(historyLimitsOf(this.#options)))
       : new Store();
     this.#schedule = new CheckpointSchedule(options.checkpointIntervalSlots);
     this.#sessions = new Sessions(options.sessionParameters);
-    this.#membership = this.#founders();
+    this.#membership = foundersOf(this.#options);
     this.#limits = this.#version.hasLimits ? newLimits : undefined;
   }
 
@@ -205,6 +149,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   /** Covers store, sessions, requests, counters, membership, limits and state version (R13). */
   digest(): Uint8Array {
+    if (this.#beforeSlot !== undefined) return this.#beforeSlot.digest;
     const { store, sessions, version, membership, limits } = this;
     return digestOf({
       store: store.counters,
@@ -220,12 +165,43 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
    * @throws UnknownCommand, UnsupportedVersion: the replica must stop, because skipping the command would make it
    * diverge
    */
-  apply(slot: Slot, commands: readonly Uint8Array[]): Result[] {
+  apply(slot: Slot, commands: readonly Uint8Array[], decoded: Decoded = []): Result[] {
+    this.#beginSlot(slot);
+    this.#applied = slot;
+    const results = commands.map((bytes, index) => this.#runAndClearAlarm(slot, bytes, decoded[index]));
+    return this.#endSlot(slot, commands, results);
+  }
+
+  applyInSlices(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result> {
+    const store = this.versions;
+    const decoded = commands.map(decodeUnbounded);
+    if (store === undefined || spendIfShort(store, decoded, budget))
+      return this.apply(slot, commands, decoded);
+    return this.#applyLong(slot, commands, decoded, { store, budget });
+  }
+
+  *#applyLong(slot: Slot, commands: readonly Uint8Array[], decoded: Decoded, on: Slicing): Sliced<Result[]> {
+    this.#beginSlot(slot);
+    this.#beforeSlot = this.snapshot();
+    const results: Result[] = [];
+    for (const [index, bytes] of commands.entries()) {
+      const command = decoded[index];
+      const usedBefore = this.#usedWhileFull;
+      results.push(command ? yield* this.#runInSlices(command, bytes, on) : this.#run(slot, bytes));
+      this.#clearAlarm(usedBefore);
+    }
+    this.#beforeSlot = undefined;
+    this.#applied = slot;
+    return this.#endSlot(slot, commands, results);
+  }
+
+  #beginSlot(slot: Slot): void {
     const expected = (this.#applied ?? -1) + 1;
     if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
-    this.#applied = slot;
     this.#options.observer?.onApplyStart(slot);
-    const results = commands.map((command) => this.#runAndClearAlarm(slot, command));
+  }
+
+  #endSlot(slot: Slot, commands: readonly Uint8Array[], results: Result[]): Result[] {
     this.versions?.sweep();
     this.#options.onApply?.(slot, commands, results);
     this.changed.emit();
@@ -253,6 +229,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   snapshot(): StateSnapshot {
+    if (this.#beforeSlot !== undefined) return this.#beforeSlot;
     return createSnapshot({
       through: this.#applied,
       version: this.#version,
@@ -277,9 +254,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       this.#sessions = sessions;
       this.#requests = requests;
       this.#version = version;
-      this.#membership = version.hasMembership ? membership : this.#founders(membership.nextId);
+      this.#membership = version.hasMembership ? membership : foundersOf(this.#options, membership.nextId);
       this.#limits = built.limits;
       this.#applied = through;
+      this.#beforeSlot = undefined;
       this.#schedule.reset();
       this.changed.emit();
     });
@@ -294,19 +272,27 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const { nextId } = this.#membership;
     this.#sessions = new Sessions(this.#options.sessionParameters);
     this.#setVersion(latestVersion);
-    this.#membership = this.#founders(nextId);
+    this.#membership = foundersOf(this.#options, nextId);
     if (revisionBump > 0 && this.versions !== undefined)
       this.#store = new VersionedTexts(bumpedStore(this.versions, revisionBump));
     this.#limits = inheritedLimits;
   }
 
-  #runAndClearAlarm(slot: Slot, bytes: Uint8Array): Result {
-    if (this.#limits?.isFull !== true) return this.#run(slot, bytes);
-    const usedBefore = usedBytes(this.versions);
-    const result = this.#run(slot, bytes);
+  #runAndClearAlarm(slot: Slot, bytes: Uint8Array, decoded: Command | undefined): Result {
+    const usedBefore = this.#usedWhileFull;
+    const result = decoded === undefined ? this.#run(slot, bytes) : this.#execute(slot, decoded, bytes);
+    this.#clearAlarm(usedBefore);
+    return result;
+  }
+
+  get #usedWhileFull(): number {
+    return this.#limits?.isFull === true ? usedBytes(this.versions) : 0;
+  }
+
+  #clearAlarm(usedBefore: number): void {
+    if (this.#limits?.isFull !== true) return;
     const used = usedBytes(this.versions);
     if (used < usedBefore) this.#limits = afterFreeing(this.#limits, used);
-    return result;
   }
 
   /** Raises the alarm if the quota is the cause of a refusal. */
@@ -395,6 +381,23 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     }
   }
 
+  /** As `#executeOnStore`. */
+  *#runInSlices(command: UnboundedCommand, bytes: Uint8Array, { store, budget }: Slicing): Sliced<Result> {
+    if (command.kind === 'expire-lease') {
+      const expired = yield* expireLeaseInSlices(store, command.id, command.renewal, budget);
+      return { kind: 'lease-expired', expired };
+    }
+    const { session, operation, requestId } = command;
+    const identity = storeWriteIdentity(bytes);
+    store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
+    const earlier = this.#repeated(session, identity);
+    if (earlier !== undefined) return earlier;
+    let result = requestId === undefined ? undefined : this.#requests.recorded(requestId, identity);
+    result ??= { kind: 'stored', outcome: yield* runInSlices(store, operation, budget, this.#admits) };
+    const finished = (): WriteResult => result;
+    return this.#record(session, identity, this.#runOnce(requestId, identity, finished));
+  }
+
   #changeMembership(slot: Slot, command: MemberCommand): MemberResult {
     // As above, a faulty replica must not stop the others.
     if (!this.#version.hasMembership) return { kind: 'members-refused', refusal: 'not-available' };
@@ -456,18 +459,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   #setVersion(version: StateVersion): void {
     if (version.hasVersionedStore && !this.#version.hasVersionedStore)
-      this.#store = versionedStoreOf(this.#store, this.#historyLimits);
-    if (version.hasMembership && !this.#version.hasMembership) this.#membership = this.#founders();
+      this.#store = versionedStoreOf(this.#store, historyLimitsOf(this.#options));
+    if (version.hasMembership && !this.#version.hasMembership) this.#membership = foundersOf(this.#options);
     if (version.hasLimits) this.#limits ??= inheritedLimits;
     this.#version = version;
-  }
-
-  #founders(nextId?: number): Membership {
-    const { members = [] } = this.#options;
-    return foundedBy(
-      members.map(({ id }) => id),
-      nextId,
-    );
   }
 
   get #usedHistoryLimitBytes(): number {
@@ -475,9 +470,5 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const highest = given ?? historyLimits?.historyBytes ?? usedHistoryLimitBytes;
     const set = this.#limits?.historyBytes ?? 0;
     return set > 0 ? Math.min(set, highest) : highest;
-  }
-
-  get #historyLimits(): HistoryLimits {
-    return this.#options.historyLimits ?? initialHistoryLimits;
   }
 }

@@ -6,9 +6,9 @@ import type { KeyRange } from './mvcc/key-range.js';
 import type { Leases } from './mvcc/leases.js';
 import type { VersionedStore } from './mvcc/store.js';
 import {
+  evaluate,
   replyOf,
   revisionRefusal,
-  transact,
   type Outcome,
   type StoreRefusal,
   type Transaction,
@@ -128,7 +128,7 @@ export class ReadView {
 
   /** Evaluates a transaction that contains no put and no deletion. */
   evaluate(transaction: Transaction): Outcome {
-    const outcome = transact(this.#unchanged(), transaction);
+    const outcome = evaluate(this.#unchanged(), transaction);
     if (typeof outcome === 'string') throw new StoreRefused(outcome);
     return outcome;
   }

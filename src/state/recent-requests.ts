@@ -55,11 +55,17 @@ export class RecentRequests {
     return this.#sum;
   }
 
+  /** Returns the result for a write whose id is known, and undefined if the write is to run. */
+  recorded(id: string, identity: WriteIdentity): WriteResult | undefined {
+    const reply = this.#replies.get(id);
+    if (reply?.writeHash === undefined) return undefined;
+    return identity.hasHash(reply.writeHash) ? reply.result : reused(id);
+  }
+
   /** Runs a write, or returns the recorded result if a copy of it ran before. */
   runOnce(id: string, identity: WriteIdentity, run: () => WriteResult): WriteResult {
-    const recorded = this.#replies.get(id);
-    if (recorded?.writeHash !== undefined)
-      return identity.hasHash(recorded.writeHash) ? recorded.result : reused(id);
+    const recorded = this.recorded(id, identity);
+    if (recorded !== undefined) return recorded;
     const result = run();
     const text = hashText(resultText(result));
     this.add({ id, reply: recordedReply({ sequence: this.#next, result, text, writeHash: identity.hash }) });

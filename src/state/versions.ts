@@ -89,3 +89,11 @@ export const isSupportedVersion = (number: number): boolean =>
 /** Returns the rules of a state version, or those of the nearest one if the number is not supported. */
 export const stateVersionOf = (number: number): StateVersion =>
   all.findLast((version) => version.number <= number) ?? initial;
+
+/** A RaiseVersion to a version that this software cannot apply (R14). */
+export class UnsupportedVersion extends Error {
+  constructor(version: number, maximum: number) {
+    super(`the log requires state version ${version}, but this release supports only up to ${maximum}`);
+    this.name = 'UnsupportedVersion';
+  }
+}

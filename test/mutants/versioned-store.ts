@@ -68,15 +68,29 @@ export const versionedStoreMutants: readonly Mutant[] = [
       {
         file: 'state/mvcc/transaction.js',
         find: `for (const operation of taken)
-        run(store, operation);
+        runTaken(store, operation);
     const changes = store.commit();`,
         replace: `let changes = 0;
     for (const operation of taken) {
-        run(store, operation);
+        runTaken(store, operation);
         changes += store.commit();
     }`,
       },
     ],
+  },
+  {
+    name: 'half-a-command-shown',
+    rule: 'R22: between the slices of a command, reads see the state before it',
+    engine,
+    detectedBy: 'state/sliced-apply',
+    edits: [{ file: 'state/mvcc/store.js', find: 'at: { revision }', replace: 'at: latest' }],
+  },
+  {
+    name: 'snapshot-of-half-a-slot',
+    rule: 'R22: between the slices of a slot, a snapshot has the state before it',
+    engine,
+    detectedBy: 'state/sliced-apply',
+    edits: [{ file: 'state/machine.js', find: 'this.#beforeSlot = this.snapshot();', replace: '' }],
   },
   {
     name: 'progress-ahead-of-events',

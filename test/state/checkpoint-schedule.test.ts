@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { CheckpointSchedule } from '../../src/state/machine.js';
+import { CheckpointSchedule } from '../../src/state/checkpoint-schedule.js';
 
 const command = (bytes: number): Uint8Array[] => [new Uint8Array(bytes)];
 

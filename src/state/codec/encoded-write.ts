@@ -35,6 +35,7 @@ export const commandTags = tagsOf('synod.kv.v1.Command', {
   compact: 10,
   'grant-lease': 11,
   'revoke-lease': 12,
+  expireLease: 14,
   requestId: 15,
 });
 

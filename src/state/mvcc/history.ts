@@ -151,10 +151,33 @@ export class History {
 
   /** Must be called before the first change of each revision. */
   begin(revision: number): void {
-    const { changes, bytes } = this.#last;
-    if (changes.length < chunkLimitChanges && bytes < this.currentLimits.chunkBytes) return;
+    if (this.#hasRoom) return;
     this.#last = new Chunk(revision);
     this.#chunks.push(this.#last);
+  }
+
+  /** Returns a chunk for the changes of the next revision, which is not part of the history before `publish`. Replaces `begin` and `add`. */
+  draft(revision: number): Chunk {
+    if (!this.#hasRoom) return new Chunk(revision);
+    const { firstRevision, changes, superseded } = this.#last;
+    const copy = new Chunk(firstRevision);
+    for (const [position, change] of changes.entries()) copy.add(change, superseded[position]);
+    return copy;
+  }
+
+  publish(draft: Chunk): void {
+    if (draft.firstRevision === this.#last.firstRevision) {
+      this.#chunks.pop();
+      this.#bytes -= this.#last.bytes;
+    }
+    this.#last = draft;
+    this.#chunks.push(draft);
+    this.#bytes += draft.bytes;
+  }
+
+  get #hasRoom(): boolean {
+    const { changes, bytes } = this.#last;
+    return changes.length < chunkLimitChanges && bytes < this.currentLimits.chunkBytes;
   }
 
   add(change: Version, superseded: Version | undefined): void {

@@ -31,12 +31,19 @@ export interface LeasesView {
   entries(): Iterable<Lease>;
 }
 
+function* keysBefore(keys: Iterable<string>, moved: ReadonlyMap<string, boolean>): Generator<string> {
+  for (const key of keys) if (!moved.has(key)) yield key;
+  for (const [key, wasAttached] of moved) if (wasAttached) yield key;
+}
+
 export class Leases {
   /** Emits each lease that was granted or renewed, and each one that has ended. Leases from a snapshot are not emitted. */
   readonly changed = new Listeners<[lease: Lease, change: 'renewed' | 'ended']>();
   readonly #leases = new sortedBTree.default<LeaseId, Lease>(undefined, compareIds);
   /** Keys of the leases that have any. Follows from the newest versions. */
   readonly #keys = new Map<LeaseId, Set<string>>();
+  /** During a draft: the keys that have joined or left each lease, and whether they belonged to it before. */
+  #moved: Map<LeaseId, Map<string, boolean>> | undefined;
   readonly #sum = new HashSum();
   #lastRenewal: number;
 
@@ -59,12 +66,24 @@ export class Leases {
 
   /** The keys of a lease, in no particular order. */
   keys(id: LeaseId): Iterable<string> {
-    return this.#keys.get(id) ?? [];
+    const keys = this.#keys.get(id) ?? [];
+    const moved = this.#moved?.get(id);
+    return moved === undefined ? keys : keysBefore(keys, moved);
   }
 
   /** The keys of all leases. */
   *allKeys(): Generator<string> {
-    for (const keys of this.#keys.values()) yield* keys;
+    for (const id of this.#keys.keys()) yield* this.keys(id);
+    for (const id of this.#moved?.keys() ?? []) if (!this.#keys.has(id)) yield* this.keys(id);
+  }
+
+  /** Until `endDraft`, `keys` and `allKeys` do not show what `attach` and `detach` change. */
+  beginDraft(): void {
+    this.#moved = new Map();
+  }
+
+  endDraft(): void {
+    this.#moved = undefined;
   }
 
   /** Number of the last grant or renewal. */
@@ -95,12 +114,14 @@ export class Leases {
   }
 
   attach(id: LeaseId, key: string): void {
+    this.#noteMove(id, key, false);
     const keys = this.#keys.get(id);
     if (keys === undefined) this.#keys.set(id, new Set([key]));
     else keys.add(key);
   }
 
   detach(id: LeaseId, key: string): void {
+    this.#noteMove(id, key, true);
     const keys = this.#keys.get(id);
     keys?.delete(key);
     if (keys?.size === 0) this.#keys.delete(id);
@@ -112,5 +133,12 @@ export class Leases {
     const { first, second } = this.#sum;
     const { lastRenewal } = this;
     return { size: leases.size, sum: { first, second }, lastRenewal, entries: () => leases.values() };
+  }
+
+  #noteMove(id: LeaseId, key: string, wasAttached: boolean): void {
+    if (this.#moved === undefined) return;
+    const moved = this.#moved.get(id) ?? new Map<string, boolean>();
+    this.#moved.set(id, moved);
+    if (!moved.has(key)) moved.set(key, wasAttached);
   }
 }

@@ -79,6 +79,21 @@ export interface RestoredStore {
   readonly sum: Hash64;
 }
 
+/** The position that includes the changes of a draft. */
+export const latest: Position = { revision: Infinity };
+
+/** A revision that is written over several turns, and what the store shows meanwhile. */
+interface Draft {
+  readonly chunk: Chunk;
+  readonly shown: {
+    readonly at: Position;
+    readonly sum: Hash64;
+    readonly versionCount: number;
+    readonly keyCount: number;
+    readonly liveBytes: number;
+  };
+}
+
 type FindBefore = (version: Version) => Version | undefined;
 
 /** The newest version of a key that is visible at a position. Can be a tombstone. */
@@ -150,6 +165,7 @@ export class VersionedStore implements StoreCounters {
   #versionCount: number;
   /** Changes since the last `commit`. */
   #changes = 0;
+  #draft: Draft | undefined;
   /** Dropped tombstones that may still be the newest versions of their keys. Not part of the replicated state. */
   readonly #dropped: Version[][] = [];
 
@@ -191,21 +207,21 @@ export class VersionedStore implements StoreCounters {
   }
 
   get versionCount(): number {
-    return this.#versionCount;
+    return this.#draft?.shown.versionCount ?? this.#versionCount;
   }
 
   get sum(): Hash64 {
-    return this.#sum;
+    return this.#draft?.shown.sum ?? this.#sum;
   }
 
   /** Number of keys that exist now. */
   get keyCount(): number {
-    return this.#keyCount;
+    return this.#draft?.shown.keyCount ?? this.#keyCount;
   }
 
   /** Bytes of the keys that exist now, and of their values. */
   get liveBytes(): number {
-    return this.#liveBytes;
+    return this.#draft?.shown.liveBytes ?? this.#liveBytes;
   }
 
   /** Allows a longer history from now on. */
@@ -219,19 +235,28 @@ export class VersionedStore implements StoreCounters {
   }
 
   /** Returns the version of a key, now or at a position that is not compacted. */
-  get(key: string, at?: Position): Version | undefined {
+  get(key: string, at: Position | undefined = this.#draft?.shown.at): Version | undefined {
     return live(visibleAt(at, this.#newest.get(key), this.#before));
   }
 
   /** Returns the versions of all keys in a range, in order of their keys. The store must not change meanwhile. */
-  range(range: KeyRange, at?: Position): Generator<Version> {
+  range(range: KeyRange, at: Position | undefined = this.#draft?.shown.at): Generator<Version> {
     return versionsIn(range, at, this.#newest, this.#before);
+  }
+
+  /** Returns the newest version of each key in a range, also tombstones and the changes of a draft. The store must not change meanwhile. */
+  *newest(range: KeyRange): Generator<Version> {
+    const end = endOf(range);
+    for (const version of this.#newest.values(range.key)) {
+      if (end !== undefined && version.key >= end) return;
+      yield version;
+    }
   }
 
   /** Returns a function that reads as `range` does, and goes on reading the present versions when the store changes. */
   frozenRange(): (range: KeyRange, at: Position) => Generator<Version> {
     const newest = this.#newest.clone();
-    const chunks = this.#history.chunks();
+    const chunks = this.#history.chunks().concat(this.#draft?.chunk ?? []);
     return (range, at) => versionsIn(range, at, newest, (version) => versionBefore(chunks, version));
   }
 
@@ -246,7 +271,7 @@ export class VersionedStore implements StoreCounters {
 
   /** Hashes what a read at `revision` can see. The result does not depend on compactions, or on how much history is kept. */
   contentAt(revision: number): ContentHash {
-    const { first, second } = this.#sum;
+    const { first, second } = this.sum;
     const chunks = this.#history.chunks();
     return {
       kept: { first, second },
@@ -265,16 +290,36 @@ export class VersionedStore implements StoreCounters {
 
   /** Deletes all keys in a range, in their order. */
   delete(range: KeyRange): void {
-    for (const before of [...this.range(range)]) {
-      const { key } = before;
-      this.#newest.set(key, this.#change(before, hashBytes(key), noBytes, 0, 0, undefined));
-      this.#keyCount -= 1;
-    }
+    for (const version of [...this.range(range, latest)]) this.deleteVersion(version);
+  }
+
+  /** Deletes the key of a version that is its newest one, and no tombstone. */
+  deleteVersion(version: Version): void {
+    const { key } = version;
+    this.#newest.set(key, this.#change(version, hashBytes(key), noBytes, 0, 0, undefined));
+    this.#keyCount -= 1;
+  }
+
+  /**
+   * Hides the following puts and deletions until `commit`, so that others can read between them: keys, counters, history and the keys
+   * of leases stay as they are now. Only reads at `latest` see the changes.
+   */
+  beginDraft(): void {
+    const { revision, versionCount, keyCount, liveBytes } = this;
+    const { first, second } = this.#sum;
+    const shown = { at: { revision }, sum: { first, second }, versionCount, keyCount, liveBytes };
+    this.#draft = { chunk: this.#history.draft(revision + 1), shown };
+    this.leases.beginDraft();
   }
 
   /** Completes the revision, if anything has changed. Returns the number of changes. */
   commit(): number {
     const changes = this.#changes;
+    if (this.#draft !== undefined) {
+      if (changes > 0) this.#history.publish(this.#draft.chunk);
+      this.#draft = undefined;
+      this.leases.endDraft();
+    }
     if (changes === 0) return 0;
     this.#changes = 0;
     this.#revision += 1;
@@ -321,7 +366,10 @@ export class VersionedStore implements StoreCounters {
     };
   }
 
-  readonly #before = (version: Version): Version | undefined => this.#history.before(version);
+  readonly #before = (version: Version): Version | undefined =>
+    this.#draft !== undefined && version.modRevision > this.#revision
+      ? versionBefore([this.#draft.chunk], version)
+      : this.#history.before(version);
 
   #change(
     newest: Version | undefined,
@@ -332,14 +380,15 @@ export class VersionedStore implements StoreCounters {
     lease: LeaseId | undefined,
   ): Version {
     const revision = this.#revision + 1;
-    if (this.#changes === 0) this.#history.begin(revision);
+    const draft = this.#draft?.chunk;
+    if (this.#changes === 0 && draft === undefined) this.#history.begin(revision);
     const name = newest === undefined ? key.text : newest.key;
     const change = versionOf(name, key, value, createRevision, revision, this.#changes, version, lease);
     this.#changes += 1;
     this.#versionCount += 1;
     this.#liveBytes += liveBytesOf(change) - liveBytesOf(newest);
     this.#sum.add(change);
-    this.#history.add(change, newest);
+    (draft ?? this.#history).add(change, newest);
     const leaseBefore = newest?.lease;
     if (leaseBefore !== lease) {
       if (leaseBefore !== undefined) this.leases.detach(leaseBefore, name);

@@ -1,5 +1,5 @@
 import { contains, type KeyRange } from './key-range.js';
-import type { Position, VersionedStore } from './store.js';
+import { latest, type Position, type VersionedStore } from './store.js';
 import { hashBytes, isTombstone, noBytes, valueOf, type LeaseId, type Version } from './version.js';
 
 export type Relation = 'equal' | 'greater' | 'less' | 'not-equal';
@@ -83,7 +83,7 @@ const relate = (relation: Relation, order: number): boolean => {
 const order = <Value extends number | bigint | string>(one: Value, other: Value): number =>
   one < other ? -1 : one > other ? 1 : 0;
 
-function holdsFor(compare: Compare, version: Version | undefined): boolean {
+export function holdsFor(compare: Compare, version: Version | undefined): boolean {
   const { relation } = compare;
   switch (compare.target) {
     case 'version':
@@ -116,7 +116,7 @@ function holds(store: VersionedStore, compare: Compare): boolean {
 }
 
 /** The operations of the branches taken, in order, without the nested transactions around them. */
-type Taken = Exclude<TransactionOperation, { readonly kind: 'transaction' }>;
+export type Taken = Exclude<TransactionOperation, { readonly kind: 'transaction' }>;
 
 /** Decides all compares on the present state. */
 function decide(store: VersionedStore, transaction: Transaction, succeeded: boolean[], taken: Taken[]): void {
@@ -152,11 +152,29 @@ function refusalOf(store: VersionedStore, operation: Taken): StoreRefusal | unde
   }
 }
 
-function run(store: VersionedStore, operation: Taken): void {
+/** Checks the operations of the branches taken, before any of them runs. */
+export function refusalOfTaken(
+  store: VersionedStore,
+  taken: readonly Taken[],
+  admits?: Admission,
+): StoreRefusal | undefined {
+  let [puts, putBytes] = [0, 0];
+  for (const operation of taken) {
+    const refusal = refusalOf(store, operation);
+    if (refusal !== undefined) return refusal;
+    if (operation.kind !== 'put') continue;
+    puts += 1;
+    putBytes += operation.key.length + (operation.value?.length ?? 0);
+  }
+  if (puts > 0 && admits?.(puts, putBytes) === false) return 'no-space';
+  return undefined;
+}
+
+export function runTaken(store: VersionedStore, operation: Taken): void {
   switch (operation.kind) {
     case 'put': {
       const { key, value, lease, keepsLease } = operation;
-      const before = value === undefined || keepsLease ? store.get(key) : undefined;
+      const before = value === undefined || keepsLease ? store.get(key, latest) : undefined;
       const valueBefore = before === undefined ? noBytes : valueOf(before);
       const newValue = value === undefined ? valueBefore : hashBytes(value);
       store.put(hashBytes(key), newValue, keepsLease ? before?.lease : lease);
@@ -181,18 +199,19 @@ export function transact(
   const succeeded: boolean[] = [];
   const taken: Taken[] = [];
   decide(store, transaction, succeeded, taken);
-  let [puts, putBytes] = [0, 0];
-  for (const operation of taken) {
-    const refusal = refusalOf(store, operation);
-    if (refusal !== undefined) return refusal;
-    if (operation.kind !== 'put') continue;
-    puts += 1;
-    putBytes += operation.key.length + (operation.value?.length ?? 0);
-  }
-  if (puts > 0 && admits?.(puts, putBytes) === false) return 'no-space';
-  for (const operation of taken) run(store, operation);
+  const refusal = refusalOfTaken(store, taken, admits);
+  if (refusal !== undefined) return refusal;
+  for (const operation of taken) runTaken(store, operation);
   const changes = store.commit();
   return { revision: store.revision, changes, succeeded };
+}
+
+/** As `transact`, for a transaction without puts and deletions. It commits nothing, so it can run while a draft is written. */
+export function evaluate(store: VersionedStore, transaction: Transaction): Outcome | StoreRefusal {
+  const succeeded: boolean[] = [];
+  const taken: Taken[] = [];
+  decide(store, transaction, succeeded, taken);
+  return refusalOfTaken(store, taken) ?? { revision: store.revision, changes: 0, succeeded };
 }
 
 /** What an operation read: for a read the keys, for a put or a deletion the versions that it ended. */

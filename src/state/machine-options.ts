@@ -1,0 +1,43 @@
+import type { Slot } from '../replicated-log/ids.js';
+import { foundedBy, type Membership } from '../replicated-log/membership.js';
+import type { LogObserver } from '../replicated-log/observer.js';
+import type { Member } from '../replicated-log/peer-registry.js';
+import { initialHistoryLimits, type SessionParameters } from './limits.js';
+import type { HistoryLimits } from './mvcc/history.js';
+import type { Result } from './operation.js';
+
+/** Called after each applied slot with its commands and results. Used by the simulator. */
+export type ApplyObserver = (slot: Slot, commands: readonly Uint8Array[], results: readonly Result[]) => void;
+
+export interface KeyValueStateOptions {
+  readonly sessionParameters: SessionParameters;
+  /** Before the first command; default: the latest. */
+  readonly initialStateVersion?: number;
+  /** For tests: the latest version that earlier software applies. */
+  readonly maximumStateVersion?: number;
+  /** For tests: smaller limits of the history, the same on all replicas. */
+  readonly historyLimits?: HistoryLimits;
+  /** For tests: the limit once the versioned store is used. Default: that of `historyLimits`, if they are given. */
+  readonly usedHistoryLimitBytes?: number;
+  /** The voters of a new cluster, the same on all replicas; default: none, for engines that do not vote. */
+  readonly members?: readonly Member[];
+  /** For tests: a shorter distance from a change of the members to its first slot, the same on all replicas. */
+  readonly changeDistanceSlots?: number;
+  /** For tests: fewer fragments in each chunk of a snapshot, so that a small state has several. */
+  readonly chunkLimitFragments?: number | undefined;
+  /** Called at each checkpoint with the digest after `slot`. */
+  readonly onCheckpoint?: (slot: Slot, digest: Uint8Array) => void;
+  readonly checkpointIntervalSlots?: number;
+  readonly onApply?: ApplyObserver;
+  readonly observer?: LogObserver | undefined;
+}
+
+/** The membership of a new cluster. */
+export const foundersOf = ({ members = [] }: KeyValueStateOptions, nextId?: number): Membership =>
+  foundedBy(
+    members.map(({ id }) => id),
+    nextId,
+  );
+
+export const historyLimitsOf = ({ historyLimits }: KeyValueStateOptions): HistoryLimits =>
+  historyLimits ?? initialHistoryLimits;
