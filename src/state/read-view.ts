@@ -2,6 +2,7 @@ import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import type { FollowedHistory, StoreEvent } from './mvcc/history.js';
+import { evaluateInSlices, replyInSlices } from './long-reads.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Leases } from './mvcc/leases.js';
 import type { VersionedStore } from './mvcc/store.js';
@@ -136,6 +137,18 @@ export class ReadView {
   /** Rebuilds the response of a transaction from the history. Returns undefined if its revision is compacted. */
   replyOf(transaction: Transaction, outcome: Outcome): TransactionReply | undefined {
     return replyOf(this.#pin(), transaction, outcome);
+  }
+
+  /** As `evaluate` and `replyOf` together, for a transaction whose operations are all reads. Long ranges are read in slices. */
+  async evaluateInSlices(transaction: Transaction): Promise<TransactionReply> {
+    const reply = await evaluateInSlices(this.#unchanged(), transaction, this.clock);
+    if (typeof reply === 'string') throw new StoreRefused(reply);
+    return reply;
+  }
+
+  /** As `replyOf`. Long ranges are read in slices. */
+  replyInSlices(transaction: Transaction, outcome: Outcome): Promise<TransactionReply | undefined> {
+    return replyInSlices(this.#pin(), transaction, outcome, this.clock);
   }
 
   /** Hashes what a read at `revision` can see. */

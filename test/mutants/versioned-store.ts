@@ -43,8 +43,8 @@ export const versionedStoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/mvcc/transaction.js',
-        find: 'return [...versionsOf(store, operation.range, now)];',
-        replace: 'return [...versionsOf(store, operation.range)];',
+        find: 'return collect(operation.range, now);',
+        replace: 'return collect(operation.range);',
       },
     ],
   },

@@ -14,6 +14,8 @@ import type {
   TransactionOperation,
   TransactionReply,
 } from '../../state/mvcc/transaction.js';
+import { readsRanges } from '../../state/long-reads.js';
+import type { ReadView } from '../../state/read-view.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { Caller } from '../caller.js';
@@ -141,12 +143,24 @@ export class KeyValueApi {
   async transact(transaction: Transaction, caller: Caller, request?: TxnRequest): Promise<Uint8Array> {
     checkDuplicates(transaction);
     const reveals = request === undefined ? [] : revealedKeys(request);
-    const outcome = isReadOnly(transaction)
-      ? await this.#evaluate(transaction, request !== undefined && isSerializable(request), caller)
-      : await caller.run({ kind: 'transaction', transaction }, reveals);
+    const view = isReadOnly(transaction)
+      ? await this.#viewFor(transaction, request !== undefined && isSerializable(request), caller)
+      : undefined;
+    const isLong = readsRanges(transaction);
+    if (view !== undefined && isLong) {
+      const reply = await view.evaluateInSlices(transaction);
+      return encodeTransactionReply(request, this.#headers.encodedAt(view.revision), reply);
+    }
+    const outcome =
+      view?.evaluate(transaction) ?? (await caller.run({ kind: 'transaction', transaction }, reveals));
     const header = this.#headers.encodedAt(outcome.revision);
     const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
-    return ofPuts ?? encodeTransactionReply(request, header, this.#replyOf(transaction, outcome));
+    if (ofPuts !== undefined) return ofPuts;
+    const reply = isLong
+      ? await this.backend.view().replyInSlices(transaction, outcome)
+      : this.#replyOf(transaction, outcome);
+    if (reply === undefined) throw outcomeUnknown();
+    return encodeTransactionReply(request, header, reply);
   }
 
   async compact({ revision }: CompactionRequest, caller: Caller): Promise<CompactionResponse> {
@@ -155,14 +169,13 @@ export class KeyValueApi {
     return { header: this.#headers.at(outcome.revision) };
   }
 
-  /** Evaluates a transaction without changes on the local state. */
-  async #evaluate(transaction: Transaction, isSerializable: boolean, caller: Caller): Promise<Outcome> {
+  /** Returns the local state on which a transaction without changes is evaluated. */
+  #viewFor(transaction: Transaction, isSerializable: boolean, caller: Caller): Promise<ReadView> {
     const { compares, success, failure } = transaction;
     const reads = [...success, ...failure].flatMap((operation) =>
       operation.kind === 'read' ? [operation.range] : [],
     );
-    const view = await caller.read([...compares.map(({ range }) => range), ...reads], isSerializable);
-    return view.evaluate(transaction);
+    return caller.read([...compares.map(({ range }) => range), ...reads], isSerializable);
   }
 
   /** What the only operation of a transaction replaced or deleted. */

@@ -232,11 +232,13 @@ export interface TransactionReply {
 /**
  * Repeats the reply of a transaction from the history, also after later changes. Returns undefined if its revision is
  * compacted. So the record of a transaction needs no copy of what it read.
+ * @param collect returns the versions that a read finds
  */
 export function replyOf(
   store: VersionedStore,
   transaction: Transaction,
   outcome: Outcome,
+  collect = (range: KeyRange, at: Position): readonly Version[] => [...versionsOf(store, range, at)],
 ): TransactionReply | undefined {
   const { revision, changes } = outcome;
   // The operations also need the state before the revision.
@@ -267,9 +269,9 @@ export function replyOf(
       case 'read': {
         // Without changes of its own, the transaction saw all changes of the revision.
         const now: Position = changes === 0 ? { revision } : { revision, index };
-        if (operation.revision === undefined) return [...versionsOf(store, operation.range, now)];
+        if (operation.revision === undefined) return collect(operation.range, now);
         oldest = Math.min(oldest, operation.revision);
-        return [...versionsOf(store, operation.range, { revision: operation.revision })];
+        return collect(operation.range, { revision: operation.revision });
       }
     }
   };

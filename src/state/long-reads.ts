@@ -1,0 +1,90 @@
+import type { Clock } from '../runtime/clock.js';
+import { TimeSlices } from '../runtime/time-slices.js';
+import type { KeyRange } from './mvcc/key-range.js';
+import type { Position, VersionedStore } from './mvcc/store.js';
+import {
+  holdsFor,
+  replyOf,
+  revisionRefusal,
+  type Compare,
+  type OperationReply,
+  type Outcome,
+  type StoreRefusal,
+  type Transaction,
+  type TransactionReply,
+} from './mvcc/transaction.js';
+import type { Version } from './mvcc/version.js';
+
+/** Whether a transaction reads or compares more than single keys, so that its work depends on the size of the store. */
+export const readsRanges = ({ compares, success, failure }: Transaction): boolean =>
+  compares.some(({ range }) => range.end !== undefined) ||
+  [success, failure].some((branch) =>
+    branch.some((operation) =>
+      operation.kind === 'transaction'
+        ? readsRanges(operation.transaction)
+        : operation.kind === 'read' && operation.range.end !== undefined,
+    ),
+  );
+
+/** As `replyOf`, but reads the ranges in slices. Changes and compactions between the slices do not affect the result. */
+export async function replyInSlices(
+  store: VersionedStore,
+  transaction: Transaction,
+  outcome: Outcome,
+  clock: Clock,
+): Promise<TransactionReply | undefined> {
+  const reads: { range: KeyRange; at: Position; versions: Version[] }[] = [];
+  const reply = replyOf(store, transaction, outcome, (range, at) => {
+    const versions: Version[] = [];
+    reads.push({ range, at, versions });
+    return versions;
+  });
+  if (reply === undefined) return undefined;
+  const read = store.frozenRange();
+  const slices = new TimeSlices(clock);
+  for (const { range, at, versions } of reads)
+    await slices.forEach(read(range, at), (version) => versions.push(version));
+  return reply;
+}
+
+/** Yields whether a compare holds for each key, up to the first for which it does not. */
+function* verdictsOf(compare: Compare, versions: Iterable<Version>): Generator<boolean> {
+  let isEmpty = true;
+  for (const version of versions) {
+    isEmpty = false;
+    const holds = holdsFor(compare, version);
+    yield holds;
+    if (!holds) return;
+  }
+  if (isEmpty) yield holdsFor(compare, undefined);
+}
+
+/** Evaluates a transaction whose operations are all reads, in slices, on the state of the store at this call. */
+export async function evaluateInSlices(
+  store: VersionedStore,
+  { compares, success, failure }: Transaction,
+  clock: Clock,
+): Promise<TransactionReply | StoreRefusal> {
+  const { revision, compactRevision } = store;
+  const read = store.frozenRange();
+  const slices = new TimeSlices(clock);
+  const verdicts = new Set<boolean>();
+  for (const compare of compares) {
+    if (verdicts.has(false)) break;
+    await slices.forEach(verdictsOf(compare, read(compare.range, { revision })), (holds) =>
+      verdicts.add(holds),
+    );
+  }
+  const succeeded = !verdicts.has(false);
+  const operations: OperationReply[] = [];
+  for (const operation of succeeded ? success : failure) {
+    if (operation.kind !== 'read') throw new Error(`a read-only transaction contains a ${operation.kind}`);
+    const at = { revision: operation.revision ?? revision };
+    const refusal = revisionRefusal({ revision, compactRevision }, at.revision);
+    if (refusal !== undefined) return refusal;
+    const versions: Version[] = [];
+    await slices.forEach(read(operation.range, at), (version) => versions.push(version));
+    operations.push({ operation, versions, revision, reply: undefined });
+  }
+  return { succeeded, operations };
+}
