@@ -22,7 +22,7 @@ export class WatchHistory {
 
   constructor(
     history: FollowedHistory,
-    private readonly clock: Clock,
+    private readonly clock: Pick<Clock, 'now'>,
   ) {
     this.#history = history;
     this.#listenTo(history);

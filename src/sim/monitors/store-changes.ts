@@ -1,3 +1,4 @@
+import { WatchHistory } from '../../api/etcd/watch-history.js';
 import type { Sighting, WatchRecord } from '../../check/versioned/history.js';
 import { Entry, type Change } from '../../client/store.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
@@ -51,25 +52,33 @@ export class StoreChanges {
 
   /** Must be called with each replica when it starts. */
   follow(replica: Pick<ServiceBackend, 'view' | 'stateChanged'>): void {
-    const observe = () => this.#observe(replica.view());
+    // One slot can write more than the history holds.
+    let history: WatchHistory | undefined;
+    const observe = () => {
+      const versions = replica.view();
+      if (!versions.isAvailable) return;
+      history ??= new WatchHistory(versions.history, { now: this.nowMs });
+      history.follow(versions.history);
+      this.#observe(versions, history);
+      history.release(Infinity);
+    };
     replica.stateChanged.add(observe);
     observe();
   }
 
-  #observe(versions: ReadView): void {
-    if (!versions.isAvailable) return;
+  #observe(versions: ReadView, history: WatchHistory): void {
     if (this.#first === undefined) {
       this.#first = this.#revision = versions.revision;
       for (const { key } of versions.range(withPrefix(leasedPrefix))) this.#leasedKeys.add(key);
     }
     const at = this.nowMs();
-    const { revision, compactRevision, historyRevision } = versions;
+    const { revision, compactRevision } = versions;
     if (compactRevision > (this.#compactions.at(-1)?.revision ?? 0))
       this.#compactions.push({ at, revision: compactRevision });
     if (revision <= this.#revision) return;
-    if (historyRevision > this.#revision + 1)
+    if (history.firstRevision > this.#revision + 1)
       throw new RangeError(`no replica has reported the changes starting at revision ${this.#revision + 1}`);
-    for (const event of versions.changes(this.#revision + 1)) {
+    for (const event of history.changes(this.#revision + 1, 0)) {
       const { key } = event.change;
       if (key.startsWith(storePrefix)) this.#changes.push({ at, change: changeOf(event) });
       if (!key.startsWith(leasedPrefix)) continue;
