@@ -153,7 +153,7 @@ export default {
       from: { path: deterministic, pathNot: [...adapters, '^src/sim/network/'] },
       to: {
         path: '^src/(nodejs|rpc)/|node_modules/@grpc',
-        pathNot: '^src/rpc/(call-error|address|decoding|metadata)\\.ts$',
+        pathNot: '^src/rpc/(call-error|describe-error|address|decoding|metadata)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },
     },

@@ -1,6 +1,8 @@
 import { defaultWatchSettings } from '../api/etcd/watch-settings.js';
 import type { EngineName } from '../replica/engine.js';
 
+export { defaultRevisionBump } from '../state/limits.js';
+
 /** The engine of new clusters. */
 export const defaultEngine: EngineName = 'omnipaxos';
 /** After a leader fails, a new one is elected within two to three election timeouts. */

@@ -1,7 +1,6 @@
 import { Argument, Option } from 'commander';
 import type { EngineName } from '../../replica/engine.js';
-import { defaultEngine } from '../../server/defaults.js';
-import { defaultRevisionBump } from '../../state/limits.js';
+import { defaultEngine, defaultRevisionBump } from '../../server/defaults.js';
 import {
   connectionOptions,
   dataDirOption,

@@ -9,7 +9,7 @@ import type { Member } from '../../replicated-log/peer-registry.js';
 import { headerFromWire, headerToWire, optionalSlot } from '../../replicated-log/wire.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import type { Codec } from '../../rpc/peer-method.js';
-import { leaseReportFromWire, leaseReportToWire } from '../lease-ages-wire.js';
+import { leaseReportFromWire, leaseReportToWire } from '../lease-wire.js';
 import type { Hello } from './handshake.js';
 
 export const memberToWire = ({ id, address }: Member): MemberMessage => ({ replicaId: id, address });
