@@ -32,7 +32,7 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
   async function timed(call: Promise<unknown>) {
     const startMs = cluster.clock.now();
     const outcome = await call.then(() => 'OK', textOf);
-    return { outcome, ms: cluster.clock.now() - startMs };
+    return { outcome, ms: Math.round(cluster.clock.now() - startMs) };
   }
 
   const putting = (headers = {}, value = 'value', signal = new Cancellation()) =>
@@ -159,7 +159,7 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
       expect([...ends.keys()]).to.have.members(['watch', 'keep-alive', 'observe']);
       for (const { outcome, atMs } of ends.values()) {
         expect(outcome).to.equal(noLeader);
-        expect(atMs - lostMs).to.be.within(3000, 3200);
+        expect(Math.round(atMs - lostMs)).to.be.within(3000, 3200);
       }
     });
   });
