@@ -43,10 +43,11 @@ function Page({ run }: { run: RunDiagram }) {
   const seek = (toMs: number) => {
     const all = shownSteps(steps, { ...view, slot: undefined });
     // Rounds in the direction of the move, so that the arrow keys cross a time without steps.
+    // Several steps can have the time of the end, which stands for the last of them.
     const target =
       toMs < (current?.atMs ?? 0)
         ? all.findLast(({ atMs }) => atMs <= toMs)
-        : all.find(({ atMs }) => atMs >= toMs);
+        : all.find(({ atMs }) => atMs >= toMs && atMs < (all.at(-1)?.atMs ?? 0));
     setView({ ...view, slot: undefined, step: target?.index ?? steps.length });
   };
   const props = current && { run, shown, current, moveTo, position: shown.indexOf(current) };
