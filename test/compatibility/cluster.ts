@@ -107,9 +107,9 @@ export class MixedCluster {
     return Math.max(...all.map(({ stateVersion }) => stateVersion));
   }
 
-  async untilUpgraded(): Promise<void> {
+  async untilUpgraded(expected: number = stateVersions.maximum): Promise<void> {
     await this.untilStatus('the state version is raised', (all) =>
-      all.every(({ stateVersion }) => stateVersion === stateVersions.maximum),
+      all.every(({ stateVersion }) => stateVersion === expected),
     );
   }
 

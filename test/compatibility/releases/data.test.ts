@@ -97,7 +97,7 @@ describe('the data of a release', () => {
     await started.stop('SIGTERM');
 
     await started.start(second);
-    await started.untilUpgraded();
+    await started.untilUpgraded(5);
     const processes = started.ids.map((id) => started.processOf(id));
     const writer = await second.clerk(started.endpoints);
     const large = numberedEntries('load', 40, valueLimitBytes);
