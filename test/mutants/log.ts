@@ -99,6 +99,12 @@ export const logMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'long-record-not-joined',
+    rule: 'log: a record that is longer than a frame is recovered whole',
+    engine,
+    edits: [{ file: 'storage/wal/long-records.js', find: 'last.pieces.push(payload);', replace: '' }],
+  },
+  {
     name: 'snapshot-not-synced',
     rule: 'snapshots: a snapshot is synced before it is renamed into place',
     engine,

@@ -1,6 +1,7 @@
 import { StorageDamage } from '../errors.js';
 import type { FrameHeader, SlotRange } from './frame.js';
 import { initialHardState, type HardState } from './hard-state.js';
+import { joinLongRecords } from './long-records.js';
 import { readRecords, RecordFormatError, type LogRecord } from './record.js';
 import type { ScannedFrame } from './segment-scan.js';
 import { TransactionAssembler } from './transactions.js';
@@ -22,7 +23,8 @@ export class FrameReader {
     const records = payload && decode(file, header, offset, payload);
     if (records === undefined) this.#recordDamage(file, header, offset);
     else
-      for (const record of this.#transactions.complete(records, header.continues)) this.records.push(record);
+      for (const record of joinLongRecords(this.#transactions.complete(records, header.continues)))
+        this.records.push(record);
     this.hardState = header.hardState;
     return records ?? [];
   }

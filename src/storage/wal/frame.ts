@@ -65,6 +65,7 @@ const isIrreparable = (kind: RecordKind): boolean =>
   kind === 'truncate' ||
   kind === 'hard' ||
   kind === 'pin' ||
+  kind === 'continuation' ||
   kind === 'begin' ||
   kind === 'end';
 

@@ -19,6 +19,7 @@ import { readUint64, writeUint64 } from '../bytes.js';
  * | pin | | the peer | its incarnation |
  * | peer-lsn | the peer's LSN | the peer's boot counter; the peer | its incarnation |
  * | begin, end | | | delimit a transaction of several frames; internal to the log |
+ * | continuation | that of the record before | 0; the offset in the payload | further bytes of that record's payload; internal to the log |
  */
 const recordKinds = {
   promise: 1,
@@ -35,6 +36,7 @@ const recordKinds = {
   'peer-lsn': 12,
   begin: 13,
   end: 14,
+  continuation: 15,
 } as const;
 
 export type RecordKind = keyof typeof recordKinds;
@@ -93,7 +95,7 @@ const isUint53 = (value: number): boolean => Number.isSafeInteger(value) && valu
 
 /** @throws RangeError for a field that cannot be encoded, or a kind that is internal to the log */
 export function checkRecord(record: LogRecord): void {
-  if (record.kind === 'begin' || record.kind === 'end') {
+  if (record.kind === 'begin' || record.kind === 'end' || record.kind === 'continuation') {
     throw new RangeError(`a record of kind "${record.kind}" is internal to the log`);
   }
   if (!isUint53(record.group) || record.group >= 2 ** 32) {

@@ -8,6 +8,7 @@ import type { Journal } from '../journal.js';
 import { GroupCommit } from './group-commit.js';
 import type { HardState } from './hard-state.js';
 import { logSettings, type LogOptions, type LogSettings } from './options.js';
+import { splitLongRecords } from './long-records.js';
 import { checkRecord, recordBytes, type LogRecord } from './record.js';
 import { createLog, recoverLog, type OpenedLog, type RecoveredLog } from './recovery.js';
 import { SegmentAllocator } from './segment-allocator.js';
@@ -120,14 +121,13 @@ export class WriteAheadLog implements Journal<LogRecord> {
    * @throws NoSpaceError before anything is queued; RangeError for a record that cannot be encoded; StorageFailure
    */
   async append(records: readonly LogRecord[]): Promise<void> {
-    this.#check(records);
+    const pieces = this.#prepare(records);
     if (records.length > 0 && !this.hasSpace) throw this.#noSpace();
-    await this.#commit.append(records);
+    await this.#commit.append(pieces);
   }
 
   async appendLazily(records: readonly LogRecord[]): Promise<void> {
-    this.#check(records);
-    await this.#commit.append(records, { lazy: true });
+    await this.#commit.append(this.#prepare(records), { lazy: true });
   }
 
   /** Whether `truncateBelow` would remove a segment. */
@@ -143,11 +143,11 @@ export class WriteAheadLog implements Journal<LogRecord> {
    * @throws NoSpaceError if the disk is full and the reserve is too small; RangeError; StorageFailure
    */
   async truncateBelow(slot: Slot, recordsToRelog: readonly LogRecord[]): Promise<void> {
-    this.#check(recordsToRelog);
+    const pieces = this.#prepare(recordsToRelog);
     if (this.#commit.failure !== undefined) throw this.#commit.failure;
     // Determined before the first await: a segment sealed later may hold records that are not in `recordsToRelog`.
     const removable = this.#removable(slot);
-    const truncation = this.#truncating.then(() => this.#truncate(removable, recordsToRelog));
+    const truncation = this.#truncating.then(() => this.#truncate(removable, pieces));
     this.#truncating = truncation.catch(() => undefined);
     await truncation;
   }
@@ -223,17 +223,11 @@ export class WriteAheadLog implements Journal<LogRecord> {
     }
   }
 
-  #check(records: readonly LogRecord[]): void {
+  /** Checks the records, and splits those that no frame can hold. */
+  #prepare(records: readonly LogRecord[]): readonly LogRecord[] {
     if (this.#closed !== undefined) throw new Error('the log is closed');
-    for (const record of records) {
-      checkRecord(record);
-      if (recordBytes(record) > this.#commit.recordLimitBytes) {
-        throw new RangeError(
-          `a record of ${recordBytes(record)} bytes exceeds the ${this.#commit.recordLimitBytes} that ` +
-            'a frame can hold; configure larger segments',
-        );
-      }
-    }
+    for (const record of records) checkRecord(record);
+    return splitLongRecords(records, this.#commit.recordLimitBytes);
   }
 
   #noSpace(): NoSpaceError {

@@ -209,7 +209,7 @@ const earlierFrames: Record<string, () => Promise<void>> = {
     await expectRefusal(
       disk,
       3,
-      'record kind 99 is unknown; this version supports 1 to 14. Start it with the version',
+      'record kind 99 is unknown; this version supports 1 to 15. Start it with the version',
     );
   },
 };

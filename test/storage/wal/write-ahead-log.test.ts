@@ -224,7 +224,7 @@ describe('WriteAheadLog', () => {
     const { log } = await newLog({ segmentBytes: 4096 });
     const message = async (record: ReturnType<typeof vote>) =>
       (await rejection(log.append([vote(1), record]), RangeError)).message;
-    expect(await message(vote(2, 4000))).to.contain('4036 bytes exceeds the 3384');
+    expect(await message(logRecord('continuation', {}))).to.contain('internal to the log');
     expect(await message(logRecord('begin', {}))).to.contain('internal to the log');
     expect(await message(logRecord('vote', { slot: -1 }))).to.contain('slot -1');
     expect(await message(logRecord('vote', { round: 2 ** 53 }))).to.contain('round 9007199254740992');
