@@ -152,6 +152,8 @@ export const agreementMutants: readonly Mutant[] = [
     name: 'forgotten-before-all-are-done',
     rule: 'R3: min() is one more than the lowest Done of ALL members, including silent ones',
     engine,
+    // A simulation only hangs.
+    detectedBy: 'replicated-log/truncation-watermarks',
     edits: [
       {
         file: 'replicated-log/truncation-watermarks.js',

@@ -1,3 +1,4 @@
+import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { mutants } from './all-mutants.js';
 import type { Mutant } from './mutant.js';
@@ -11,6 +12,7 @@ const help = `Simulates Synod with one injected bug (a mutant) at a time, and re
   --limit N        maximum number of seeds for each mutant (default 300)
   --jobs N         number of parallel processes (default 2)
   --json           print one JSON object a line
+  --record         store the seeds that caught the mutants, for later runs to try first
   --list           list all mutants
   --help           show this help
 
@@ -22,6 +24,10 @@ const unchanged = 'none';
 
 /** Number of seeds for each control. */
 const controlSeeds = 20;
+
+const seedsFile = new URL('../../../test/mutants/seeds.json', import.meta.url);
+/** The seed that has last caught each mutant. */
+const knownSeeds = JSON.parse(readFileSync(seedsFile, 'utf8')) as Record<string, number | undefined>;
 
 const atLeastOne = (option: string, text: string): number => {
   const value = Number(text);
@@ -74,14 +80,35 @@ async function checkUnchanged(mutant: Mutant, seed: number): Promise<void> {
     );
 }
 
+/** Tries the known seed, and then all seeds from 1. Returns the last trial and its last seed. */
+async function search(mutant: Mutant, seedLimit: number): Promise<{ trial: Trial; seed: number }> {
+  const known = knownSeeds[mutant.name] ?? 1;
+  if (known > 1) {
+    const trial = await runTrial({ mutant, firstSeed: known, seedLimit: 1 });
+    if (trial.caught) return { trial, seed: known };
+  }
+  const trial = await runTrial({ mutant, firstSeed: 1, seedLimit });
+  return { trial, seed: trial.seeds };
+}
+
+function recordSeeds(): void {
+  const entries = mutants
+    .map(({ name }) => [name, knownSeeds[name] ?? 1] as const)
+    .filter(([, seed]) => seed > 1);
+  writeFileSync(seedsFile, `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`);
+}
+
 /** Runs one mutant and prints the result. Returns whether the result is as expected. */
 async function runMutant(mutant: Mutant, { limit, json }: Settings): Promise<boolean> {
   const { name, rule, engine } = mutant;
   const isControl = mutant.edits.length === 0;
   const seedLimit = mutant.detectedBy === undefined ? Math.min(limit, isControl ? controlSeeds : limit) : 1;
   try {
-    const trial = await runTrial({ mutant, firstSeed: 1, seedLimit });
-    if (trial.caught && !isControl) await checkUnchanged(mutant, trial.seeds);
+    const { trial, seed } = await search(mutant, seedLimit);
+    if (trial.caught && !isControl) {
+      await checkUnchanged(mutant, seed);
+      knownSeeds[name] = seed;
+    }
     if (json) console.log(JSON.stringify({ name, rule, engine, ...trial }));
     else if (isControl && !trial.caught) console.log(`passed      ${name}  ${trial.seeds} seeds`);
     else console.log(formatResult(mutant, trial));
@@ -118,6 +145,7 @@ const { values } = parseArgs({
     limit: { type: 'string', default: '300' },
     jobs: { type: 'string', default: '2' },
     json: { type: 'boolean', default: false },
+    record: { type: 'boolean', default: false },
     list: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
@@ -130,5 +158,6 @@ if (values.help) {
   const limit = atLeastOne('limit', values.limit);
   const jobs = atLeastOne('jobs', values.jobs);
   const isGood = await runAll(selected(values.only), { limit, jobs, json: values.json });
+  if (values.record) recordSeeds();
   process.exitCode = isGood ? 0 : 1;
 }
