@@ -149,6 +149,17 @@ describe('LeaseExpiry', () => {
     expect(replica.hasLease).to.equal(false);
   });
 
+  it('proposes no expiry after a pause of the process, before it has seen the renewals of that time', async () => {
+    log.push(renewal, renewal);
+    replica.clock.advance(60_000);
+    await replica.wait(200);
+    expect(replica.proposed).to.deep.equal([]);
+    replica.catchUp();
+    expect(replica.expiry.remainingMs('7')).to.equal(5000);
+    await replica.pass(5000);
+    expect(replica.hasLease).to.equal(false);
+  });
+
   it('leaves the expiry to the replicas before it, and takes over if they do nothing', async () => {
     const second = new Replica(log);
     second.precedence = 1;
