@@ -5,7 +5,7 @@ import { requestedCluster, requestIdKey } from '../rpc/metadata.js';
 import { Cancellation } from '../runtime/cancellation.js';
 import type { EncodedWrite } from '../state/codec/encoded-write.js';
 import { encodeStoreOperation } from '../state/codec/store-wire.js';
-import { storeOperationLimitBytes } from '../state/limits.js';
+import type { RequestLimits } from '../state/limits.js';
 import type { KeyRange } from '../state/mvcc/key-range.js';
 import type { StoreOperation } from '../state/mvcc/operation.js';
 import type { Outcome } from '../state/mvcc/transaction.js';
@@ -18,7 +18,7 @@ import type { AccessControl } from './access/access-control.js';
 import type { KeysOfLease, Rights } from './access/rights.js';
 import type { MethodContext } from './method.js';
 
-export type CalledReplica = Pick<ServiceBackend, 'frontend' | 'view'>;
+export type CalledReplica = Pick<ServiceBackend, 'frontend' | 'view' | 'requestLimits'>;
 
 /**
  * Makes the requests of one call or stream to the replica: checks the rights of the client, encodes the command, and proposes it.
@@ -61,6 +61,10 @@ export class Caller {
   /** Makes the requests of the replica itself, which need no rights. */
   static internal(replica: CalledReplica): Caller {
     return new Caller(replica, replica.frontend, undefined, { signal: new Cancellation() }, undefined);
+  }
+
+  get limits(): RequestLimits {
+    return this.replica.requestLimits;
   }
 
   get(operation: GetOperation): Promise<Result> {
@@ -107,8 +111,8 @@ export class Caller {
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     const write = encodeStoreOperation(operation);
     const { length } = write.fields;
-    if (length > storeOperationLimitBytes) {
-      const detail = `the operation has ${length} bytes; the limit is ${storeOperationLimitBytes}`;
+    if (length > this.limits.bytes) {
+      const detail = `the operation has ${length} bytes; the limit is ${this.limits.bytes}`;
       throw logCallError(new LogError({ kind: 'refused', reason: 'command-too-large', detail }));
     }
     const proposal = { kind: 'write', write, session: undefined, requestId: this.requestId } as const;

@@ -23,6 +23,8 @@ const votingOnly = new Map([
   ['rebuild', 'it has no data directory to rebuild; omit the flag'],
   ['holdStateVersion', 'it never raises its state version; omit the flag'],
   ['quotaBackendBytes', 'it has no quota; omit the flag'],
+  ['maxRequestBytes', 'it does not serve the etcd API; omit the flag'],
+  ['maxTxnOps', 'it does not serve the etcd API; omit the flag'],
   ['logLimitSlots', 'it keeps no log; omit the flag'],
   ['logLimitBytes', 'it keeps no log; omit the flag'],
   ['reads', 'it has a single read path, through the backup; omit the flag'],

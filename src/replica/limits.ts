@@ -1,7 +1,12 @@
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { encodeCommand } from '../state/codec/command.js';
-import { usedHistoryLimitBytes } from '../state/limits.js';
+import {
+  areSameRequestLimits,
+  defaultRequestLimits,
+  usedHistoryLimitBytes,
+  type RequestLimits,
+} from '../state/limits.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../state/quota.js';
 import type { ProposableLog } from './frontend.js';
@@ -16,17 +21,27 @@ const stateShare = 0.4;
 
 const warningIntervalMs = 60_000;
 
+/** A member without the flags counts with the defaults, so no member receives a command that its software cannot hold. */
+function lowestRequests(proposals: readonly LimitsProposal[]): RequestLimits | undefined {
+  const all = proposals.map(({ requests = defaultRequestLimits }) => requests);
+  const lowest = {
+    bytes: Math.min(...all.map(({ bytes }) => bytes)),
+    operations: Math.min(...all.map(({ operations }) => operations)),
+  };
+  return areSameRequestLimits(lowest, defaultRequestLimits) ? undefined : lowest;
+}
+
 /** The limits that suit all of the given members: the lowest quota of an operator, or else one that fits the smallest heap. */
 export function limitsFor(proposals: readonly LimitsProposal[]): SetLimits {
   const heapBytes = Math.min(...proposals.map((proposal) => proposal.heapBytes));
   const stateBytes = Math.floor(stateShare * Math.max(heapBytes - reservedBytes, leastSpareBytes));
   const historyBytes = Math.min(usedHistoryLimitBytes, Math.floor(stateBytes / 3));
+  const common = { kind: 'set-limits', historyBytes, requests: lowestRequests(proposals) } as const;
   const chosen = proposals.map(({ quotaBytes }) => quotaBytes).filter((bytes) => bytes !== 0);
-  if (chosen.length === 0)
-    return { kind: 'set-limits', quotaBytes: stateBytes - historyBytes, historyBytes, isDefault: true };
+  if (chosen.length === 0) return { ...common, quotaBytes: stateBytes - historyBytes, isDefault: true };
   const limited = chosen.filter((bytes) => bytes > 0);
   const quotaBytes = limited.length === 0 ? 0 : Math.min(...limited);
-  return { kind: 'set-limits', quotaBytes, historyBytes, isDefault: false };
+  return { ...common, quotaBytes, isDefault: false };
 }
 
 export interface LimitsOptions {
@@ -43,6 +58,12 @@ export interface LimitsOptions {
 
 const isUnset = ({ limits }: KeyValueStateMachine): boolean => limits?.historyBytes === 0;
 
+/** Until the first limits are in the log, a replica follows its own flags, so that they hold from its first request. */
+export const requestLimitsOf = (
+  state: KeyValueStateMachine,
+  own: LimitsProposal | undefined,
+): RequestLimits => (isUnset(state) ? own : state.limits)?.requests ?? defaultRequestLimits;
+
 /** The command that brings the state in line with the Hellos; undefined if there is nothing to do. */
 function dueCommand(options: LimitsOptions, own: LimitsProposal): SetLimits | undefined {
   const { state, registry, helloProtocol, settings } = options;
@@ -57,7 +78,10 @@ function dueCommand(options: LimitsOptions, own: LimitsProposal): SetLimits | un
   const command = limitsFor([own, ...others]);
   const next = applyLimitsCommand(limits, command, usedBytes(state.versions));
   const fields = ['origin', 'quotaBytes', 'historyBytes'] as const;
-  return fields.some((field) => next[field] !== limits[field]) ? command : undefined;
+  const isSame =
+    fields.every((field) => next[field] === limits[field]) &&
+    areSameRequestLimits(next.requests, limits.requests);
+  return isSame ? undefined : command;
 }
 
 async function proposeIfDue(options: LimitsOptions, own: LimitsProposal): Promise<void> {
@@ -72,8 +96,13 @@ async function proposeIfDue(options: LimitsOptions, own: LimitsProposal): Promis
   const isChange = !isUnset(state);
   await log.propose(encodeCommand(command), closing);
   if (!isChange) return;
-  const { quotaBytes, historyBytes } = state.limits ?? command;
-  settings.logger.info('limits-changed', 'changed the limits of the cluster', { quotaBytes, historyBytes });
+  const { quotaBytes, historyBytes, requests = defaultRequestLimits } = state.limits ?? command;
+  settings.logger.info('limits-changed', 'changed the limits of the cluster', {
+    quotaBytes,
+    historyBytes,
+    maxRequestBytes: requests.bytes,
+    maxTxnOps: requests.operations,
+  });
 }
 
 /** Returns whether there was a cause for a warning. */

@@ -1,7 +1,7 @@
 import { serverAddress, type ServerAddress, type ServerIncarnation } from '../engines/primary-backup/ids.js';
 import type { BackupLink, ViewLink } from '../engines/primary-backup/messages.js';
 import { PrimaryBackupReplica } from '../engines/primary-backup/replica.js';
-import type { SessionParameters } from '../state/limits.js';
+import { defaultRequestLimits, type SessionParameters } from '../state/limits.js';
 import type { Result } from '../state/operation.js';
 import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/result-wire.js';
 import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
@@ -108,6 +108,7 @@ export class PrimaryBackupServer implements ServiceBackend {
   }
 
   readonly membersHash = 0;
+  readonly requestLimits = defaultRequestLimits;
   readonly space = { limits: undefined, members: [], fullDisks: [] };
   readonly memberOperations = undefined;
   readonly stateChanged = new Listeners<[]>();

@@ -1,5 +1,5 @@
 import { encodeCommand } from '../state/codec/command.js';
-import { stateVersions } from '../state/versions.js';
+import type { RequestLimits } from '../state/limits.js';
 import type { LeaseCommand } from '../state/operation.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { ReadView } from '../state/read-view.js';
@@ -16,13 +16,14 @@ import { DivergenceDetector, type CheckpointMismatch } from './divergence.js';
 import type { Engine, EngineName, EngineOptions, RecoveredEngine } from './engine.js';
 import { KeyValueFrontend } from './frontend.js';
 import { LeaseExpiry } from './lease-expiry.js';
-import { maintainLimits } from './limits.js';
+import { maintainLimits, requestLimitsOf } from './limits.js';
 import { VotingAdmission } from './membership/admission.js';
 import { HelloProtocol, type Hello } from './membership/handshake.js';
 import { linksToMembers } from './membership/links.js';
 import { engineJournal, MembershipStore } from './membership/membership-store.js';
 import { MembershipManager } from './membership/manager.js';
 import type { MemberOperations } from './membership/operations.js';
+import { initialStateVersionOf, maximumStateVersionOf, ownHello } from './membership/own-hello.js';
 import { raiseStateVersion } from './membership/state-version.js';
 import { newState, registryOf } from './opening.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
@@ -158,7 +159,7 @@ export class Replica<Opened extends Engine = Engine> {
     });
     this.#membership = new MembershipManager({
       ...{ ...shared, ...turns, settings },
-      ...{ engine: this.#engineName, initialStateVersion: this.#initialStateVersion },
+      ...{ engine: this.#engineName, initialStateVersion: initialStateVersionOf(settings) },
       ...{ closing: this.#closing.signal, onRemoved: this.fail },
       isDiskFull: (id) => this.#isDiskFull(id),
       unreachableReason: (id) => this.helloProtocol.unreachableReason(id),
@@ -206,7 +207,7 @@ export class Replica<Opened extends Engine = Engine> {
     void raiseStateVersion({
       ...this.#settings,
       current: () => this.#state.stateVersion,
-      maximum: this.#maximumStateVersion,
+      maximum: maximumStateVersionOf(this.#settings, this.#state),
       registry: this.registry,
       helloProtocol: this.helloProtocol,
       log: this.engine.log,
@@ -223,6 +224,10 @@ export class Replica<Opened extends Engine = Engine> {
   get space(): Space {
     const members = this.registry.members.map(({ id }) => id);
     return { limits: this.#state.limits, members, fullDisks: members.filter((id) => this.#isDiskFull(id)) };
+  }
+
+  get requestLimits(): RequestLimits {
+    return requestLimitsOf(this.#state, this.#settings.proposedLimits);
   }
 
   get membersHash(): number {
@@ -279,18 +284,6 @@ export class Replica<Opened extends Engine = Engine> {
   async *save(signal: CancelSignal): AsyncIterable<TransferChunk> {
     await readyToSave(this.engine.log, this.#state, signal);
     yield* this.snapshotProvider.chunks();
-  }
-
-  /** The state version before slot 0. */
-  get #initialStateVersion(): number {
-    const { directory, initialStateVersion = stateVersions.maximum } = this.#settings;
-    return directory?.initialStateVersion ?? initialStateVersion;
-  }
-
-  /** The latest state version that this replica agrees to. While it holds, it still applies a raise that the log contains. */
-  get #maximumStateVersion(): number {
-    const { holdStateVersion, maximumStateVersion = stateVersions.maximum } = this.#settings;
-    return holdStateVersion ? this.#state.stateVersion : maximumStateVersion;
   }
 
   /** Serves snapshots to peers and to clients that save them. */
@@ -422,29 +415,12 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   #ownHello(): Hello {
-    const { members, sessionParameters, directory } = this.#settings;
     return {
-      clientAddress: this.registry.clientAddresses.get(this.registry.me),
+      ...ownHello(this.#settings, this.registry, this.#state, this.engine.log),
       engine: this.#engineName,
-      members,
-      sessionParameters,
-      lastSlot: this.engine.log.lastSlot,
-      applied: this.engine.log.applied,
-      initialStateVersion: this.#initialStateVersion,
-      minimumStateVersion: stateVersions.minimum,
-      maximumStateVersion: this.#maximumStateVersion,
-      stateVersion: this.#state.stateVersion,
       checkpoint: this.#divergenceDetector.latest,
-      reportedPeers: this.registry.recordedPeers().map(({ replica, incarnation, log }) => ({
-        replica,
-        incarnation,
-        ...log,
-      })),
-      isDiskFull: directory?.log.hasSpace === false,
-      reachedMembers: this.registry.reachedMembers,
       lostVoters: this.#membership.lostVoters,
       leases: this.#leaseExpiry.report(),
-      proposedLimits: this.#settings.proposedLimits,
     };
   }
 }

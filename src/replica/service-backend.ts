@@ -1,4 +1,5 @@
 import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded-write.js';
+import type { RequestLimits } from '../state/limits.js';
 import type { GetOperation, Result, Session, SessionRequest } from '../state/operation.js';
 import type { ClusterLimits, SetAlarm } from '../state/quota.js';
 import type { ReadView } from '../state/read-view.js';
@@ -83,6 +84,7 @@ export interface ServiceBackend {
   /** Changes the members. Undefined for an engine whose view service names the servers. */
   readonly memberOperations: Pick<MemberOperations, 'change' | 'announce' | 'setPolicy'> | undefined;
   readonly space: Space;
+  readonly requestLimits: RequestLimits;
   /** Reported by the health service. */
   readonly serving: boolean;
   status(): ReplicaStatus;

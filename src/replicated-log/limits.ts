@@ -1,13 +1,14 @@
 /** Limits that all replicas share. They are constants, because replicas with different limits would diverge. */
 export const limits = {
   /** One command. The store limits keys, values and requests below that. */
-  commandBytes: 1536 * 1024 + 64 * 1024,
+  commandBytes: 10 * 1024 * 1024 + 64 * 1024,
   /** All commands of a batch. A single command may exceed it. */
   batchBytes: 1024 * 1024,
   /** Commands of a batch. They are applied and answered in one turn of the event loop, which must not delay heartbeats. */
   batchCommands: 512,
   /** Commands of one replica that wait for a batch. */
   queueBytes: 64 * 1024 * 1024,
+  /** A message with a single command may exceed it. */
   peerMessageBytes: 4 * 1024 * 1024,
   /** Decided values in one answer. A single value may exceed it. */
   decidedPageBytes: 1024 * 1024,

@@ -25,8 +25,8 @@ const timeoutLimitMs = 99_999_998 * 3_600_000;
 const deadlineIn = (timeoutMs: number): number =>
   timeoutMs > timeoutLimitMs ? Infinity : Date.now() + timeoutMs;
 
-/** Largest message that clients and replicas accept. */
-export const receiveLimitBytes = 8 * 1024 * 1024;
+/** Largest message that clients and replicas accept. It has room for the largest command. */
+export const receiveLimitBytes = 12 * 1024 * 1024;
 
 /**
  * Disables retries in the channel, because only the caller can decide whether a retry is safe. Each channel has its own

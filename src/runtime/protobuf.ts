@@ -286,6 +286,11 @@ export class Writer {
     return this.varint(tag, delimitedType, bytes.length).fields(bytes);
   }
 
+  /** Writes the tag and the length of a nested message whose fields are encoded separately. */
+  prefix(tag: number, length: number): this {
+    return this.varint(tag, delimitedType, length);
+  }
+
   /** Copies fields that are already encoded. */
   fields(bytes: Uint8Array): this {
     this.#target?.set(bytes, this.#position);

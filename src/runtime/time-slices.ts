@@ -27,10 +27,14 @@ export class TimeSlices {
   async forEach<Item>(items: Iterable<Item>, visit: (item: Item) => void): Promise<void> {
     for (const item of items) {
       visit(item);
-      if (!this.isOver()) continue;
-      await this.#clock.sleep(0);
-      this.#endMs = this.#clock.now() + sliceMs;
+      if (this.isOver()) await this.pause();
     }
+  }
+
+  /** Yields to the event loop, and begins the next slice. */
+  async pause(): Promise<void> {
+    await this.#clock.sleep(0);
+    this.#endMs = this.#clock.now() + sliceMs;
   }
 }
 

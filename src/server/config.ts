@@ -4,7 +4,13 @@ import { defaultLogLimits } from '../replica/snapshots/compactor.js';
 import { replicaId } from '../replicated-log/ids.js';
 import { formatAddress, isHttpUrl, parseAddress, type Address } from '../rpc/address.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
-import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
+import {
+  defaultRequestLimits,
+  defaultSessionParameters,
+  requestLimitsProblem,
+  type RequestLimits,
+  type SessionParameters,
+} from '../state/limits.js';
 import { freePortBeside, peerAddressBeside, peerAddressOf } from './addresses.js';
 import {
   defaultElectionTimeoutMs,
@@ -33,6 +39,7 @@ export interface NodeConfig extends Given<NodeOptions>, DirectoryOptions {
   readonly peerInterceptors?: StartReplicaOptions['peerInterceptors'];
   /** Undefined for an engine without the etcd API. */
   readonly watches?: { readonly progressIntervalMs: number };
+  readonly maxRequestBytes?: number | undefined;
 }
 
 /** A process whose replica votes, with the engine `paxos` or `omnipaxos`. */
@@ -45,6 +52,7 @@ export interface ReplicaConfig extends NodeConfig {
   readonly peerAddress: Address;
   readonly advertise: Address | undefined;
   readonly quotaBytes: number;
+  readonly requests: RequestLimits;
   readonly settings: Pick<
     ReplicaSettings,
     'helloIntervalMs' | 'electionTimeoutMs' | 'rebuild' | 'holdStateVersion' | 'reads' | 'logLimits'
@@ -91,6 +99,12 @@ function checkQuota(bytes: number): number {
   return bytes;
 }
 
+function checkRequestLimits(limits: RequestLimits): RequestLimits {
+  const problem = requestLimitsProblem(limits);
+  if (problem !== undefined) throw new OptionsError(problem);
+  return limits;
+}
+
 const optionalAddress = (text: string | undefined): Address | undefined =>
   text === undefined ? undefined : checkAddress(text);
 
@@ -110,6 +124,10 @@ export function replicaConfig(
     peerAddress,
     advertise: optionalAddress(options.advertise),
     quotaBytes: checkQuota(options.quotaBytes ?? 0),
+    requests: checkRequestLimits({
+      bytes: options.maxRequestBytes ?? defaultRequestLimits.bytes,
+      operations: options.maxTxnOps ?? defaultRequestLimits.operations,
+    }),
     watches: {
       progressIntervalMs: checkPositive(
         'watchProgressIntervalMs',

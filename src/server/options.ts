@@ -85,6 +85,10 @@ interface ReplicaProcessOptions extends NodeOptions {
    * quota that fits the memory of the smallest member.
    */
   readonly quotaBytes?: number;
+  /** The largest write of the etcd API, from 1 KiB to 10 MiB; the lowest of all members applies. Default 1.5 MiB. */
+  readonly maxRequestBytes?: number;
+  /** The most operations in a transaction, up to 65,536; the lowest of all members applies. Default 128. */
+  readonly maxTxnOps?: number;
   /** A log larger than either limit is truncated even if a peer is down; default 16,384 slots and 16 MiB of values. */
   readonly logLimitSlots?: number;
   readonly logLimitBytes?: number;

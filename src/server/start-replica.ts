@@ -95,13 +95,13 @@ function storageFor(
 }
 
 const settingsOf = (
-  { settings, quotaBytes, roundTimeoutMs, logger, trace, onFailure }: ReplicaConfig,
+  { settings, quotaBytes, requests, roundTimeoutMs, logger, trace, onFailure }: ReplicaConfig,
   { monitoring }: Node,
   storage: ReplicaStorage,
 ): ReplicaSettings => ({
   ...storage,
   ...settings,
-  proposedLimits: { heapBytes: usableHeapBytes(), quotaBytes },
+  proposedLimits: { heapBytes: usableHeapBytes(), quotaBytes, requests },
   roundTimeoutMs,
   clock: realClock,
   random: realRandom,

@@ -2,6 +2,7 @@ import { memberCommandProblem } from '../replicated-log/membership-check.js';
 import { Reader } from '../runtime/protobuf.js';
 import { decodeGenerically, idOffsetLimit } from './codec/command.js';
 import { commandTags, enterWrite, readSession, skipArguments } from './codec/encoded-write.js';
+import { requestLimitsProblem } from './limits.js';
 import type { Session } from './operation.js';
 import { leaseProblem, storeOperationProblem } from './store-validate.js';
 import { decodeTransaction } from './codec/transaction-codec.js';
@@ -47,7 +48,9 @@ export function commandProblem(bytes: Uint8Array, limits: CommandLimits): string
     case 'set-alarm':
       return undefined;
     case 'set-limits':
-      return command.historyBytes > 0 ? undefined : 'the limit of the history is 0';
+      return command.historyBytes > 0
+        ? requestLimitsProblem(command.requests)
+        : 'the limit of the history is 0';
     case 'raise-version':
       return command.stateVersion <= limits.maximumStateVersion
         ? undefined

@@ -23,10 +23,11 @@ export interface DigestedState {
   readonly limits?: ClusterLimits | undefined;
 }
 
-function hashLimits({ origin, quotaBytes, historyBytes, isFull, alarms }: ClusterLimits): Hash64 {
+function hashLimits({ origin, quotaBytes, historyBytes, requests, isFull, alarms }: ClusterLimits): Hash64 {
   const hash = new Hasher().number(quotaOrigins.indexOf(origin)).number(quotaBytes).number(historyBytes);
   hash.number(Number(isFull));
   for (const member of alarms) hash.text(member).number(member.length);
+  if (requests !== undefined) hash.number(requests.bytes).number(requests.operations);
   return hash.finish();
 }
 

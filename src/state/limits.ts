@@ -5,8 +5,34 @@
 export const keyLimitBytes = 4 * 1024;
 export const valueLimitBytes = 1024 * 1024;
 
-/** Limit of an operation on the versioned store, and so of its keys and values; as in etcd. */
-export const storeOperationLimitBytes = 1536 * 1024;
+/** Limits of a request of the etcd API. The replica that receives a request checks them, so they never affect how a command is applied. */
+export interface RequestLimits {
+  /** Limit of an encoded operation on the versioned store, and so of its keys and values. */
+  readonly bytes: number;
+  /** Limit of the compares of a transaction, and of the operations in each branch. */
+  readonly operations: number;
+}
+
+/** As in etcd. */
+export const defaultRequestLimits: RequestLimits = { bytes: 1536 * 1024, operations: 128 };
+
+export const lowestRequestLimits: RequestLimits = { bytes: 1024, operations: 1 };
+
+/** The log, peer messages and snapshots can hold any request up to these limits. */
+export const highestRequestLimits: RequestLimits = { bytes: 10 * 1024 * 1024, operations: 65_536 };
+
+export const areSameRequestLimits = (one = defaultRequestLimits, other = defaultRequestLimits): boolean =>
+  one.bytes === other.bytes && one.operations === other.operations;
+
+/** Describes limits that are out of range, else undefined. */
+export function requestLimitsProblem(limits = defaultRequestLimits): string | undefined {
+  for (const unit of ['bytes', 'operations'] as const) {
+    const [lowest, value, highest] = [lowestRequestLimits[unit], limits[unit], highestRequestLimits[unit]];
+    if (!Number.isInteger(value) || value < lowest || value > highest)
+      return `the limit of a request must be from ${lowest} to ${highest} ${unit}, not ${value}`;
+  }
+  return undefined;
+}
 
 /** Limit of the text by which a client names a write. */
 export const requestIdLimitBytes = 128;

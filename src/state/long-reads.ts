@@ -15,14 +15,14 @@ import {
 } from './mvcc/transaction.js';
 import type { Version } from './mvcc/version.js';
 
-/** Whether a transaction reads or compares more than single keys, so that its work depends on the size of the store. */
+/** Whether a transaction reads, deletes or compares more than single keys, so that its work depends on the size of the store. */
 export const readsRanges = ({ compares, success, failure }: Transaction): boolean =>
   compares.some(({ range }) => range.end !== undefined) ||
   [success, failure].some((branch) =>
     branch.some((operation) =>
       operation.kind === 'transaction'
         ? readsRanges(operation.transaction)
-        : operation.kind === 'read' && operation.range.end !== undefined,
+        : operation.kind !== 'put' && operation.range.end !== undefined,
     ),
   );
 
@@ -39,7 +39,7 @@ export async function replyInSlices(
     reads.push({ range, at, versions });
     return versions;
   });
-  if (reply === undefined) return undefined;
+  if (reply === undefined || reads.length === 0) return reply;
   const read = store.frozenRange();
   const slices = new TimeSlices(clock);
   for (const { range, at, versions } of reads)

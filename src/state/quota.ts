@@ -1,4 +1,4 @@
-import type { VersionedStore } from './mvcc/store.js';
+import type { RequestLimits } from './limits.js';
 
 /**
  * Where the quota comes from. The position in this list is stored in snapshots and covered by the digest.
@@ -17,6 +17,8 @@ export interface ClusterLimits {
   readonly quotaBytes: number;
   /** Lowers `usedHistoryLimitBytes`; 0 until a command has set it. */
   readonly historyBytes: number;
+  /** Absent for the defaults. */
+  readonly requests?: RequestLimits | undefined;
   /** The alarm that a write above the quota raises. */
   readonly isFull: boolean;
   /** The members for which an operator has raised the alarm, as etcd's ids in decimal. */
@@ -33,7 +35,7 @@ export const newLimits: ClusterLimits = {
 
 export const inheritedLimits: ClusterLimits = { ...newLimits, origin: 'inherited' };
 
-export interface SetLimits extends Pick<ClusterLimits, 'quotaBytes' | 'historyBytes'> {
+export interface SetLimits extends Pick<ClusterLimits, 'quotaBytes' | 'historyBytes' | 'requests'> {
   readonly kind: 'set-limits';
   /** No operator has chosen the quota. */
   readonly isDefault: boolean;
@@ -55,8 +57,14 @@ export const entryBytes = 200;
 /** Keeps the header of a snapshot within one chunk. Further alarms would change nothing for writes. */
 const alarmLimit = 64;
 
+interface StoreSize {
+  readonly liveBytes: number;
+  readonly keyCount: number;
+  readonly leases: { readonly size: number };
+}
+
 /** What counts against the quota. The history has a limit of its own. */
-export const usedBytes = (store: VersionedStore | undefined): number =>
+export const usedBytes = (store: StoreSize | undefined): number =>
   store === undefined ? 0 : store.liveBytes + entryBytes * (store.keyCount + store.leases.size);
 
 export const hasAlarm = ({ isFull, alarms }: ClusterLimits): boolean => isFull || alarms.length > 0;
@@ -69,14 +77,15 @@ export const afterFreeing = (limits: ClusterLimits, used: number): ClusterLimits
   exceedsQuota(limits, used + Math.floor(limits.quotaBytes / 10)) ? limits : { ...limits, isFull: false };
 
 function withLimits(limits: ClusterLimits, command: SetLimits, used: number): ClusterLimits {
-  const { quotaBytes, historyBytes, isDefault } = command;
+  const { quotaBytes, historyBytes, requests, isDefault } = command;
   const isWaived = limits.origin === 'waived' || (limits.origin === 'inherited' && used > quotaBytes);
-  if (isDefault && isWaived) return { ...limits, origin: 'waived', historyBytes };
+  if (isDefault && isWaived) return { ...limits, origin: 'waived', historyBytes, requests };
   const changed: ClusterLimits = {
     ...limits,
     origin: isDefault ? 'default' : 'operator',
     quotaBytes,
     historyBytes,
+    requests,
   };
   return quotaBytes === limits.quotaBytes ? changed : afterFreeing(changed, used);
 }

@@ -137,6 +137,7 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
     /'--rebuild' cannot be used with option '--in-memory'/,
   ],
   ['a log limit of 0', [...serve, '1=a:1', '--log-limit-slots', '0'], /'0' is invalid.*whole number/],
+  ['a request limit that is too high', [...serve, '1=a:1', '--max-request-bytes', '11MiB'], /1KiB to 10MiB/],
   ['a malformed log limit', [...serve, '1=a:1', '--log-limit-bytes', '16MB'], /'16MB' is invalid.*16MiB/],
   ['an unknown read path', [...serve, '1=a:1', '--reads', 'fast'], /'fast' is invalid.*barrier, log/],
   [

@@ -415,7 +415,7 @@ export function testReplicatedLog(engine: EngineName): void {
     });
 
     it('refuses commands that the queue cannot hold', async () => {
-      const cluster = await SimulatedCluster.start({ engine, segmentBytes: 4 * limits.commandBytes });
+      const cluster = await SimulatedCluster.start({ engine });
       const { proposer } = cluster;
       const { log } = cluster.replica(proposer).engine;
       const refusals: string[] = [];

@@ -41,9 +41,9 @@ export const upgradeMutants: readonly Mutant[] = [
     detectedBy: 'replica/membership/state-version',
     edits: [
       {
-        file: 'replica/replica.js',
-        find: 'maximumStateVersion: this.#maximumStateVersion,',
-        replace: 'maximumStateVersion: this.#settings.maximumStateVersion,',
+        file: 'replica/membership/own-hello.js',
+        find: 'maximumStateVersion: maximumStateVersionOf(settings, state),',
+        replace: 'maximumStateVersion: settings.maximumStateVersion,',
       },
     ],
   },

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { decodeCommand } from '../../src/state/codec/command.js';
-import { defaultSessionParameters } from '../../src/state/limits.js';
+import { defaultRequestLimits, defaultSessionParameters } from '../../src/state/limits.js';
 import { clientId, type Command, type Request, type Result } from '../../src/state/operation.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { KeyValueFrontend } from '../../src/replica/frontend.js';
@@ -19,6 +19,7 @@ const view = () => new ReadView({ versions: undefined, hasShortHistory: true }, 
 
 /** A frontend on a log that answers each command with the output of `answer`. */
 const frontendOn = (answer: (command: Command) => Result | LogError): CalledReplica => ({
+  requestLimits: defaultRequestLimits,
   view,
   frontend: new KeyValueFrontend({
     log: {

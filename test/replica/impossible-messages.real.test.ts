@@ -169,6 +169,7 @@ describe('replicas that receive impossible messages', () => {
                 leases: undefined,
                 heapBytes: 0,
                 quotaBytes: 0,
+                requests: undefined,
                 clientAddress: '',
               },
             }),

@@ -50,7 +50,20 @@ const encodings: readonly (readonly [command: Command, hex: string])[] = [
   ],
   [{ kind: 'renew-leases', ids: ['7', '-1'] }, '6a0d080708ffffffffffffffffff01'],
   [{ kind: 'expire-lease', id: '7', renewal: 300 }, '7205080710ac02'],
-  [{ kind: 'set-limits', quotaBytes: 5, isDefault: true, historyBytes: 6 }, 'aa0106080510011806'],
+  [
+    { kind: 'set-limits', quotaBytes: 5, isDefault: true, historyBytes: 6, requests: undefined },
+    'aa0106080510011806',
+  ],
+  [
+    {
+      kind: 'set-limits',
+      quotaBytes: 5,
+      isDefault: true,
+      historyBytes: 6,
+      requests: { bytes: 1024, operations: 7 },
+    },
+    'aa010d08051001180622050880081007',
+  ],
   [{ kind: 'set-alarm', member: '7', isActive: true }, 'b2010408071001'],
   [
     { kind: 'register', id: undefined, directory: incarnation('d'), address: 'h:1' },

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import type { KeyValueStateMachine } from '../../src/state/machine.js';
 import type { StoreOperation } from '../../src/state/mvcc/operation.js';
@@ -131,6 +132,20 @@ describe('the quota', () => {
       digests.add(digestHex(machine));
     }
     expect(digests.size).to.equal(steps.length + 1);
+  });
+
+  it('comes with limits of requests, which the digest and snapshots cover', () => {
+    const command = { kind: 'set-limits', quotaBytes: 0, historyBytes: 1, isDefault: true } as const;
+    const digests = [undefined, { bytes: 4096, operations: 5 }, { bytes: 4096, operations: 6 }].map(
+      (requests) => {
+        apply({ ...command, requests });
+        expect(install(newMachine(), chunksOf(machine)).limits?.requests).to.deep.equal(requests);
+        return digestHex(machine);
+      },
+    );
+    expect(new Set(digests).size).to.equal(3);
+    const tooHigh = encodeCommand({ ...command, requests: { bytes: 2 ** 30, operations: 5 } });
+    expect(() => machine.check(tooHigh)).to.throw('from 1024 to 10485760 bytes');
   });
 
   it('lowers and raises the limit of a history that is in use, and leaves a short one short', () => {

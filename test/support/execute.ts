@@ -8,6 +8,7 @@ import type { Server } from '../../src/rpc/server.js';
 import type { CancelSignal } from '../../src/runtime/cancellation.js';
 import { mount } from '../../src/server/services/mount.js';
 import type { Request, Result, WriteOperation } from '../../src/state/operation.js';
+import { defaultRequestLimits } from '../../src/state/limits.js';
 
 /** Executes a request of KVService at a replica, as a client with all rights. */
 export function execute(
@@ -43,6 +44,12 @@ export function serveFakeStore(
     get: (operation) => respond({ kind: 'operation', operation, session: undefined }),
     read: unexpected,
   };
-  const replica = { frontend, view: unexpected, leaderAddress: undefined, membersHash: 0 };
+  const replica = {
+    frontend,
+    view: unexpected,
+    leaderAddress: undefined,
+    membersHash: 0,
+    requestLimits: defaultRequestLimits,
+  };
   mount(server, keyValueMethods(replica, undefined, observer), { access: undefined });
 }

@@ -17,26 +17,31 @@ import type {
 import { readsRanges } from '../../state/long-reads.js';
 import type { ReadView } from '../../state/read-view.js';
 import type { Clock } from '../../runtime/clock.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { Caller } from '../caller.js';
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
+import { encodeLongTransaction } from './long-responses.js';
 import { checkRange, checkStreamedRange, rangeOf, Selection } from './range.js';
 import {
   encodeKey,
   encodePut,
   encodeRange,
   encodeRangeStream,
+  withKeyValues,
   type EncodedReply,
   type RangeReply,
 } from './range-encoding.js';
 import { checkOperations, checkPut } from './transaction-check.js';
 import {
+  deletionTags,
   encodeDeletionReply,
   encodePutReply,
   encodeReplyOfPuts,
   encodeTransactionReply,
+  selectAll,
 } from './transaction-encoding.js';
 import {
   isReadOnly,
@@ -64,7 +69,7 @@ export class KeyValueApi {
   /** Returns an encoded RangeResponse, because a long one would block the event loop and need much memory. */
   async range(request: RangeRequest, caller: Caller): Promise<EncodedReply> {
     checkRange(request);
-    return encodeRange(await this.#read(request, caller), this.clock);
+    return encodeRange(await this.#read(request, caller), new TimeSlices(this.clock));
   }
 
   /** As `range`, for a request that has only a key. */
@@ -95,7 +100,8 @@ export class KeyValueApi {
   put(request: PutRequest | WriteRequest, caller: Caller): Promise<Uint8Array> {
     if (!('write' in request)) return this.#putAsTransaction(request, caller);
     const view = this.backend.view();
-    return caller.requestId === undefined && view.isAvailable && !view.hasShortHistory
+    const isWithinLimit = request.write.fields.length <= caller.limits.bytes;
+    return isWithinLimit && caller.requestId === undefined && view.isAvailable && !view.hasShortHistory
       ? this.#putShort(request, caller)
       : this.#putAsTransaction(PutRequest.decode(request.write.fields), caller);
   }
@@ -119,20 +125,22 @@ export class KeyValueApi {
   }
 
   /** Returns an encoded DeleteRangeResponse. */
-  async deleteRange(request: DeleteRangeRequest, caller: Caller): Promise<Uint8Array> {
+  async deleteRange(request: DeleteRangeRequest, caller: Caller): Promise<Uint8Array | EncodedReply> {
     if (request.key.length === 0) throw requestErrors.emptyKey();
     const range = rangeOf(request);
     const transaction = single({ kind: 'delete', range });
     const reveals = request.prevKv ? [range] : [];
     const outcome = await caller.run({ kind: 'transaction', transaction }, reveals);
     const header = this.#headers.encodedAt(outcome.revision);
-    const before = request.prevKv ? this.#replaced(transaction, outcome) : [];
-    return encodeDeletionReply(header, outcome.changes, before);
+    const response = encodeDeletionReply(header, outcome.changes);
+    if (!request.prevKv) return response;
+    const before = (await this.#longReplyOf(transaction, outcome)).operations[0]?.versions ?? [];
+    return withKeyValues(response, deletionTags.prevKvs, selectAll(before), new TimeSlices(this.clock));
   }
 
   /** Returns an encoded TxnResponse. */
-  async txn(request: TxnRequest, caller: Caller): Promise<Uint8Array> {
-    checkOperations(request);
+  async txn(request: TxnRequest, caller: Caller): Promise<Uint8Array | EncodedReply> {
+    checkOperations(request, caller.limits.operations);
     return this.transact(transactionOf(request), caller, request);
   }
 
@@ -140,7 +148,11 @@ export class KeyValueApi {
    * As `txn`, for operations that are checked.
    * @param request has the options of the operations. Default: none has any
    */
-  async transact(transaction: Transaction, caller: Caller, request?: TxnRequest): Promise<Uint8Array> {
+  async transact(
+    transaction: Transaction,
+    caller: Caller,
+    request?: TxnRequest,
+  ): Promise<Uint8Array | EncodedReply> {
     checkDuplicates(transaction);
     const reveals = request === undefined ? [] : revealedKeys(request);
     const view = isReadOnly(transaction)
@@ -149,18 +161,21 @@ export class KeyValueApi {
     const isLong = readsRanges(transaction);
     if (view !== undefined && isLong) {
       const reply = await view.evaluateInSlices(transaction);
-      return encodeTransactionReply(request, this.#headers.encodedAt(view.revision), reply);
+      return encodeLongTransaction(
+        request,
+        this.#headers.encodedAt(view.revision),
+        reply,
+        new TimeSlices(this.clock),
+      );
     }
     const outcome =
       view?.evaluate(transaction) ?? (await caller.run({ kind: 'transaction', transaction }, reveals));
     const header = this.#headers.encodedAt(outcome.revision);
     const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
     if (ofPuts !== undefined) return ofPuts;
-    const reply = isLong
-      ? await this.backend.view().replyInSlices(transaction, outcome)
-      : this.#replyOf(transaction, outcome);
-    if (reply === undefined) throw outcomeUnknown();
-    return encodeTransactionReply(request, header, reply);
+    if (!isLong) return encodeTransactionReply(request, header, this.#replyOf(transaction, outcome));
+    const reply = await this.#longReplyOf(transaction, outcome);
+    return encodeLongTransaction(request, header, reply, new TimeSlices(this.clock));
   }
 
   async compact({ revision }: CompactionRequest, caller: Caller): Promise<CompactionResponse> {
@@ -178,9 +193,15 @@ export class KeyValueApi {
     return caller.read([...compares.map(({ range }) => range), ...reads], isSerializable);
   }
 
-  /** What the only operation of a transaction replaced or deleted. */
+  /** What the only operation of a transaction replaced. */
   #replaced(transaction: Transaction, outcome: Outcome): readonly Version[] {
     return this.#replyOf(transaction, outcome).operations[0]?.versions ?? [];
+  }
+
+  async #longReplyOf(transaction: Transaction, outcome: Outcome): Promise<TransactionReply> {
+    const reply = await this.backend.view().replyInSlices(transaction, outcome);
+    if (reply === undefined) throw outcomeUnknown();
+    return reply;
   }
 
   #replyOf(transaction: Transaction, outcome: Outcome): TransactionReply {

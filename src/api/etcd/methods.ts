@@ -9,6 +9,8 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import { requestIdKey } from '../../rpc/metadata.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
+import { defaultRequestLimits } from '../../state/limits.js';
+import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { AccessControl } from '../access/access-control.js';
 import { Caller } from '../caller.js';
 import { duplex, responseStream, unary, type Method, type MethodContext, type Traits } from '../method.js';
@@ -34,6 +36,8 @@ export interface EtcdSettings {
   readonly random: Random;
   readonly schemes: UrlSchemes;
   readonly watches?: Partial<WatchSettings>;
+  /** The size of a write that this replica proposes as the limit. */
+  readonly maxRequestBytes?: number | undefined;
   /** The number of election timeouts without a leader after which streams end. Default: as many as last 3 s. */
   readonly toleratedTimeouts?: number;
 }
@@ -45,8 +49,8 @@ interface Setting {
   readonly callerOf: (context: MethodContext, writes: Parameters<typeof Caller.of>[3]) => Caller;
 }
 
-/** The largest message that etcd accepts by default. */
-const receiveLimitBytes = 2 * 1024 * 1024;
+/** As in etcd, a message may exceed the limit of a write by this much before the transport rejects it. */
+const messageMarginBytes = 512 * 1024;
 
 /**
  * A client with `hasleader` or a request id tries another replica by itself. An open stream always waits, because `LeaderRequirement`
@@ -62,6 +66,7 @@ export function etcdMethods(
   { clock, random, schemes, ...settings }: EtcdSettings,
 ): { readonly methods: Method[]; readonly watches: Pick<WatchApi, 'count'> } {
   const leader = new LeaderRequirement(replica, clock, settings.toleratedTimeouts);
+  const receiveLimitBytes = (settings.maxRequestBytes ?? defaultRequestLimits.bytes) + messageMarginBytes;
   const traits = { receiveLimitBytes, toError: toEtcdError };
   const setting: Setting = {
     replica,
@@ -94,6 +99,8 @@ const encoded = { responseSerialize: (response: Uint8Array): Uint8Array => respo
 
 function keyMethods({ replica, traits, callerOf }: Setting, clock: Clock): Method[] {
   const kv = new KeyValueApi(replica, clock);
+  const readTransaction = (message: Buffer): Transaction | undefined =>
+    readTransactionRequest(message, replica.requestLimits.operations);
   return [
     unary(
       { ...keyValues.range, readKnown: readKeyRequest, responseSerialize: joinedIfShort },
@@ -109,13 +116,17 @@ function keyMethods({ replica, traits, callerOf }: Setting, clock: Clock): Metho
     unary({ ...keyValues.put, ...encoded, readKnown: readPutRequest }, traits, (request, context) =>
       kv.put(request, callerOf(context, 'one')),
     ),
-    unary({ ...keyValues.deleteRange, ...encoded }, traits, (request, context) =>
+    unary({ ...keyValues.deleteRange, responseSerialize: joinedIfShort }, traits, (request, context) =>
       kv.deleteRange(request, callerOf(context, 'one')),
     ),
-    unary({ ...keyValues.txn, ...encoded, readKnown: readTransactionRequest }, traits, (request, context) => {
-      const caller = callerOf(context, 'one');
-      return 'compares' in request ? kv.transact(request, caller) : kv.txn(request, caller);
-    }),
+    unary(
+      { ...keyValues.txn, responseSerialize: joinedIfShort, readKnown: readTransaction },
+      traits,
+      (request, context) => {
+        const caller = callerOf(context, 'one');
+        return 'compares' in request ? kv.transact(request, caller) : kv.txn(request, caller);
+      },
+    ),
     unary(keyValues.compact, traits, (request, context) => kv.compact(request, callerOf(context, 'one'))),
   ];
 }

@@ -1,8 +1,7 @@
 import type { Version } from '../../state/mvcc/version.js';
-import type { Clock } from '../../runtime/clock.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Selected } from './range.js';
-import { TimeSlices } from '../../runtime/time-slices.js';
+import type { TimeSlices } from '../../runtime/time-slices.js';
 
 export const rangeTags = tagsOf('etcdserverpb.RangeResponse', { header: 1, kvs: 2, more: 3, count: 4 });
 export const putTags = tagsOf('etcdserverpb.PutResponse', { header: 1, prevKv: 2 });
@@ -45,13 +44,15 @@ const keyValueBytes = Writer.sizer((writer, version: Version, keysOnly: boolean)
   writeKeyValue(writer, rangeTags.kvs, version, keysOnly),
 );
 
-/** Encodes the field `kvs` of a response in parts. */
-function* keyValueParts({ versions, keysOnly }: RangeReply): Generator<Buffer> {
+type KeyValues = Pick<Selected, 'versions' | 'keysOnly'>;
+
+/** Encodes a repeated field of `KeyValue` in parts. */
+function* keyValueParts({ versions, keysOnly }: KeyValues, tag: number = rangeTags.kvs): Generator<Buffer> {
   let next = 0;
   const encodePart = Writer.encoder((writer, start: number) => {
     for (next = start; writer.position < partBytes && next < versions.length; next += 1) {
       const version = versions[next];
-      if (version !== undefined) writeKeyValue(writer, rangeTags.kvs, version, keysOnly);
+      if (version !== undefined) writeKeyValue(writer, tag, version, keysOnly);
     }
   });
   while (next < versions.length) yield encodePart(next);
@@ -75,19 +76,27 @@ export const encodePut: (header: Uint8Array) => Uint8Array = Writer.encoder((wri
   writer.bytes(putTags.header, header),
 );
 
-/** Encodes a `RangeResponse`. */
-export async function encodeRange(reply: RangeReply, clock: Clock): Promise<EncodedReply> {
-  const rest = encodeRest(reply);
+/** Encodes a message that consists of `rest` and a repeated field of `KeyValue`. */
+export async function withKeyValues(
+  rest: Uint8Array,
+  tag: number,
+  keyValues: KeyValues,
+  slices: TimeSlices,
+): Promise<EncodedReply> {
   let { length } = rest;
-  await new TimeSlices(clock).forEach(reply.versions, (version) => {
-    length += keyValueBytes(version, reply.keysOnly);
+  await slices.forEach(keyValues.versions, (version) => {
+    length += keyValueBytes(version, keyValues.keysOnly);
   });
   const parts = function* () {
     yield rest;
-    yield* keyValueParts(reply);
+    yield* keyValueParts(keyValues, tag);
   };
   return { length, parts: parts() };
 }
+
+/** Encodes a `RangeResponse`. */
+export const encodeRange = (reply: RangeReply, slices: TimeSlices): Promise<EncodedReply> =>
+  withKeyValues(encodeRest(reply), rangeTags.kvs, reply, slices);
 
 /** Encodes messages `RangeStreamResponse`. Only the last one has a header and the count. */
 export function* encodeRangeStream(reply: RangeReply): Generator<Buffer> {

@@ -2,8 +2,6 @@ import type { PutRequest, RequestOp, TxnRequest } from '../../../gen/etcdserverp
 import { requestErrors } from './errors.js';
 import { checkRange } from './range.js';
 
-export const operationLimit = 128;
-
 /** @throws CallError */
 export function checkPut({ key, value, lease, ignoreValue, ignoreLease }: PutRequest): void {
   if (key.length === 0) throw requestErrors.emptyKey();
@@ -16,7 +14,7 @@ export function checkPut({ key, value, lease, ignoreValue, ignoreLease }: PutReq
  * @param limit of the operations in each list. Nested transactions share what is left.
  * @throws CallError
  */
-export function checkOperations({ compare, success, failure }: TxnRequest, limit = operationLimit): void {
+export function checkOperations({ compare, success, failure }: TxnRequest, limit: number): void {
   const count = Math.max(compare.length, success.length, failure.length);
   if (count > limit) throw requestErrors.tooManyOperations();
   if (compare.some(({ key }) => key.length === 0)) throw requestErrors.emptyKey();

@@ -6,14 +6,14 @@ import { headerTags } from './header.js';
 import { select, type Selected } from './range.js';
 import { putTags, rangeTags, writeKeyValue } from './range-encoding.js';
 
-const transactionTags = tagsOf('etcdserverpb.TxnResponse', { header: 1, succeeded: 2, responses: 3 });
-const responseTags = tagsOf('etcdserverpb.ResponseOp', {
+export const transactionTags = tagsOf('etcdserverpb.TxnResponse', { header: 1, succeeded: 2, responses: 3 });
+export const responseTags = tagsOf('etcdserverpb.ResponseOp', {
   responseRange: 1,
   responsePut: 2,
   responseDeleteRange: 3,
   responseTxn: 4,
 });
-const deletionTags = tagsOf('etcdserverpb.DeleteRangeResponse', { header: 1, deleted: 2, prevKvs: 3 });
+export const deletionTags = tagsOf('etcdserverpb.DeleteRangeResponse', { header: 1, deleted: 2, prevKvs: 3 });
 
 /** Begins a response within a transaction, whose header has only a revision. */
 const beginResponse = (writer: Writer, tag: number, headerTag: number, revision: number): Writer =>
@@ -24,7 +24,7 @@ function writeKeyValues(writer: Writer, tag: number, versions: readonly Version[
   return writer;
 }
 
-const selectAll = (versions: readonly Version[]): Selected => ({
+export const selectAll = (versions: readonly Version[]): Selected => ({
   versions,
   more: false,
   count: versions.length,
@@ -78,15 +78,11 @@ export const encodePutReply: (header: Uint8Array, before: readonly Version[]) =>
   (writer, header, before) => writeKeyValues(writer.bytes(putTags.header, header), putTags.prevKv, before),
 );
 
-/** Encodes a DeleteRangeResponse. `before` has the deleted keys if the client asks for them. */
-export const encodeDeletionReply: (
-  header: Uint8Array,
-  deleted: number,
-  before: readonly Version[],
-) => Uint8Array = Writer.encoder((writer, header, deleted, before) => {
-  writer.bytes(deletionTags.header, header).number(deletionTags.deleted, deleted);
-  writeKeyValues(writer, deletionTags.prevKvs, before);
-});
+/** Encodes a DeleteRangeResponse without the deleted keys. */
+export const encodeDeletionReply: (header: Uint8Array, deleted: number) => Uint8Array = Writer.encoder(
+  (writer, header, deleted) =>
+    writer.bytes(deletionTags.header, header).number(deletionTags.deleted, deleted),
+);
 
 /** Encodes a TxnResponse. `request` has the options of the operations, and is undefined if none has any. */
 export const encodeTransactionReply: (

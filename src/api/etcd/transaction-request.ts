@@ -1,7 +1,7 @@
+import { defaultRequestLimits } from '../../state/limits.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import type { Compare, Transaction, TransactionOperation } from '../../state/mvcc/transaction.js';
 import { Reader, tagsOf } from '../../runtime/protobuf.js';
-import { operationLimit } from './transaction-check.js';
 
 const transactionTags = tagsOf('etcdserverpb.TxnRequest', { compare: 1, success: 2, failure: 3 });
 const compareTags = tagsOf('etcdserverpb.Compare', {
@@ -68,7 +68,10 @@ function readOperation(reader: Reader): TransactionOperation {
  * Decodes a TxnRequest whose operations are valid and have no options, as those of a compare-and-swap. Returns undefined for any other,
  * which generated code decodes.
  */
-export function readTransactionRequest(message: Buffer): Transaction | undefined {
+export function readTransactionRequest(
+  message: Buffer,
+  operationLimit = defaultRequestLimits.operations,
+): Transaction | undefined {
   const reader = new Reader(message);
   const compares = reader.list(transactionTags.compare, readCompare);
   const success = reader.list(transactionTags.success, readOperation);

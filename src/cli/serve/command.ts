@@ -52,6 +52,8 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly rebuild?: boolean;
   readonly holdStateVersion?: boolean;
   readonly quotaBackendBytes?: number;
+  readonly maxRequestBytes: number;
+  readonly maxTxnOps: number;
   readonly logLimitSlots: number;
   readonly logLimitBytes: number;
   readonly reads: ReadPath;
@@ -124,6 +126,8 @@ const replicaOptions = (flags: ServeFlags) => ({
   rebuild: flags.rebuild,
   holdStateVersion: flags.holdStateVersion,
   quotaBytes: flags.quotaBackendBytes,
+  maxRequestBytes: flags.maxRequestBytes,
+  maxTxnOps: flags.maxTxnOps,
   logLimitSlots: flags.logLimitSlots,
   logLimitBytes: flags.logLimitBytes,
   reads: flags.reads,

@@ -7,6 +7,7 @@ import {
   defaultTraceRatio,
   defaultWatchProgressIntervalMs,
 } from '../../server/defaults.js';
+import { defaultRequestLimits, highestRequestLimits, lowestRequestLimits } from '../../state/limits.js';
 import {
   dataDirOption,
   defaultPort,
@@ -125,12 +126,29 @@ function parseQuota(text: string): number {
   return text === '-1' ? -1 : parseSize(text);
 }
 
-const quotaOption = (): Option =>
+function parseRequestBytes(text: string): number {
+  const [lowest, bytes, highest] = [lowestRequestLimits.bytes, parseSize(text), highestRequestLimits.bytes];
+  if (bytes >= lowest && bytes <= highest) return bytes;
+  throw new RangeError(`Expected a size from ${formatSize(lowest)} to ${formatSize(highest)}`);
+}
+
+const limitOptions = (): Option[] => [
   valueOption(
     '--quota-backend-bytes <size>',
     'maximum size of keys and values, such as 2GiB, or -1 for no quota; the default fits the memory of the smallest member',
     parseQuota,
-  ).default(undefined, 'auto');
+  ).default(undefined, 'auto'),
+  valueOption(
+    '--max-request-bytes <size>',
+    'maximum size of a write in the etcd API; the lowest of all members applies',
+    parseRequestBytes,
+  ).default(defaultRequestLimits.bytes, formatSize(defaultRequestLimits.bytes)),
+  valueOption(
+    '--max-txn-ops <count>',
+    'maximum number of operations in a transaction; the lowest of all members applies',
+    integer(lowestRequestLimits.operations, highestRequestLimits.operations),
+  ).default(defaultRequestLimits.operations),
+];
 
 export const serveOptions = (): Option[] => [
   fileOption('--config', 'YAML file with values for the other flags; the command line takes precedence'),
@@ -147,7 +165,7 @@ export const serveOptions = (): Option[] => [
     '--hold-state-version',
     'keep the cluster at its current state version, so that it can be downgraded to the previous release',
   ),
-  quotaOption(),
+  ...limitOptions(),
   valueOption(
     '--log-limit-slots <count>',
     'maximum log slots to retain for a disconnected replica; beyond this it needs a snapshot',

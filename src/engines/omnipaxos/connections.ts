@@ -54,8 +54,8 @@ export interface PeerConnectionsOptions {
 
 /** Delay before a stream is opened again. Without a connection that costs nothing, and any delay prolongs an outage. */
 const retryMs = 50;
-/** A peer that reads too slowly is disconnected and synchronized again later. */
-const pendingLimitBytes = 16 * 1024 * 1024;
+/** A peer that reads too slowly is disconnected and synchronized again later. Each of three replicas can submit the largest command at once. */
+const pendingLimitBytes = 3 * limits.commandBytes;
 
 interface Session {
   readonly stream: Duplex<Exchange>;

@@ -47,6 +47,8 @@ const maxOpenNoOps = 16;
 
 /** Batches of this replica in flight. */
 const maxInflightBatches = 32;
+/** No further batch leaves while this much is in flight, because heartbeats wait behind it on the same stream. */
+const maxInflightBytes = 4 * 1024 * 1024;
 /**
  * How long a batch waits for the one before it. Where the round trip is shorter, the commands that arrive during it share one
  * batch; where it is longer, several batches are in flight.
@@ -273,6 +275,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   #canPropose(): boolean {
     const { count } = this.#submissions;
     if (this.#peer.core.submissionBallot === undefined || count >= maxInflightBatches) return false;
+    if (this.#submissions.bytes >= maxInflightBytes) return false;
     const waitMs = count === 0 ? 0 : this.#lastBatchMs + gatherMs - this.#clock.now();
     if (waitMs <= 0) return true;
     this.#gatherTimer ??= this.#clock.timer(waitMs, () => {

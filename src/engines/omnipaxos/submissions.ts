@@ -49,6 +49,13 @@ export class Submissions {
     return this.#submissions.size;
   }
 
+  /** Total size of those batches. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const { value } of this.#submissions.values()) bytes += value.length;
+    return bytes;
+  }
+
   /** Submits a batch to the current leader, or to the next one if there is none. */
   add(number: number, value: Uint8Array): void {
     const submission = { value, appendedUnder: undefined, timeout: initialAckTimeout() };

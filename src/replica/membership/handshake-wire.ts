@@ -10,7 +10,8 @@ import { headerFromWire, headerToWire, optionalSlot } from '../../replicated-log
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import type { Codec } from '../../rpc/peer-method.js';
 import { leaseReportFromWire, leaseReportToWire } from '../lease-wire.js';
-import type { Hello } from './handshake.js';
+import { requestLimitsProblem } from '../../state/limits.js';
+import type { Hello, LimitsProposal } from './handshake.js';
 
 export const memberToWire = ({ id, address }: Member): MemberMessage => ({ replicaId: id, address });
 export const memberFromWire = ({ replicaId: id, address }: MemberMessage): Member => ({
@@ -36,6 +37,7 @@ const helloToWire = (hello: Hello): HelloMessage => ({
   leases: hello.leases && leaseReportToWire(hello.leases),
   heapBytes: hello.proposedLimits?.heapBytes ?? 0,
   quotaBytes: hello.proposedLimits?.quotaBytes ?? 0,
+  requests: hello.proposedLimits?.requests,
   clientAddress: hello.clientAddress ?? '',
 });
 
@@ -60,6 +62,12 @@ function checkpointFromWire(checkpoint: HelloMessage['checkpoint']): HelloMessag
   const length = checkpoint?.digest.length;
   if (length === 0 || (length ?? 0) > digestLimitBytes) throw new Error(`a digest has ${length} bytes`);
   return checkpoint;
+}
+
+function proposalFromWire({ heapBytes, quotaBytes, requests }: HelloMessage): LimitsProposal {
+  const problem = requestLimitsProblem(requests);
+  if (problem !== undefined) throw new Error(problem);
+  return { heapBytes, quotaBytes, ...(requests && { requests }) };
 }
 
 function helloFromWire(message: HelloMessage | undefined): Hello {
@@ -87,9 +95,7 @@ function helloFromWire(message: HelloMessage | undefined): Hello {
     reachedMembers: message.reachedMembers.map(memberFromWire),
     lostVoters: message.lostVoters.map(replicaId),
     ...(message.leases && { leases: leaseReportFromWire(message.leases) }),
-    ...(message.heapBytes > 0 && {
-      proposedLimits: { heapBytes: message.heapBytes, quotaBytes: message.quotaBytes },
-    }),
+    ...(message.heapBytes > 0 && { proposedLimits: proposalFromWire(message) }),
     clientAddress:
       message.clientAddress === '' ? undefined : addressFromWire('client', message.clientAddress),
   };

@@ -1,4 +1,4 @@
-import { describeSessionParameters, type SessionParameters } from '../../state/limits.js';
+import { describeSessionParameters, type RequestLimits, type SessionParameters } from '../../state/limits.js';
 import { groupId, type Envelope } from '../../replicated-log/header.js';
 import type { Incarnation, ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { LogPosition } from '../../replicated-log/log-position.js';
@@ -36,6 +36,8 @@ export interface LimitsProposal {
   readonly heapBytes: number;
   /** As in etcd: 0 for the default, and negative for no quota. */
   readonly quotaBytes: number;
+  /** Absent for the defaults. */
+  readonly requests?: RequestLimits | undefined;
 }
 
 /** Exchanged between all replicas at a fixed interval, independent of the engine. */

@@ -70,7 +70,8 @@ export async function serveClientServices(
   {
     logger,
     watches: watchSettings = {},
-  }: { readonly logger: Logger; readonly watches?: EtcdSettings['watches'] },
+    maxRequestBytes,
+  }: { readonly logger: Logger } & Pick<EtcdSettings, 'watches' | 'maxRequestBytes'>,
   monitoring: Monitoring,
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
@@ -86,7 +87,7 @@ export async function serveClientServices(
     etcd:
       engine === 'primary-backup'
         ? undefined
-        : { clock: realClock, random: realRandom, schemes, watches: watchSettings },
+        : { clock: realClock, random: realRandom, schemes, watches: watchSettings, maxRequestBytes },
   });
   const table = mount(server, methods, {
     ...handlerHooks(logger),

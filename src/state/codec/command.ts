@@ -23,8 +23,8 @@ function kindToWire(command: Exclude<Command, { readonly kind: 'write' | 'store-
     case 'expire-lease':
       return { $case: 'expireLease', value: { id: command.id, renewal: command.renewal } };
     case 'set-limits': {
-      const { quotaBytes, historyBytes, isDefault } = command;
-      return { $case: 'setLimits', value: { quotaBytes, historyBytes, isDefault } };
+      const { quotaBytes, historyBytes, requests, isDefault } = command;
+      return { $case: 'setLimits', value: { quotaBytes, historyBytes, requests, isDefault } };
     }
     case 'set-alarm':
       return { $case: 'setAlarm', value: { member: command.member, isActive: command.isActive } };

@@ -1,7 +1,7 @@
 import type { Lease } from '../mvcc/leases.js';
 import { appendBytes, hashBytes, versionOf, type Version } from '../mvcc/version.js';
 import { appendText, hashText, type HashedText } from '../hashed-text.js';
-import { keyLimitBytes, storeOperationLimitBytes, valueLimitBytes } from '../limits.js';
+import { highestRequestLimits, keyLimitBytes, valueLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
 import { recordedReply, resultText } from '../session-entry.js';
 import type { RecordedRequest } from '../recent-requests.js';
@@ -115,7 +115,7 @@ export class SnapshotReader {
         );
         this.#endSection(section);
         this.#keyStart += chunk.text;
-        checkText('key', this.#keyStart.length, storeOperationLimitBytes);
+        checkText('key', this.#keyStart.length, highestRequestLimits.bytes);
         return;
       case 'footer':
         this.#endSection(section);
@@ -189,8 +189,8 @@ export class SnapshotReader {
     const { value, modRevision, index, version, age, lease } = this.#version;
     const key =
       this.#keyStart === '' ? this.#version.key : hashBytes(this.#keyStart + this.#version.key.text);
-    checkText('key', key.text.length, storeOperationLimitBytes);
-    checkText('value', value.text.length, storeOperationLimitBytes);
+    checkText('key', key.text.length, highestRequestLimits.bytes);
+    checkText('value', value.text.length, highestRequestLimits.bytes);
     const createRevision = version === 0 ? 0 : modRevision - age;
     this.#version = undefined;
     this.#keyStart = '';
@@ -331,7 +331,7 @@ function continueReply(reply: PartialReply, { result }: ReplyFragment): PartialR
     throw new InvalidSnapshot(`the reply to sequence ${reply.sequence} continues with no text`);
   const text = appendText(reply.text, resultText(joined).slice(reply.text.text.length));
   // PutHash also returns values that were written through the etcd API.
-  checkText('reply', text.bytes, storeOperationLimitBytes);
+  checkText('reply', text.bytes, highestRequestLimits.bytes);
   return { ...reply, result: joined, text };
 }
 

@@ -28,7 +28,10 @@ function* versionFragments(versions: Iterable<Version>): Generator<Sized<Version
     const { length } = version.value;
     let { key } = version;
     // Older versions cannot read the start of a key, so it is used only if repeating the key leaves too little space.
-    while (length > keyRepetitionsLimit * (versionLimitBytes - key.length)) {
+    while (
+      key.length > versionLimitBytes / 2 &&
+      length > keyRepetitionsLimit * (versionLimitBytes - key.length)
+    ) {
       const end = Math.min(contentLimitBytes, key.length - 1);
       yield { item: key.slice(0, end), bytes: contentLimitBytes };
       key = key.slice(end);

@@ -9,9 +9,11 @@ import {
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
 import type { Caller } from '../../../src/api/caller.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
+import type { EncodedReply } from '../../../src/api/etcd/range-encoding.js';
 import { run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { errorMessage } from '../../../src/runtime/errors.js';
-import { nested, put, puts, range, reads, removes, txn } from './etcd-client.js';
+import { defaultRequestLimits } from '../../../src/state/limits.js';
+import { nested, put, puts, range, reads, remove, removes, txn } from './etcd-client.js';
 import { WatchedStore } from './watched-store.js';
 
 const show = (kvs: readonly KeyValue[] = []): string[] =>
@@ -19,19 +21,25 @@ const show = (kvs: readonly KeyValue[] = []): string[] =>
     ({ key, value, version, lease }) => `${String(key)}=${String(value)} version ${version} lease ${lease}`,
   );
 
+const partsOf = (response: Uint8Array | EncodedReply) =>
+  response instanceof Uint8Array ? [response] : [...response.parts];
+
 /** Rare requests for which the differential test has shown what etcd does. */
 describe('the KV service', () => {
   let store: WatchedStore;
   let api: KeyValueApi;
 
   const caller = {
+    limits: defaultRequestLimits,
     read: () => Promise.resolve(store.view()),
     run: (operation: StoreOperation) => Promise.resolve(run(store.versions, operation)),
   } as unknown as Caller;
 
   /** Returns the keys that the last operation has read. */
   async function lastRead(request: TxnRequest): Promise<string[]> {
-    const { response } = TxnResponse.decode(await api.txn(request, caller)).responses.at(-1)!;
+    const { response } = TxnResponse.decode(
+      Buffer.concat(partsOf(await api.txn(request, caller))),
+    ).responses.at(-1)!;
     return show(response?.$case === 'responseRange' ? response.value.kvs : undefined);
   }
 
@@ -42,6 +50,20 @@ describe('the KV service', () => {
     await api.put(put('a', '2', { lease: 7n }), caller);
     await api.put(put('b', '1'), caller);
   });
+
+  for (const [name, call] of Object.entries({
+    'a range in a transaction': () => api.txn(txn([], [reads('k', 'l')]), caller),
+    'a range in a nested transaction': () => api.txn(txn([], [nested([], [reads('k', 'l')])]), caller),
+    'a deletion in a transaction': () => api.txn(txn([], [removes('k', 'l', true)]), caller),
+    'a deletion': () => api.deleteRange(remove('k', 'l', true), caller),
+  })) {
+    it(`encodes the keys of ${name} in parts`, async () => {
+      store.put(...Array.from({ length: 1000 }, (_, index) => [`k${index}`, 'v'.repeat(1000)] as const));
+      const parts = partsOf(await call());
+      expect(Buffer.concat(parts).length).to.be.above(1_000_000);
+      expect(Math.max(...parts.map(({ length }) => length))).to.be.below(70_000);
+    });
+  }
 
   it('returns leases with keys_only if it sorts by value, and only then', async () => {
     for (const [sortTarget, expected] of [

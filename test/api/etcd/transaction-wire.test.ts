@@ -11,6 +11,9 @@ import { emptyStore } from '../../../src/state/mvcc/store.js';
 import { replyOf, transact, type TransactionReply } from '../../../src/state/mvcc/transaction.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { requestDecoder } from '../../../src/rpc/decoding.js';
+import { encodeLongTransaction } from '../../../src/api/etcd/long-responses.js';
+import { TimeSlices } from '../../../src/runtime/time-slices.js';
+import { FakeClock } from '../../support/fake-clock.js';
 import { transactionRequests } from './transaction-requests.js';
 
 const decode = requestDecoder(KVService.txn);
@@ -63,7 +66,7 @@ function messageOf(request: TxnRequest, revision: number, reply: TransactionRepl
 /** Whether the service runs the transaction. */
 function isValid(request: TxnRequest): boolean {
   try {
-    checkOperations(request);
+    checkOperations(request, 128);
     checkDuplicates(transactionOf(request));
     return true;
   } catch (error) {
@@ -87,7 +90,7 @@ describe('transactions of the etcd API', () => {
         if (changed === undefined) whole += 1;
         else damaged += 1;
         const decoded = decode(message);
-        checkOperations(decoded);
+        checkOperations(decoded, 128);
         expect(read).to.deep.equal(transactionOf(decoded));
         expect([revealedKeys(decoded), isSerializable(decoded)]).to.deep.equal([[], false]);
       }),
@@ -97,10 +100,11 @@ describe('transactions of the etcd API', () => {
     expect(damaged).to.be.above(1000);
   });
 
-  it('are answered with the bytes of the generated encoder', () => {
+  it('are answered with the bytes of the generated encoder', async () => {
     const seen = new Set<string>();
-    fc.assert(
-      fc.property(fc.array(requests.filter(isValid), { maxLength: 8 }), (series) => {
+    const slices = new TimeSlices(new FakeClock());
+    await fc.assert(
+      fc.asyncProperty(fc.array(requests.filter(isValid), { maxLength: 8 }), async (series) => {
         const store = emptyStore({ historyBytes: 1e9, chunkBytes: 1000 });
         for (const id of ['1', '300']) store.leases.renew(id, 60);
         for (const request of series) {
@@ -118,6 +122,15 @@ describe('transactions of the etcd API', () => {
             reply,
           );
           expect(Buffer.from(bytes)).to.deep.equal(Buffer.from(TxnResponse.encode(message).finish()));
+          const long = await encodeLongTransaction(
+            hasOptions ? request : undefined,
+            encodedHeader.subarray(2),
+            reply,
+            slices,
+          );
+          // Its fields have another order.
+          const reordered = TxnResponse.encode(TxnResponse.decode(Buffer.concat([...long.parts]))).finish();
+          expect([long.length, Buffer.compare(reordered, bytes)]).to.deep.equal([bytes.length, 0]);
           const ofPuts = hasOptions
             ? undefined
             : encodeReplyOfPuts(transaction, encodedHeader.subarray(2), outcome);

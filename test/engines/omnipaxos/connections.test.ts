@@ -5,6 +5,7 @@ import type { Exchange } from '../../../src/engines/omnipaxos/service.js';
 import { replicaId, type ReplicaId } from '../../../src/replicated-log/ids.js';
 import { PeerRefusal, type PeerRegistry } from '../../../src/replicated-log/peer-registry.js';
 import type { Duplex, DuplexEvents } from '../../../src/rpc/call.js';
+import { limits } from '../../../src/replicated-log/limits.js';
 import { FakeClock, turns } from '../../support/fake-clock.js';
 import { ballotOf } from '../../support/paxos-values.js';
 import { headerBetween, registryOf } from '../../support/registries.js';
@@ -205,7 +206,7 @@ describe('PeerConnections', () => {
   it('disconnects and reconnects a peer that reads too slowly', async () => {
     open(1);
     await turns();
-    remote(2).lines[0]!.pendingBytes = 16 * 1024 * 1024 + 1;
+    remote(2).lines[0]!.pendingBytes = 3 * limits.commandBytes + 1;
     sessions.send(two, numbered(1));
     await turns();
     await turns();
@@ -224,7 +225,7 @@ describe('PeerConnections', () => {
   it('disconnects a slow peer that opened the stream and leaves reopening to it', async () => {
     open(3);
     const { stream } = incoming(1);
-    stream.pendingBytes = 16 * 1024 * 1024 + 1;
+    stream.pendingBytes = 3 * limits.commandBytes + 1;
     sessions.send(one, numbered(1));
     await passed(1000);
     expect(stream.isEnded).to.equal(true);

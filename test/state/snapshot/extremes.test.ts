@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { encodeCommand } from '../../../src/state/codec/command.js';
 import {
   defaultSessionParameters,
-  storeOperationLimitBytes,
+  highestRequestLimits,
   valueLimitBytes,
 } from '../../../src/state/limits.js';
 import { stateVersionOf, stateVersions } from '../../../src/state/versions.js';
@@ -32,7 +32,7 @@ class State {
     const command = commandOf(session(1, this.#sequence, this.#sequence - 1));
     const bytes = encodeCommand(command);
     this.machine.check(bytes);
-    expect(bytes.length).to.be.at.most(storeOperationLimitBytes);
+    expect(bytes.length).to.be.at.most(highestRequestLimits.bytes);
     expect(applyNext(this.machine, command).kind).not.to.equal('refused');
   }
 
@@ -88,7 +88,10 @@ describe('a snapshot at the limits of the state', () => {
     [chunkLimitBytes - 80, 1],
     [chunkLimitBytes, 0],
     [2 * chunkLimitBytes, 600_000],
-    [storeOperationLimitBytes - 100, 10],
+    [highestRequestLimits.bytes - 100, 10],
+    [1, highestRequestLimits.bytes - 100],
+    [chunkLimitBytes / 2 - 100, 5 * valueLimitBytes],
+    [chunkLimitBytes / 2, 5 * valueLimitBytes],
   ] as const;
   for (const [keyBytes, valueBytes] of longKeys) {
     it(`holds keys of ${keyBytes} bytes with values of ${valueBytes} bytes`, () => {
@@ -102,7 +105,7 @@ describe('a snapshot at the limits of the state', () => {
 
   it('holds the response to a PutHash of a value that only the etcd API can write', () => {
     const state = new State();
-    state.apply(put('key', 'v'.repeat(storeOperationLimitBytes - 100)));
+    state.apply(put('key', 'v'.repeat(highestRequestLimits.bytes - 100)));
     state.apply((next) => named(writeCommand(next, 'put-hash', 'key', ''), 'request'));
     state.saved();
   });
@@ -125,7 +128,7 @@ describe('a snapshot at the limits of the state', () => {
     const [before, start] = [chunks.slice(0, at), chunks[at]!];
     const load = (damaged: Uint8Array[]) => () => install(newMachine(), damaged);
     expect(load([...before, start, chunks.at(-1)!])).to.throw('footer after the start of a key');
-    expect(load([...before, ...Array<Uint8Array>(7).fill(start)])).to.throw('it has a key of');
+    expect(load([...before, ...Array<Uint8Array>(41).fill(start)])).to.throw('it has a key of');
     expect(load([...before, encodeChunk({ kind: 'key-start', text: '' })])).to.throw('a chunk is empty');
   });
 });

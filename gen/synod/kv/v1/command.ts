@@ -6,6 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { RequestLimits } from "../../peer/v1/peer.js";
 import { AppendOperation, GetOperation, PutHashOperation, PutOperation, Session } from "./kv.js";
 
 export const protobufPackage = "synod.kv.v1";
@@ -240,6 +241,8 @@ export interface SetLimitsOperation {
   isDefault: boolean;
   /** Limit of the history. */
   historyBytes: number;
+  /** Absent for the defaults. */
+  requests: RequestLimits | undefined;
 }
 
 /** SetAlarmOperation raises or clears the alarm NOSPACE. */
@@ -1714,7 +1717,7 @@ export const SetMemberPolicyOperation: MessageFns<SetMemberPolicyOperation> = {
 };
 
 function createBaseSetLimitsOperation(): SetLimitsOperation {
-  return { quotaBytes: 0, isDefault: false, historyBytes: 0 };
+  return { quotaBytes: 0, isDefault: false, historyBytes: 0, requests: undefined };
 }
 
 export const SetLimitsOperation: MessageFns<SetLimitsOperation> = {
@@ -1727,6 +1730,9 @@ export const SetLimitsOperation: MessageFns<SetLimitsOperation> = {
     }
     if (message.historyBytes !== 0) {
       writer.uint32(24).uint64(message.historyBytes);
+    }
+    if (message.requests !== undefined) {
+      RequestLimits.encode(message.requests, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1766,6 +1772,14 @@ export const SetLimitsOperation: MessageFns<SetLimitsOperation> = {
             }
 
             message.historyBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.requests = RequestLimits.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -139,6 +139,16 @@ export interface Hello {
   heapBytes: number;
   /** Quota that the sender proposes: 0 for the default, negative for none. */
   quotaBytes: number;
+  /** Largest requests that the sender agrees to; absent for the defaults. */
+  requests: RequestLimits | undefined;
+}
+
+/** RequestLimits contains the limits of a request of the etcd API. */
+export interface RequestLimits {
+  /** Size of a write. */
+  bytes: number;
+  /** Compares of a transaction, and operations in each of its branches. */
+  operations: number;
 }
 
 /**
@@ -756,6 +766,7 @@ function createBaseHello(): Hello {
     leases: undefined,
     heapBytes: 0,
     quotaBytes: 0,
+    requests: undefined,
   };
 }
 
@@ -818,6 +829,9 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.quotaBytes !== 0) {
       writer.uint32(144).int64(message.quotaBytes);
+    }
+    if (message.requests !== undefined) {
+      RequestLimits.encode(message.requests, writer.uint32(154).fork()).join();
     }
     return writer;
   },
@@ -987,6 +1001,71 @@ export const Hello: MessageFns<Hello> = {
             }
 
             message.quotaBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.requests = RequestLimits.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRequestLimits(): RequestLimits {
+  return { bytes: 0, operations: 0 };
+}
+
+export const RequestLimits: MessageFns<RequestLimits> = {
+  encode(message: RequestLimits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.bytes !== 0) {
+      writer.uint32(8).uint32(message.bytes);
+    }
+    if (message.operations !== 0) {
+      writer.uint32(16).uint32(message.operations);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RequestLimits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRequestLimits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.bytes = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.operations = reader.uint32();
             continue;
           }
         }

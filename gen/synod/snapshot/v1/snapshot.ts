@@ -18,7 +18,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { AppendResponse, PutHashResponse, PutResponse } from "../../kv/v1/kv.js";
-import { Member, SessionParameters, SnapshotChunk } from "../../peer/v1/peer.js";
+import { Member, RequestLimits, SessionParameters, SnapshotChunk } from "../../peer/v1/peer.js";
 
 export const protobufPackage = "synod.snapshot.v1";
 
@@ -110,6 +110,8 @@ export interface Limits {
   isFull: boolean;
   /** Members for which an operator has raised the alarm, with their ids in the etcd API. */
   alarms: string[];
+  /** Absent for the defaults. */
+  requests: RequestLimits | undefined;
 }
 
 /** Membership contains the members of the cluster. */
@@ -730,7 +732,7 @@ export const Opening: MessageFns<Opening> = {
 };
 
 function createBaseLimits(): Limits {
-  return { origin: 0, quotaBytes: 0, historyBytes: 0, isFull: false, alarms: [] };
+  return { origin: 0, quotaBytes: 0, historyBytes: 0, isFull: false, alarms: [], requests: undefined };
 }
 
 export const Limits: MessageFns<Limits> = {
@@ -749,6 +751,9 @@ export const Limits: MessageFns<Limits> = {
     }
     for (const v of message.alarms) {
       writer.uint32(40).uint64(v!);
+    }
+    if (message.requests !== undefined) {
+      RequestLimits.encode(message.requests, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -815,6 +820,14 @@ export const Limits: MessageFns<Limits> = {
             }
 
             break;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.requests = RequestLimits.decode(reader, reader.uint32());
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

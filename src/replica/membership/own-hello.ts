@@ -1,0 +1,39 @@
+import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
+import { stateVersions } from '../../state/versions.js';
+import type { ReplicaSettings } from '../replica-options.js';
+import type { Hello } from './handshake.js';
+
+/** The state version before slot 0. */
+export const initialStateVersionOf = ({ directory, initialStateVersion }: ReplicaSettings): number =>
+  directory?.initialStateVersion ?? initialStateVersion ?? stateVersions.maximum;
+
+/** The latest state version that a replica agrees to. While it holds, it still applies a raise that the log contains. */
+export function maximumStateVersionOf(settings: ReplicaSettings, state: KeyValueStateMachine): number {
+  const { holdStateVersion, maximumStateVersion = stateVersions.maximum } = settings;
+  return holdStateVersion ? state.stateVersion : maximumStateVersion;
+}
+
+/** The fields of a replica's Hello that follow from its settings, its peers, its state and its log. */
+export const ownHello = (
+  settings: ReplicaSettings,
+  registry: PeerRegistry,
+  state: KeyValueStateMachine,
+  { lastSlot, applied }: Pick<Hello, 'lastSlot' | 'applied'>,
+): Omit<Hello, 'engine' | 'checkpoint' | 'lostVoters' | 'leases'> => ({
+  clientAddress: registry.clientAddresses.get(registry.me),
+  members: settings.members,
+  sessionParameters: settings.sessionParameters,
+  lastSlot,
+  applied,
+  initialStateVersion: initialStateVersionOf(settings),
+  minimumStateVersion: stateVersions.minimum,
+  maximumStateVersion: maximumStateVersionOf(settings, state),
+  stateVersion: state.stateVersion,
+  reportedPeers: registry
+    .recordedPeers()
+    .map(({ replica, incarnation, log }) => ({ replica, incarnation, ...log })),
+  isDiskFull: settings.directory?.log.hasSpace === false,
+  reachedMembers: registry.reachedMembers,
+  proposedLimits: settings.proposedLimits,
+});
