@@ -15,6 +15,9 @@ export const members = [{ id: 1, address: '127.0.0.1:7101' }];
 export const recordedWrite = { key: 'log', value: 'second;' };
 export const expectedValues = { greeting: 'grüß dich', log: 'first;second;' };
 
+/** From format 6 on, the log has this write, which is longer than a segment. */
+export const longEntry = { key: 'long', value: 'abcdefg'.repeat(20_000) };
+
 /** Writes the values above and returns the session that wrote them. */
 export async function writeValues(address: string): Promise<{ readonly clientId: number }> {
   const client = new RawClient(address);

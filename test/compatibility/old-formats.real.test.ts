@@ -20,6 +20,7 @@ import {
   backupFile,
   expectedValues,
   fixturesDirectory,
+  longEntry,
   members,
   recordedWrite,
   unpack,
@@ -52,9 +53,9 @@ describe('compatibility with earlier versions', () => {
     }
   };
 
-  const expectValues = async (address: string) => {
+  const expectValues = async (address: string, values: object = expectedValues) => {
     const clerk = new Clerk({ endpoints: [address] });
-    for (const [key, value] of Object.entries(expectedValues)) expect(await clerk.get(key)).to.equal(value);
+    for (const [key, value] of Object.entries(values)) expect(await clerk.get(key)).to.equal(value);
     await clerk.put('new', 'value');
     await clerk.close();
   };
@@ -77,6 +78,8 @@ describe('compatibility with earlier versions', () => {
         await withReplica({ engine, dataDirectory }, async (address) => {
           await sendRecordedWriteAgain(address, join(fixture, `${engine}.json`));
           await expectValues(address);
+          if (Number(generation.slice('format-'.length)) >= 6)
+            await expectValues(address, { [longEntry.key]: longEntry.value });
         });
         await withReplica({ engine, dataDirectory }, expectValues);
       });

@@ -12,7 +12,15 @@ import { startReplica } from '../../src/server/start-replica.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { until } from '../support/until.js';
 import { writeClusterFixture } from './cluster-fixture.js';
-import { backupFile, fixturesDirectory, members, pack, votingEngines, writeValues } from './fixture.js';
+import {
+  backupFile,
+  fixturesDirectory,
+  longEntry,
+  members,
+  pack,
+  votingEngines,
+  writeValues,
+} from './fixture.js';
 import { current } from './software.js';
 
 const generation = process.argv[2];
@@ -25,7 +33,7 @@ for (const engine of votingEngines) {
   const listen = `unix:${join(scratch, 'socket')}`;
   const replica = await startReplica({
     ...{ id: 1, peers: members, engine, dataDirectory, listen, peerListen: peerAddressOf(listen) },
-    ...{ segmentBytes: 65_536, logLimitSlots: 64, logLimitBytes: 16_384 },
+    ...{ segmentBytes: 65_536, logLimitSlots: 64, logLimitBytes: 262_144, maxTxnOps: 1000 },
   });
   await untilAllServe([replica]);
   const session = await writeValues(listen);
@@ -36,6 +44,7 @@ for (const engine of votingEngines) {
     return (await readdir(dataDirectory)).some((name) => /^snapshot-\d+$/.test(name)) || undefined;
   });
   await clerk.put('after the snapshot', 'value');
+  await clerk.put(longEntry.key, longEntry.value);
   await clerk.close();
   await writeFile(join(target, `${engine}.json`), `${JSON.stringify(session)}\n`);
   if (engine === 'paxos') {
