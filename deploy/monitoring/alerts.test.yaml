@@ -113,6 +113,10 @@ tests:
         values: '1x20'
       - series: 'synod_disk_size_bytes{job="synod"}'
         values: '100x20'
+      - series: 'synod_quota_used_bytes{job="synod"}'
+        values: '90x20'
+      - series: 'synod_quota_bytes{job="synod"}'
+        values: '100x20'
       - series: 'nodejs_heap_size_used_bytes{job="synod"}'
         values: '90x20'
       - series: 'nodejs_heap_size_limit_bytes{job="synod"}'
@@ -123,6 +127,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="SynodDiskFull"}', value: 1 }
           - { labels: '{alertname="SynodDiskAlmostFull"}', value: 1 }
+          - { labels: '{alertname="SynodQuotaAlmostReached"}', value: 1 }
           - { labels: '{alertname="SynodHeapAlmostFull"}', value: 1 }
   - name: different states
     interval: 1m

@@ -101,6 +101,13 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is full, so the replica cannot vote.'
           description: Free disk space, but do not delete anything in the data directory. No restart is needed.
+      - alert: SynodQuotaAlmostReached
+        expr: synod_quota_used_bytes / (synod_quota_bytes > 0) > 0.85
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has used most of its quota, above which writes are rejected.'
+          description: Delete keys, or raise the heap limit or --quota-backend-bytes on all members.
       - alert: SynodHeapAlmostFull
         expr: nodejs_heap_size_used_bytes / nodejs_heap_size_limit_bytes{job=~"synod.*"} > 0.85
         for: 10m

@@ -1,6 +1,6 @@
 import { getHeapStatistics } from 'node:v8';
 import { AggregatorRegistry } from 'prom-client';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend, Space } from '../../replica/service-backend.js';
 import type { PeerStatus, ReplicaStatus } from '../../replica/status.js';
 import { expiriesOf } from '../../tls/credentials.js';
 import { version } from '../defaults.js';
@@ -8,10 +8,11 @@ import type { ReplicaTls } from '../tls.js';
 import type { CallCounters, MethodCounters } from './call-counters.js';
 import { counter, gauge, histogram, type Family } from './families.js';
 import type { LogTimes } from './log-times.js';
+import { hasAlarm, usedBytes } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
 
 export interface MetricSources {
-  readonly replica: Pick<ServiceBackend, 'status' | 'view'>;
+  readonly replica: Pick<ServiceBackend, 'status' | 'view' | 'space'>;
   readonly calls: CallCounters;
   readonly times: LogTimes;
   readonly watches: number | undefined;
@@ -30,6 +31,7 @@ export async function metricsPage(
     ...logMetrics(status, sources.times),
     ...clusterMetrics(status),
     ...stateMetrics(status, view.isAvailable ? view : undefined, sources.watches),
+    ...quotaMetrics(sources.replica.space, view),
     ...diskMetrics(status, sources),
     certificateMetric(sources),
     ...processMetrics(status),
@@ -169,6 +171,12 @@ const stateMetrics = (
     'Slot of the last checkpoint on which a majority agrees, or -1 if none.',
     status.agreedCheckpoint?.slot ?? -1,
   ),
+];
+
+const quotaMetrics = ({ limits }: Space, view: ReadView): Family[] => [
+  gauge('synod_quota_bytes', 'Quota of keys, values and leases, or 0 if none.', limits?.quotaBytes),
+  gauge('synod_quota_used_bytes', 'Size that counts against the quota.', limits && usedBytes(view)),
+  gauge('synod_no_space_alarm', 'Whether the alarm NOSPACE rejects writes.', limits && hasAlarm(limits)),
 ];
 
 const diskMetrics = ({ storage }: ReplicaStatus, { times, disk }: MetricSources): Family[] => [
