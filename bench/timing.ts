@@ -15,6 +15,7 @@ import { freePorts } from '../test/support/free-ports.js';
 import { hangLimitMs } from '../test/support/run-settings.js';
 import { until } from '../test/support/until.js';
 import { median, summarize } from './statistics.js';
+import { longestTurns } from './turns.js';
 
 /** Values of one round, by their labels. */
 type Figures = Readonly<Record<string, number>>;
@@ -100,6 +101,7 @@ const parts = new Map<string, () => Promise<Figures>>([
   ['busy', () => onCluster((cluster) => besideBusyLoops(busyProcesses, () => underLoad(cluster)))],
   ['stop', async () => ({ ...(await stopBy('SIGTERM')), ...(await stopBy('SIGKILL')) })],
   ['greedy', besideGreedyClients],
+  ['turns', longestTurns],
   ['heal', afterOutage],
 ]);
 
