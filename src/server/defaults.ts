@@ -1,7 +1,12 @@
 import { defaultWatchSettings } from '../api/etcd/watch-settings.js';
 import type { EngineName } from '../replica/engine.js';
 
-export { defaultRevisionBump } from '../state/limits.js';
+export {
+  defaultRequestLimits,
+  highestRequestLimits,
+  lowestRequestLimits,
+  defaultRevisionBump,
+} from '../state/limits.js';
 
 /** The engine of new clusters. */
 export const defaultEngine: EngineName = 'omnipaxos';

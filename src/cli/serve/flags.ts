@@ -4,10 +4,12 @@ import {
   defaultDeadPings,
   defaultElectionTimeoutMs,
   defaultPingIntervalMs,
+  defaultRequestLimits,
   defaultTraceRatio,
   defaultWatchProgressIntervalMs,
+  highestRequestLimits,
+  lowestRequestLimits,
 } from '../../server/defaults.js';
-import { defaultRequestLimits, highestRequestLimits, lowestRequestLimits } from '../../state/limits.js';
 import {
   dataDirOption,
   defaultPort,
