@@ -19,7 +19,9 @@ const layers = {
   api: ['replica', 'state', 'storage', 'replicated-log', 'rpc', 'grpc-server', 'runtime'],
   status: ['rpc', 'runtime'],
   page: ['status', 'api', 'replica', 'state', 'rpc', 'runtime'],
+  gateway: ['api', 'rpc', 'grpc-server', 'runtime'],
   server: [
+    'gateway',
     'page',
     'status',
     'api',

@@ -4,6 +4,7 @@ import { Connection, type ConnectionLimits } from './connection.js';
 import { withFault } from './fault.js';
 import { maxStreamId } from './frames.js';
 import { GrpcCall, type CallHead, type CallOptions } from './grpc-call.js';
+import { Http2Exchange, isPathOf, type HttpApi } from './http-exchange.js';
 import type { HttpRequest } from './http-request.js';
 import { forbidding, type AcceptHttp1 } from './http1.js';
 import type { Encoding } from './message-reader.js';
@@ -51,6 +52,7 @@ export class GrpcServer {
   private onConnectionLimit: () => void = () => undefined;
   private http1: AcceptHttp1 | undefined;
   private pageAt: PageAt | undefined;
+  private api: HttpApi | undefined;
   private readonly http1Sockets = new Set<Duplex>();
   /** Sockets that are open, also those of connections that have ended. */
   private openSockets = 0;
@@ -97,8 +99,9 @@ export class GrpcServer {
     this.http1 = accept;
   }
 
-  /** Answers the requests GET, HEAD and OPTIONS of HTTP/2 that are not gRPC. */
-  servePages(pageAt: PageAt): void {
+  /** Answers the requests GET, HEAD and OPTIONS of HTTP/2 that are not gRPC, and all requests for the paths of `api`. */
+  servePages(pageAt: PageAt, api?: HttpApi): void {
+    this.api = api;
     this.pageAt = pageAt;
   }
 
@@ -220,7 +223,9 @@ export class GrpcServer {
   }
 
   private routePlain(request: HttpRequest): OpenStream {
-    const { pageAt } = this;
+    const { pageAt, api } = this;
+    if (api !== undefined && isPathOf(api, request.path))
+      return expecting(request.contentLength, (id, host) => new Http2Exchange(id, host, request, api));
     if (pageAt !== undefined && ['GET', 'HEAD', 'OPTIONS'].includes(request.method))
       return responding(request, () => pageAt(request.path));
     // Browsers choose HTTP/2 with TLS, but the calls of the live page need HTTP/1.1.

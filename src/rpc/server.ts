@@ -5,6 +5,7 @@ import type { RequestListener } from 'node:http';
 import { createServer, type ListenOptions, type Server as NetServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { CallObserver, InjectFault, MethodHandler } from '../grpc-server/call.js';
+import type { HttpApi } from '../grpc-server/http-exchange.js';
 import type { PageAt } from '../grpc-server/plain-response.js';
 import { GrpcServer } from '../grpc-server/server.js';
 import { statusCode } from '../grpc-server/status-code.js';
@@ -84,7 +85,9 @@ export class Server {
   readonly #grpc: GrpcServer;
   readonly #listeners: NetServer[] = [];
   readonly #methods = new Map<string, MethodHandler>();
-  #http: { readonly answer: RequestListener; readonly pageAt: PageAt } | undefined;
+  #http:
+    | { readonly answer: RequestListener; readonly pageAt: PageAt; readonly api: HttpApi | undefined }
+    | undefined;
   #handshakes = Infinity;
   #isClosed = false;
   #observerFor: ObserverFor | undefined;
@@ -119,11 +122,12 @@ export class Server {
    * Answers requests that are not gRPC on the same address.
    * @param answer gets the requests for which `pageAt` has no page, over HTTP/1.1
    * @param pageAt the pages that are also served over HTTP/2
+   * @param api takes precedence for its paths, over both protocols
    */
-  serveHttp(answer: RequestListener, pageAt: PageAt = () => undefined): void {
-    this.#http = { answer, pageAt };
-    this.#grpc.passHttp1To(http1Server(answer, pageAt));
-    this.#grpc.servePages(pageAt);
+  serveHttp(answer: RequestListener, pageAt: PageAt = () => undefined, api?: HttpApi): void {
+    this.#http = { answer, pageAt, api };
+    this.#grpc.passHttp1To(http1Server(answer, pageAt, api));
+    this.#grpc.servePages(pageAt, api);
   }
 
   /** Observes the calls of all methods that are added from now on. */
@@ -138,10 +142,15 @@ export class Server {
     this.#mount(path, observer === undefined ? guarded : { ...guarded, observer });
   }
 
+  /** The handler of a method, with its interceptors and its observer. */
+  handlerOf(path: string): MethodHandler | undefined {
+    return this.#methods.get(path);
+  }
+
   /** Also serves the web pages that `other` has now, and those of its methods that this server lacks. */
   include(other: Server): void {
     for (const [path, handler] of other.#methods) if (!this.#methods.has(path)) this.#mount(path, handler);
-    if (other.#http !== undefined) this.serveHttp(other.#http.answer, other.#http.pageAt);
+    if (other.#http !== undefined) this.serveHttp(other.#http.answer, other.#http.pageAt, other.#http.api);
   }
 
   #mount(path: string, handler: MethodHandler): void {

@@ -13,6 +13,7 @@ import {
 } from '../../gen/etcdserverpb/rpc.js';
 import { hashToken } from '../../src/api/access/policy.js';
 import { EtcdClient, failure, put, puts, range, remove, txn } from '../api/etcd/etcd-client.js';
+import { base64, httpClient } from '../gateway/http-client.js';
 import { send } from './calls.js';
 import { etcdctl, startEtcd, startSynod, type Server } from './servers.js';
 
@@ -87,6 +88,35 @@ describe('Synod and etcd with access control', () => {
   after(async () => {
     await Promise.all(servers.map((server) => server.close()));
     await rm(directory, { recursive: true });
+  });
+
+  it('identify and refuse the same clients of the JSON gateway', async () => {
+    const [ofEtcd, ofSynod] = await Promise.all(
+      servers.map(async ({ address }) => {
+        const client = httpClient(address);
+        const login = await client.call('/v3/auth/authenticate', { name: 'shop', password });
+        const token = String(login.body['token']);
+        const outcomes = [];
+        for (const headers of [
+          {},
+          { authorization: 'wrong' },
+          { authorization: token },
+          { authorization: `Bearer ${token}` },
+          { 'grpc-metadata-token': token },
+        ]) {
+          for (const [key, value] of [
+            ['shop/1', ''],
+            ['shop/1', 'v'.repeat(100_000)],
+            ['other', ''],
+          ] as const) {
+            const { status, body } = await client.call('/v3/kv/put', { key: base64(key), value }, headers);
+            outcomes.push([status, body['code'], body['message']]);
+          }
+        }
+        return outcomes;
+      }),
+    );
+    expect(ofSynod).to.deep.equal(ofEtcd);
   });
 
   /** Expects the same text from both servers for each call, and the code that Synod documents. */

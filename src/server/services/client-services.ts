@@ -5,6 +5,7 @@ import type { UrlScheme } from '../../api/etcd/cluster.js';
 import type { EtcdSettings } from '../../api/etcd/methods.js';
 import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 import { storeMethods } from '../../api/store-methods.js';
+import { Gateway } from '../../gateway/gateway.js';
 import { realClock } from '../../nodejs/clock.js';
 import { realRandom } from '../../nodejs/random.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
@@ -16,7 +17,7 @@ import type { ListenerTls } from '../../tls/listener.js';
 import type { Monitoring } from '../monitoring/monitoring.js';
 import type { ReplicaTls } from '../tls.js';
 import { mount } from './mount.js';
-import { serveHealthAndReflection } from './operator-services.js';
+import { loadDescriptors, serveHealthAndReflection } from './operator-services.js';
 import { statusAndPage, type PageSetting } from './page.js';
 import { serveWebPages } from './web-pages.js';
 
@@ -98,8 +99,19 @@ export async function serveClientServices(
   const { status, page } = statusAndPage({ ...pageSetting, server, replica, access, table, calls });
   mount(server, [statusMethod(status)], { access });
   mount(pageSetting.peerServer, [statusMethod(status)], { access: undefined });
-  serveWebPages(server, replica, page, () =>
-    monitoring.metricsPage({ replica, tls, watches: watches?.count }),
+  const gateway = new Gateway({
+    handlerOf: (path) => server.handlerOf(path),
+    descriptors: await loadDescriptors(),
+    access,
+    clock: realClock,
+    onFailure: (error) => handlerHooks(logger).onFailure?.(error),
+  });
+  serveWebPages(
+    server,
+    replica,
+    page,
+    () => monitoring.metricsPage({ replica, tls, watches: watches?.count }),
+    gateway,
   );
   access?.file.watch();
   return serveHealthAndReflection(server, access);

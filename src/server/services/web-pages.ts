@@ -1,5 +1,6 @@
 import type { RequestListener } from 'node:http';
 import { apiVersion } from '../../api/etcd/maintenance.js';
+import type { HttpApi } from '../../grpc-server/http-exchange.js';
 import { textPage, type Page } from '../../grpc-server/plain-response.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
@@ -10,12 +11,13 @@ const json = (value: object, status = 200): Page => ({
   text: `${JSON.stringify(value)}\n`,
 });
 
-/** Serves the live page, and the pages that etcd has for probes and scrapers, on the port for clients. */
+/** Serves the live page, the JSON gateway, and the pages that etcd has for probes and scrapers, on the port for clients. */
 export function serveWebPages(
   server: Server,
   replica: ServiceBackend,
   livePage: RequestListener,
   metricsPage: () => Promise<Page>,
+  gateway?: HttpApi,
 ): void {
   // One connection can send a thousand requests at once, and needs no token for them.
   let metrics: Promise<Page> | undefined;
@@ -32,7 +34,11 @@ export function serveWebPages(
     const [path = ''] = target.split('?');
     return (await pages.get(path)?.(new URLSearchParams(target.slice(path.length)))) ?? notFound;
   };
-  server.serveHttp(livePage, (target) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target)));
+  server.serveHttp(
+    livePage,
+    (target) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target)),
+    gateway,
+  );
 }
 
 /** A serializable read needs no majority. */

@@ -1,0 +1,190 @@
+import type { DescMethod } from '@bufbuild/protobuf';
+import type { Duplex } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { grpcPathOf } from '../api/etcd/http-routes.js';
+import type {
+  CallStatus,
+  FlowControl,
+  MessageInParts,
+  RequestMetadata,
+  ServerCall,
+} from '../grpc-server/call.js';
+import type { HttpExchange } from '../grpc-server/http-exchange.js';
+import { statusCode } from '../grpc-server/status-code.js';
+import { endWithError, jsonType } from './errors.js';
+import type { HeldBytes } from './held-bytes.js';
+import { responseToJson } from './json-responses.js';
+
+export interface GatewayCallOptions {
+  readonly method: DescMethod;
+  readonly metadata: RequestMetadata;
+  readonly unreadResponses: HeldBytes;
+  readonly onFailure: (error: unknown) => void;
+  /** Called once, with the gRPC status code. */
+  readonly onEnded: (code: number) => void;
+}
+
+const noBytes: Buffer = Buffer.alloc(0);
+
+/** Presents an HTTP exchange to the handler of a method as a gRPC call, and sends its responses as JSON. */
+export class GatewayCall implements ServerCall, FlowControl {
+  readonly path: string;
+  readonly metadata: RequestMetadata;
+  readonly socket: Duplex;
+  readonly flow: FlowControl = this;
+  onCancel: (() => void) | undefined;
+  readonly #isUnary: boolean;
+  #isEnded = false;
+  #hasBegun = false;
+  #sending = Promise.resolve();
+  #unsentCount = 0;
+  readonly #postponed: (() => void)[] = [];
+  /** The last part of a unary response waits for the status, so that a short response needs only one write. */
+  #lastPart = noBytes;
+  #isPaused = false;
+  #onResume: (() => void) | undefined;
+
+  constructor(
+    private readonly exchange: HttpExchange,
+    private readonly options: GatewayCallOptions,
+  ) {
+    this.path = grpcPathOf(options.method);
+    this.metadata = options.metadata;
+    this.socket = exchange.socket;
+    this.#isUnary = options.method.methodKind === 'unary';
+    exchange.onClose = () => {
+      options.unreadResponses.set(exchange, 0);
+      this.#settle(statusCode.cancelled);
+    };
+  }
+
+  isEnded(): boolean {
+    return this.#isEnded;
+  }
+
+  get isBackedUp(): boolean {
+    return this.#unsentCount > 0;
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#onResume?.();
+  }
+
+  /** Resolves in a later turn, when the handler accepts another request or the call has ended. */
+  async ready(): Promise<void> {
+    await nextTurn();
+    while (this.#isPaused && !this.#isEnded) await new Promise<void>((resolve) => (this.#onResume = resolve));
+  }
+
+  whenTaken(send: () => void): void {
+    if (this.#isEnded) return;
+    if (this.isBackedUp) this.#postponed.push(send);
+    else send();
+  }
+
+  sendMetadata(): void {
+    // The etcd API has no metadata in its responses.
+  }
+
+  send(message: Uint8Array | MessageInParts, onSent?: () => void): boolean {
+    if (this.#isEnded) return true;
+    this.#unsentCount += 1;
+    this.#sending = this.#sending
+      .then(async () => {
+        const parts = responseToJson(this.options.method.output, message);
+        await (this.#isUnary ? this.#sendBody(parts) : this.#sendLine(parts));
+        this.#unsentCount -= 1;
+        while (!this.isBackedUp && this.#postponed.length > 0) this.#postponed.shift()?.();
+        if (!this.#isEnded) onSent?.();
+      })
+      .catch((error: unknown) => this.fail(error));
+    return false;
+  }
+
+  reply(message: Uint8Array | MessageInParts): void {
+    this.send(message);
+    this.end({ code: statusCode.ok });
+  }
+
+  end(status: CallStatus): void {
+    this.onCancel = undefined;
+    this.whenTaken(() => this.cancel(status));
+  }
+
+  /**
+   * Ends the call at once, and notifies a handler that has not ended it.
+   * @param isOfRequest the handler has not run, so even the error of a streaming method is a plain body
+   */
+  cancel(status: CallStatus, isOfRequest = false): void {
+    if (!this.#settle(status.code)) return;
+    const { exchange } = this;
+    if (status.code === statusCode.ok) {
+      this.#begin(this.#lastPart);
+      exchange.end(this.#lastPart);
+    } else if (!this.#hasBegun)
+      endWithError(exchange, status, this.#isUnary || isOfRequest ? 'body' : 'first-line');
+    else if (this.#isUnary) exchange.abort();
+    else endWithError(exchange, status, 'later-line');
+  }
+
+  fail(error: unknown): void {
+    this.options.onFailure(error);
+    this.cancel({ code: statusCode.unknown, message: 'the handler failed' });
+  }
+
+  /** Returns whether the call was open. */
+  #settle(code: number): boolean {
+    if (this.#isEnded) return false;
+    this.#isEnded = true;
+    this.#postponed.length = 0;
+    this.resume();
+    this.options.onEnded(code);
+    try {
+      this.onCancel?.();
+    } catch (error) {
+      this.options.onFailure(error);
+    }
+    return true;
+  }
+
+  async #sendBody(parts: Iterable<Buffer>): Promise<void> {
+    for (const part of parts) {
+      const previous = this.#lastPart;
+      this.#lastPart = part;
+      if (previous.length > 0) await this.#write(previous);
+      if (this.#isEnded) return;
+    }
+  }
+
+  /** Some clients parse each chunk as one JSON value, so a line is written at once, however long it is. */
+  async #sendLine(parts: Iterable<Buffer>): Promise<void> {
+    const line: Buffer[] = [Buffer.from('{"result":')];
+    for (const part of parts) {
+      if (line.push(part) > 2) await nextTurn();
+      if (this.#isEnded) return;
+    }
+    line.push(Buffer.from('}\n'));
+    await this.#write(Buffer.concat(line.splice(0)));
+  }
+
+  async #write(bytes: Buffer): Promise<void> {
+    if (this.#isEnded) return;
+    this.#begin(bytes);
+    await this.exchange.write(bytes);
+    this.options.unreadResponses.set(this.exchange, 0);
+    // A socket with free space completes a write within the turn.
+    await nextTurn();
+  }
+
+  /** Must precede the sending of any bytes. */
+  #begin({ length }: Buffer): void {
+    this.options.unreadResponses.set(this.exchange, length);
+    if (!this.#hasBegun) this.exchange.begin(200, jsonType);
+    this.#hasBegun = true;
+  }
+}

@@ -1,0 +1,90 @@
+import { fromBinary, toJsonString, type DescField, type DescMessage } from '@bufbuild/protobuf';
+import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
+import type { MessageInParts } from '../grpc-server/call.js';
+
+/** A longer message is converted field by field, and its JSON is returned in parts of about this length. */
+const partBytes = 64 * 1024;
+const varintType: number = WireType.Varint;
+
+/** Reads an encoded message whose parts are produced on demand. */
+class PartReader {
+  position = 0;
+  #part: Uint8Array = new Uint8Array(0);
+  #offset = 0;
+
+  constructor(private readonly parts: Iterator<Uint8Array>) {}
+
+  bytes(length: number): Uint8Array {
+    const pieces: Uint8Array[] = [];
+    for (const end = this.position + length; this.position < end;) {
+      this.#fill();
+      const piece = this.#part.subarray(this.#offset, this.#offset + end - this.position);
+      this.#offset += piece.length;
+      this.position += piece.length;
+      pieces.push(piece);
+    }
+    return Buffer.concat(pieces);
+  }
+
+  varint(): bigint {
+    for (let value = 0n, shift = 0n; ; shift += 7n) {
+      this.#fill();
+      const byte = this.#part[this.#offset++] ?? 0;
+      this.position += 1;
+      value |= BigInt(byte & 127) << shift;
+      if (byte < 128) return value;
+    }
+  }
+
+  #fill(): void {
+    while (this.#offset === this.#part.length) {
+      const next = this.parts.next();
+      if (next.done === true) throw new Error('a response is shorter than its length');
+      [this.#part, this.#offset] = [next.value, 0];
+    }
+  }
+}
+
+const jsonOf = (type: DescMessage, bytes: Uint8Array): string =>
+  toJsonString(type, fromBinary(type, bytes), { useProtoFieldName: true });
+
+const closing = (field: DescField | undefined): string => (field?.fieldKind === 'list' ? ']' : '');
+
+/** The messages of the etcd API have no maps and no numbers of fixed size, and the elements of a list follow each other. */
+function* piecesOf(type: DescMessage, reader: PartReader, length: number): Generator<string> {
+  if (length <= partBytes) {
+    yield jsonOf(type, reader.bytes(length));
+    return;
+  }
+  const scalars = new BinaryWriter();
+  let last: DescField | undefined;
+  for (const end = reader.position + length; reader.position < end;) {
+    const tag = Number(reader.varint());
+    const value = reader.varint();
+    const field = type.fields.find(({ number }) => number === tag >>> 3);
+    if (field?.message !== undefined) {
+      if (field === last) yield ',';
+      else
+        yield `${closing(last)}${last ? ',' : '{'}"${field.name}":${field.fieldKind === 'list' ? '[' : ''}`;
+      last = field;
+      yield* piecesOf(field.message, reader, Number(value));
+    } else if ((tag & 7) === varintType) scalars.uint32(tag).uint64(value);
+    else scalars.uint32(tag).bytes(reader.bytes(Number(value)));
+  }
+  const rest = jsonOf(type, scalars.finish());
+  yield last === undefined ? rest : `${closing(last)}${rest === '{}' ? '' : ','}${rest.slice(1)}`;
+}
+
+/** Converts a response from protobuf to JSON. Each step does bounded work, so a list of any length blocks no other client. */
+export function* responseToJson(type: DescMessage, response: Uint8Array | MessageInParts): Generator<Buffer> {
+  const parts = response instanceof Uint8Array ? [response] : response.parts;
+  let text = '';
+  for (const piece of piecesOf(type, new PartReader(parts[Symbol.iterator]()), response.length)) {
+    if (text.length >= partBytes) {
+      yield Buffer.from(text);
+      text = '';
+    }
+    text += piece;
+  }
+  yield Buffer.from(text);
+}

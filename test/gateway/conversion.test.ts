@@ -1,0 +1,95 @@
+import { fromBinary, fromJson, toBinary, toJson } from '@bufbuild/protobuf';
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { readFileSync } from 'node:fs';
+import { routesOf } from '../../src/api/etcd/http-routes.js';
+import { HeldBytes } from '../../src/gateway/held-bytes.js';
+import { ObjectSplitter, requestFromJson } from '../../src/gateway/json-requests.js';
+import { responseToJson } from '../../src/gateway/json-responses.js';
+
+const routes = routesOf(readFileSync('build/descriptors.binpb'));
+
+function* cut(bytes: Uint8Array, partBytes: number) {
+  for (let start = 0; start < bytes.length; start += partBytes)
+    yield Buffer.from(bytes.subarray(start, start + partBytes));
+}
+
+describe('the JSON gateway', () => {
+  it('has a path for each method of its services but RangeStream', () => {
+    const served = new Set(routes.values());
+    const all = new Set([...served].flatMap(({ parent }) => parent.methods));
+    expect([...all].filter((method) => !served.has(method)).map(({ name }) => name)).to.deep.equal([
+      'RangeStream',
+    ]);
+  });
+
+  it('finds the objects of a body, however it is cut', () => {
+    const tricky = fc.string({ unit: fc.constantFrom('"', '\\', '{', '}', 'ü') });
+    const objects = fc.array(
+      fc.dictionary(tricky, fc.oneof(tricky, fc.jsonValue())).map((one) => JSON.stringify(one)),
+    );
+    fc.assert(
+      fc.property(
+        objects,
+        fc.constantFrom('', ' \r\n'),
+        fc.integer({ min: 1, max: 50 }),
+        (texts, gap, partBytes) => {
+          const splitter = new ObjectSplitter();
+          const found = [...cut(Buffer.from(texts.join(gap)), partBytes)].flatMap((part) => [
+            ...splitter.push(part),
+          ]);
+          expect([found.map(String), splitter.heldBytes]).to.deep.equal([texts, 0]);
+        },
+      ),
+    );
+  });
+
+  it('reads bare numbers of 64 bits exactly, also after a long string with escapes', () => {
+    const { input } = routes.get('/v3/kv/put')!;
+    const read = (json: string) =>
+      toJson(input, fromBinary(input, requestFromJson(input, Buffer.from(json))));
+    fc.assert(
+      fc.property(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n).filter(Boolean), (lease) => {
+        expect(read(`{"x":"\\" ${lease}","lease": ${lease}}`)).to.deep.equal({ lease: String(lease) });
+      }),
+    );
+    const long = `{"value":"${'\\/'.repeat(2_000_000)}","lease":9007199254740993}`;
+    expect(read(long)).to.have.property('lease', '9007199254740993');
+  });
+
+  it('converts a long response in bounded parts, to the same JSON as at once', () => {
+    const { output } = routes.get('/v3/kv/txn')!;
+    const kv = (bytes: number) => ({ key: 'YQ==', value: 'A'.repeat(bytes), lease: '-1' });
+    const kvs = Array.from({ length: 2000 }, (_, index) => kv(index === 7 ? 100_000 : 400));
+    const responses = [
+      { response_range: { header: {}, kvs, more: true, count: '5' } },
+      { response_txn: { responses: [{ response_delete_range: { prev_kvs: kvs } }] } },
+      { response_put: { prev_kv: kv(100_000) } },
+    ];
+    const json = { header: { member_id: String(2n ** 64n - 1n) }, succeeded: true, responses };
+    const bytes = toBinary(output, fromJson(output, json));
+    for (const partBytes of [77, bytes.length]) {
+      const parts = [...responseToJson(output, { length: bytes.length, parts: cut(bytes, partBytes) })];
+      expect(JSON.parse(parts.join(''))).to.deep.equal(json);
+      expect(Math.max(...parts.map(({ length }) => length))).to.be.below(170_000);
+    }
+  });
+
+  it('aborts the clients that have been stalled for the longest time when they hold too much', () => {
+    const aborted: number[] = [];
+    const holders = [0, 1, 2, 3].map((index) => ({ abort: () => aborted.push(index) }));
+    const held = new HeldBytes(100);
+    for (const [index, bytes] of [
+      [3, 90],
+      [3, 0],
+      [0, 40],
+      [1, 40],
+      [0, 50],
+      [2, 40],
+    ] as const)
+      held.set(holders[index]!, bytes);
+    expect(aborted).to.deep.equal([1]);
+    held.set(holders[3]!, 500);
+    expect(aborted).to.deep.equal([1, 0, 2]);
+  });
+});
