@@ -28,7 +28,7 @@ export SYNOD_EXHAUSTIVE SYNOD_SEED
 # The folder or the name of a test file determines its tier; see docs/testing.md.
 tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts), \
   $(sort $(shell find $(addsuffix /,$(addprefix test/,$(1))) -name '*.test.ts'))))
-SEPARATE_TESTS = $(call tests_in,linux page interop differential compatibility/releases)
+SEPARATE_TESTS = $(call tests_in,apps linux page interop differential compatibility/releases)
 OTHER_TESTS = $(filter-out $(SEPARATE_TESTS),$(subst /./,/,$(call tests_in,.)))
 LAB_TESTS = $(call tests_in,$(addprefix scenarios/,omnipaxos primary-backup kvpaxos paxos view))
 REAL_TESTS = $(filter build/test/scenarios/% build/test/processes/% %.real.test.js %.real.soak.test.js,$(OTHER_TESTS))
@@ -65,7 +65,7 @@ SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if 
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build build-tests package typecheck eslint lint-others run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop scenarios sim sim-long mutants fuzz bench lint format gen clean
+.PHONY: help build build-tests package typecheck eslint lint-others run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
@@ -183,6 +183,14 @@ build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '
 
 interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl and etcdctl 3.4
 	@$(MOCHA) --jobs 2 $(call tests_in,interop differential)
+
+build/apps/.built: test/apps/requirements.txt
+	python3 -m venv $(@D)/venv
+	$(@D)/venv/bin/pip install --quiet --disable-pip-version-check -r $<
+	@touch $@
+
+apps: build-tests build/interop/.built build/apps/.built ## run Patroni and etcd3gw on Synod and on etcd; needs what interop needs, and PostgreSQL
+	@$(MOCHA) --jobs 2 $(call tests_in,apps)
 
 scenarios: build-tests ## run the lab scenarios again and again; continues an interrupted series
 	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(if $(filter file,$(origin ENGINE)),,$(ENGINE))"
