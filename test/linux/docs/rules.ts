@@ -75,6 +75,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
     { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
   ],
+  'docs/gateway.md': [{ command: 'kv/range', prints: /"value":"aGVsbG8="/ }],
   'docs/etcd-api.md': [
     { command: '--prefix gree', prints: /^hello$/m },
     {
@@ -109,6 +110,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* passing/ },
     { command: /^make (test|interop)/, notRun: 'CI consists of these' },
     { command: 'make compat', notRun: 'it builds each release; make test-real runs its short form' },
+    { command: 'make apps', notRun: 'it downloads the applications' },
     shortSim,
     shortBench,
     {
@@ -134,6 +136,7 @@ export const continuations: Readonly<Record<string, readonly string[]>> = {
     'docs/checker.md',
     'docs/monitoring.md',
     'docs/etcd-api.md',
+    'docs/gateway.md',
     'docs/clients.md',
     'docs/clerk.md',
   ],
