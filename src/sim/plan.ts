@@ -79,7 +79,7 @@ const memberChangesEverySeeds = 7;
 const tinySlices: SliceLimits = { items: 2, bytes: 1024, pauseMs: 2 };
 const minClients = 4;
 const maxClients = 16;
-/** Small segments are deleted sooner. With long keys, a batch can be longer than the smaller segment. */
+/** Small segments are deleted sooner. */
 const segmentBytes = { ofShortKeys: [8 * 1024, 16 * 1024], ofLongKeys: [8 * 1024, 64 * 1024] } as const;
 
 export function drawPlan(options: SimulationOptions): Plan {

@@ -102,7 +102,16 @@ export const logMutants: readonly Mutant[] = [
     name: 'long-record-not-joined',
     rule: 'log: a record that is longer than a frame is recovered whole',
     engine,
+    // Random workloads have no batch that long.
+    detectedBy: 'sim/long-values',
     edits: [{ file: 'storage/wal/long-records.js', find: 'last.pieces.push(payload);', replace: '' }],
+  },
+  {
+    name: 'segment-allocated-before-a-header',
+    rule: 'log: at most one segment lacks its header, because two look like damage',
+    engine,
+    detectedBy: 'storage/wal/segment-allocator',
+    edits: [{ file: 'storage/wal/segment-allocator.js', find: 'this.#isOpening = true;', replace: '' }],
   },
   {
     name: 'snapshot-not-synced',

@@ -265,7 +265,7 @@ export class GroupCommit {
     }
     if (number === undefined || this.#failure !== undefined) return false;
     await this.#writer.openSegment(number);
-    if (!this.#writer.isInterrupted) this.#allocator.preallocate();
+    if (!this.#writer.isInterrupted) this.#allocator.onOpened();
     else
       this.#interrupt({
         records: [],

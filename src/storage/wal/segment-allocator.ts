@@ -34,6 +34,8 @@ export class SegmentAllocator {
   /** Number of the next segment. */
   #nextNumber: number;
   #isPreallocated = false;
+  /** From `take` until the header of that segment is synced or refused. */
+  #isOpening = false;
   #isFull = false;
   /** From a refused write until `createWith` succeeds. Nothing is preallocated meanwhile. */
   #isSuspended = false;
@@ -72,15 +74,22 @@ export class SegmentAllocator {
   }
 
   /**
-   * Takes the preallocated segment, if any. The caller preallocates another only after writing the header of this one:
+   * Takes the preallocated segment, if any. No other one is created before `onOpened`, not even after a truncation or by a timer:
    * after a power cut, two segments without a header would look like damage.
    */
   take(): number | undefined {
     if (!this.#isPreallocated) return undefined;
     this.#isPreallocated = false;
+    this.#isOpening = true;
     const taken = this.#nextNumber;
     this.#nextNumber += 1;
     return taken;
+  }
+
+  /** Reports that the header of the taken segment is synced. */
+  onOpened(): void {
+    this.#isOpening = false;
+    this.preallocate();
   }
 
   /** Starts to create the next segment and the reserve files that are missing. */
@@ -94,6 +103,7 @@ export class SegmentAllocator {
 
   /** Reports a full disk after a refused write. The log continues with `createWith`. */
   suspend(): void {
+    this.#isOpening = false;
     this.#isSuspended = true;
     this.#setFull(true);
   }
@@ -215,7 +225,7 @@ export class SegmentAllocator {
   }
 
   async #createMissing(): Promise<void> {
-    if (this.#isSuspended) return;
+    if (this.#isSuspended || this.#isOpening) return;
     if (this.#isReserveReleased()) {
       if (!this.#isPreallocated) this.#setFull(true);
       return;
