@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SnapshotServiceService as definition } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { restoreSnapshot, SnapshotError } from '../../../src/server/snapshot-save-restore.js';
+import { startReplica } from '../../../src/server/start-replica.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { rejection } from '../../support/rejection.js';
@@ -186,7 +187,12 @@ describe('synod snapshot', () => {
       const file = inDirectory('backup');
       await expectFailure(saveDirectory(file, inDirectory('gone')), failed(64, /gone: no such directory$/m));
       await expectFailure(saveDirectory(file, directory), failed(78, /has no file identity/));
-      const stopped = await startLocalCluster(1, { dataDirectory: inDirectory('data') });
+      // With a majority, a replica soon writes its address and the limits to the log.
+      const peers = (await freePorts(3)).map((port, index) => ({
+        id: index + 1,
+        address: `127.0.0.1:${port}`,
+      }));
+      const stopped = await startReplica({ id: 1, peers, dataDirectory: inDirectory('data') });
       await stopped.close();
       await expectFailure(
         saveDirectory(file, inDirectory('data')),
