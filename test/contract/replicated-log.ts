@@ -172,6 +172,8 @@ async function runUnder(fault: Fault, options: SimulatedClusterOptions): Promise
     await cluster.pass(random.between(0, 80));
     clients.throwFailure();
   }
+  // A crash that a fault has scheduled must not follow the last repair.
+  await cluster.pass(1000);
   repair(cluster);
   await cluster.until(() => clients.inFlight === 0 && cluster.isConverged);
   const { writes } = clients.counts;
