@@ -199,6 +199,7 @@ describe('omnipaxos', () => {
           await cluster.withClerk([], (clerk) => clerk.put('k', 'old'));
           const leader = await cluster.untilSynced();
           const client = clients[leader]!;
+          const roundBefore = cluster.round;
           cluster.faults.mode = heads(run.random) ? 'black-hole' : 'fail-at-once';
           // Continuous reads make a deposed leader notice its state; without them, the next call may be the first to do
           // so.
@@ -210,11 +211,14 @@ describe('omnipaxos', () => {
             return performance.now();
           });
           const reader = early ?? new Reader(client);
-          // The middle of a chain still reaches the deposed end, which passes its calls on.
-          const isLinked = () => name === 'end of a chain' && cluster.leader === successors[1];
+          // The deposed end of a chain serves again if a further election is won by itself, or by the middle, which it reaches.
+          const servesAgain = () =>
+            name === 'end of a chain' &&
+            (cluster.leader === successors[1] ||
+              (cluster.leader === leader && cluster.round > roundBefore + 1));
           await eventually(
             'the deposed leader refuses a read',
-            () => reader.refusedMs > writtenMs || isLinked(),
+            () => reader.refusedMs > writtenMs || servesAgain(),
           );
           const codes = await Promise.all(everyCall(client, 'other').map(codeOf));
           // In a chain, a late heartbeat may elect any server.
