@@ -110,6 +110,9 @@ describe('the KV service of etcd answers as specified', () => {
       .compact({ revision: BigInt(revision), physical: false })
       .then(({ header }) => `@${header?.revision}`);
 
+  /** A serializable read sees only what its replica has applied. A linearizable one makes the replica catch up. */
+  const catchUp = () => Promise.all(clients.map((client) => client.range(range('any'))));
+
   const expectAnswers = async (steps: readonly Step[]): Promise<void> => {
     for (const [what, answer, expected] of steps)
       expect(await answer().catch(describeError), what).to.equal(expected);
@@ -199,8 +202,8 @@ describe('the KV service of etcd answers as specified', () => {
       [
         'a serializable read',
         () =>
-          api()
-            .range(range('car', '', { serializable: true }))
+          catchUp()
+            .then(() => api().range(range('car', '', { serializable: true })))
             .then(keysOf),
         'car',
       ],
@@ -310,6 +313,8 @@ describe('the KV service of etcd answers as specified', () => {
       ['k2', 'o'],
     ] as const)
       await writes(key, value);
+    // As in etcd, a transaction that only compares is serializable.
+    await catchUp();
     const holds = async (compare: ReturnType<typeof compareValue>) =>
       (await api().txn(txn([compare], []))).succeeded;
     const cases = [
