@@ -113,7 +113,7 @@ export class Election {
       round,
       ballot: this.#ballot,
       candidate: this.#isQuorumConnected && this.#isEligible,
-      led: this.#hasLiveLeader,
+      led: this.#hasLiveLeader || this.#prepares.size > 0,
     };
   }
 
@@ -143,7 +143,12 @@ export class Election {
 
   /** A follower has refused this leader because of a higher promise. */
   onRefusal(from: ReplicaId, promised: Ballot): void {
-    if (this.#isOfEpoch(promised)) this.#refusals.set(from, promised);
+    if (!this.#isOfEpoch(promised)) return;
+    const heartbeat = this.#heartbeats.get(from);
+    // A heartbeat from before the first refusal says nothing about the successor.
+    if (heartbeat !== undefined && !this.#refusals.has(from))
+      this.#heartbeats.set(from, { ...heartbeat, led: true });
+    this.#refusals.set(from, promised);
   }
 
   /** The promise of the claimed ballot is on disk, so heartbeats may carry the ballot. */

@@ -164,6 +164,21 @@ describe('the OmniPaxos leader election', () => {
     expect(after(1, { round: 0 }, { round: 1, ...leads })).to.deep.equal([true, true, 1]);
   });
 
+  it('does not claim again because of a heartbeat from before the Prepare of its successor', () => {
+    const election = electionOf();
+    deliver(election, { 1: {}, 3: {} });
+    const claim = election.endRound(standing())!;
+    deliver(election, { 1: {}, 3: {} });
+    election.onRefusal(replicaId(3), newest);
+    expect(election.endRound(standing({ promised: claim }))).to.equal(undefined);
+  });
+
+  it('reports a leader as soon as its Prepare has arrived', () => {
+    const election = electionOf();
+    election.onPrepareReceived(newest.replica, newest);
+    expect(election.replyTo({ kind: 'heartbeat-request', round: 0, sent: undefined }).led).to.equal(true);
+  });
+
   it('claims above the promises that it was refused for', () => {
     const election = electionOf();
     deliver(election, { 1: {}, 3: {} });
