@@ -63,6 +63,9 @@ export interface ProposerContext {
 const firstBackoffMs = 10;
 const backoffLimitMs = 300;
 
+/** With the usual timeout and backoff, proposers of several megabytes could interrupt each other forever on a busy machine. */
+const slownessOf = (value: Uint8Array): number => Math.max(1, value.length / 2 ** 20);
+
 /**
  * Randomized exponential backoff for competing proposers. Starts at the duration of the round that collided, `tookMs`,
  * because a shorter wait would not separate proposers on slow disks.
@@ -91,6 +94,9 @@ export async function propose(
 ): Promise<void> {
   const { slot, above } = proposal;
   if (!context.voteGuard.canVote) await context.voteGuard.votingAllowed;
+  const slowness = slownessOf(proposal.value);
+  const patient =
+    slowness === 1 ? context : { ...context, roundTimeoutMs: slowness * context.roundTimeoutMs };
   let { early } = proposal;
   let last: Ballot | undefined;
   /** Reusable ballot: only Prepares were sent under it. */
@@ -108,7 +114,7 @@ export async function propose(
       last = ballot;
     }
     const beganMs = context.clock.now();
-    const outcome = await runRound(context, { ...proposal, early }, ballot, signal);
+    const outcome = await runRound(patient, { ...proposal, early }, ballot, signal);
     let collidedForMs = 0;
     context.trace('round', { slot, round: ballot.round, outcome: outcome.phase });
     if (isAborted(signal)) return;
@@ -137,7 +143,10 @@ export async function propose(
         highestRound = ballot.round;
     }
     early = undefined;
-    await context.clock.sleep(backoffMs(attempt, context.random, collidedForMs), signal);
+    await context.clock.sleep(
+      slowness * backoffMs(attempt, context.random, collidedForMs / slowness),
+      signal,
+    );
   }
 }
 
