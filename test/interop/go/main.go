@@ -57,8 +57,9 @@ func (s store) call(method protoreflect.Name, field protoreflect.Name, request s
 	var header metadata.MD
 	path := "/synod.kv.v1.KVService/" + string(method)
 	err := s.conn.Invoke(ctx, path, input, output, grpc.Header(&header))
-	if err != nil && header.Len() > 0 {
+	if err != nil && (header.Len() > 0 || strings.Contains(err.Error(), "outcome unknown")) {
 		// A retry policy repeats no call whose reply has begun. A replica can be killed between the reply and its status.
+		// Nor does it repeat a put whose outcome is unknown; that is safe here, because each key has one value.
 		err = s.conn.Invoke(ctx, path, input, output)
 	}
 	if err != nil {

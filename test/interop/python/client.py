@@ -36,7 +36,8 @@ def call(method, **fields):
         return send(request, timeout=120)
     except grpc.RpcError as error:
         # A retry policy repeats no call whose reply has begun. A replica can be killed between the reply and its status.
-        if not error.initial_metadata():
+        # Nor does it repeat a put whose outcome is unknown; that is safe here, because each key has one value.
+        if not error.initial_metadata() and not error.details().startswith("outcome unknown"):
             raise
         return send(request, timeout=120)
 
