@@ -170,7 +170,8 @@ build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '
 	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
-	cd bench/etcd && go build -o $(CURDIR)/build/interop/etcd/etcd . && go build -o $(CURDIR)/build/go/load ./load
+	cd bench/etcd && go build -o $(CURDIR)/build/interop/etcd/etcd . && go build -o $(CURDIR)/build/go/load ./load && \
+	  go build -o $(CURDIR)/build/interop/etcd/etcdutl go.etcd.io/etcd/etcdutl/v3
 	cp -R test/interop/node build/interop/ && npm ci --silent --prefix build/interop/node
 	mvn --quiet --file test/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
 	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/interop/java/src/*.java
@@ -189,8 +190,14 @@ build/apps/.built: test/apps/requirements.txt
 	$(@D)/venv/bin/pip install --quiet --disable-pip-version-check -r $<
 	@touch $@
 
-apps: build-tests build/interop/.built build/apps/.built ## run Patroni and etcd3gw on Synod and on etcd; needs what interop needs, and PostgreSQL
-	@$(MOCHA) --jobs 2 $(call tests_in,apps)
+build/apps/kubernetes/.built:
+	micromamba create --quiet --yes --prefix $(CURDIR)/$(@D) --channel conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3
+	@touch $@
+
+# kubeadm's command line has fixed ports, so Kubernetes gets a network of its own.
+apps: build-tests build/interop/.built build/apps/.built build/apps/kubernetes/.built ## run Kubernetes, Patroni and etcd3gw on Synod and on etcd; needs what interop needs, micromamba and PostgreSQL
+	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,apps/kubernetes)
+	@$(MOCHA) --jobs 2 $(filter-out $(call tests_in,apps/kubernetes),$(call tests_in,apps))
 
 scenarios: build-tests ## run the lab scenarios again and again; continues an interrupted series
 	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(if $(filter file,$(origin ENGINE)),,$(ENGINE))"

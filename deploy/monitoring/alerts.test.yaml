@@ -129,6 +129,21 @@ tests:
           - { labels: '{alertname="SynodDiskAlmostFull"}', value: 1 }
           - { labels: '{alertname="SynodQuotaAlmostReached"}', value: 1 }
           - { labels: '{alertname="SynodHeapAlmostFull"}', value: 1 }
+  - name: backups that stop
+    interval: 1m
+    input_series:
+      - series: 'synod_backup_timestamp_seconds{job="synod"}'
+        values: '0+60x10 600x10'
+      - series: 'synod_backup_interval_seconds{job="synod"}'
+        values: '60x21'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodBackupTooOld"}', value: 1 }
   - name: different states
     interval: 1m
     input_series:

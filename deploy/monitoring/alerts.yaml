@@ -108,6 +108,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has used most of its quota, above which writes are rejected.'
           description: Delete keys, or raise the heap limit or --quota-backend-bytes on all members.
+      - alert: SynodBackupTooOld
+        expr: time() - synod_backup_timestamp_seconds > 2 * synod_backup_interval_seconds
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has saved no backup for two intervals.'
+          description: The log event backup-failed has the cause. Check the space and the permissions of --backup-dir.
       - alert: SynodHeapAlmostFull
         expr: nodejs_heap_size_used_bytes / nodejs_heap_size_limit_bytes{job=~"synod.*"} > 0.85
         for: 10m

@@ -1,34 +1,52 @@
 import { invalidArgument, logCallError } from '../replica/call-errors.js';
 import type { Frontend, Origin, ServiceBackend } from '../replica/service-backend.js';
 import { LogError } from '../replicated-log/errors.js';
-import { requestedCluster, requestIdKey } from '../rpc/metadata.js';
+import { CallError } from '../rpc/call-error.js';
+import { importKey, requestedCluster, requestIdKey } from '../rpc/metadata.js';
 import { Cancellation } from '../runtime/cancellation.js';
-import type { EncodedWrite } from '../state/codec/encoded-write.js';
+import type { Login } from '../state/administration.js';
+import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded-write.js';
+import { encodeIssuer } from '../state/codec/issuer.js';
+import type { ImportStep } from '../state/import-steps.js';
 import { encodeStoreOperation } from '../state/codec/store-wire.js';
 import type { RequestLimits } from '../state/limits.js';
 import type { KeyRange } from '../state/mvcc/key-range.js';
-import type { StoreOperation } from '../state/mvcc/operation.js';
 import type { Outcome } from '../state/mvcc/transaction.js';
 import type { LeaseId } from '../state/mvcc/version.js';
-import type { GetOperation, Result, Session, SessionRequest } from '../state/operation.js';
+import type { GetOperation, Result, Session, SessionOperation, SessionRequest } from '../state/operation.js';
 import type { SetAlarm } from '../state/quota.js';
 import { StoreRefused, type ReadView } from '../state/read-view.js';
 import { storeOperationProblem } from '../state/store-validate.js';
 import type { AccessControl } from './access/access-control.js';
+import type { User } from './access/policy.js';
 import type { KeysOfLease, Rights } from './access/rights.js';
 import type { MethodContext } from './method.js';
 
 export type CalledReplica = Pick<ServiceBackend, 'frontend' | 'view' | 'requestLimits'>;
+
+/** Throws unless a request is permitted. */
+type Check = (rights: Rights) => void;
+
+export const closedForImport = (): CallError =>
+  new CallError({
+    code: 'UNAVAILABLE',
+    reason: 'NOT_AVAILABLE',
+    message: 'the cluster is closed to clients until `synod migrate` completes',
+  });
 
 /**
  * Makes the requests of one call or stream to the replica: checks the rights of the client, encodes the command, and proposes it.
  * All methods throw or reject with `CallError`.
  */
 export class Caller {
+  #knownRights: Rights | undefined;
+  #isOfFile: boolean | undefined;
+
   private constructor(
     private readonly replica: CalledReplica,
     private readonly frontend: Frontend,
-    private readonly rights: Rights | undefined,
+    private readonly access: AccessControl | undefined,
+    private readonly context: MethodContext | undefined,
     private readonly origin: Origin,
     /** Names the call's only write, so that a retry does not run it again. */
     readonly requestId: string | undefined,
@@ -52,7 +70,8 @@ export class Caller {
     return new Caller(
       replica,
       intercept?.(replica.frontend) ?? replica.frontend,
-      context.rights ?? access?.rightsOf(context),
+      access,
+      context,
       { signal, clusterId, client: connection, waitsForLeader: waitsForLeader && clusterId === undefined },
       writes === 'one' ? metadata.get(requestIdKey) : undefined,
     );
@@ -60,35 +79,52 @@ export class Caller {
 
   /** Makes the requests of the replica itself, which need no rights. */
   static internal(replica: CalledReplica): Caller {
-    return new Caller(replica, replica.frontend, undefined, { signal: new Cancellation() }, undefined);
+    return new Caller(
+      replica,
+      replica.frontend,
+      undefined,
+      undefined,
+      { signal: new Cancellation() },
+      undefined,
+    );
   }
 
   get limits(): RequestLimits {
     return this.replica.requestLimits;
   }
 
+  /** Undefined while every client may do everything. */
+  get user(): User | undefined {
+    return this.rights?.user();
+  }
+
   get(operation: GetOperation): Promise<Result> {
-    this.rights?.checkGet(operation.key);
-    return this.frontend.get(operation, this.origin);
+    return this.#read(
+      (rights) => rights.checkGet(operation.key),
+      () => this.frontend.get(operation, this.origin),
+    );
   }
 
   write(write: EncodedWrite, session: Session | undefined): Promise<Result> {
-    this.rights?.checkWrite(write);
-    return this.frontend.propose({ kind: 'write', write, session, requestId: this.requestId }, this.origin);
+    return this.#write(write, session, (rights) => rights.checkWrite(write));
   }
 
   changeSession(request: SessionRequest): Promise<Result> {
-    this.rights?.checkAnyWrite();
-    return this.frontend.propose(request, this.origin);
+    return this.#ifPermitted(
+      (rights) => rights.checkAnyWrite(),
+      () => this.frontend.propose(request, this.origin),
+    );
   }
 
   /**
    * Resolves when the local store contains every write that was acknowledged before, or at once for a serializable read. The view
    * must be used for the given ranges only.
    */
-  read(ranges: Iterable<KeyRange>, isSerializable: boolean): Promise<ReadView> {
-    this.checkRead(ranges);
-    return this.frontend.read(isSerializable, this.origin);
+  read(ranges: readonly KeyRange[], isSerializable: boolean): Promise<ReadView> {
+    return this.#read(
+      (rights) => rights.checkRead(ranges),
+      () => this.frontend.read(isSerializable, this.origin),
+    );
   }
 
   /** Resolves when this replica has applied everything that was acknowledged before. It needs no rights to keys. */
@@ -100,13 +136,22 @@ export class Caller {
     this.rights?.checkRead(ranges);
   }
 
+  /** For the events of an open watch. As in etcd, users of the Auth API are checked only when they create it. */
+  checkWatching(range: KeyRange): void {
+    if (this.#isOfFile === true) this.checkRead([range]);
+  }
+
+  /** A client must not take the part of the keys that is imported so far for all of them. */
+  checkOpen(): void {
+    if (this.#isClosed) throw closedForImport();
+  }
+
   /**
    * Runs an operation on the versioned store.
    * @param reveals the keys whose previous values the response will contain
    * @throws StoreRefused
    */
-  async run(operation: StoreOperation, reveals: readonly KeyRange[] = []): Promise<Outcome> {
-    this.rights?.checkOperation(operation, reveals, this.#keysOfLease());
+  async run(operation: SessionOperation, reveals: readonly KeyRange[] = []): Promise<Outcome> {
     const problem = storeOperationProblem(operation);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     const write = encodeStoreOperation(operation);
@@ -115,8 +160,9 @@ export class Caller {
       const detail = `the operation has ${length} bytes; the limit is ${this.limits.bytes}`;
       throw logCallError(new LogError({ kind: 'refused', reason: 'command-too-large', detail }));
     }
-    const proposal = { kind: 'write', write, session: undefined, requestId: this.requestId } as const;
-    const result = await this.frontend.propose(proposal, this.origin);
+    const result = await this.#write(write, undefined, (rights) =>
+      rights.checkOperation(operation, reveals, this.#keysOfLease()),
+    );
     if (result.kind !== 'stored') throw new Error(`an operation returned ${result.kind}`);
     if (typeof result.outcome === 'string') throw new StoreRefused(result.outcome);
     return result.outcome;
@@ -124,8 +170,10 @@ export class Caller {
 
   /** Renews a lease, if it exists. */
   async renewLease(id: LeaseId): Promise<void> {
-    this.rights?.checkLease(id, this.#keysOfLease());
-    await this.frontend.propose({ kind: 'renew-lease', id }, this.origin);
+    await this.#ifPermitted(
+      (rights) => rights.checkLease(id, this.#keysOfLease()),
+      () => this.frontend.propose({ kind: 'renew-lease', id }, this.origin),
+    );
   }
 
   /** For methods in which only some requests need the role `root`. */
@@ -135,6 +183,80 @@ export class Caller {
 
   async setAlarm(command: SetAlarm): Promise<void> {
     await this.frontend.propose(command, this.origin);
+  }
+
+  /** Returns why the command was rejected; undefined if it was not. */
+  async administer(command: Login | ImportStep): Promise<string | undefined> {
+    const result = await this.frontend.propose(command, this.origin);
+    if (result.kind !== 'administered') throw new Error(`${command.kind} returned ${result.kind}`);
+    return result.problem;
+  }
+
+  /** Undefined while every client may do everything. That can change while a stream is open. */
+  private get rights(): Rights | undefined {
+    const { access, context } = this;
+    if (context === undefined || access?.isOn !== true) return undefined;
+    // A token that is later removed from the file must not be taken for that of a login.
+    this.#isOfFile ??= !this.#dependsOnLog;
+    return (this.#knownRights ??= context.rights ?? access.rightsOf(context));
+  }
+
+  get #dependsOnLog(): boolean {
+    return this.context !== undefined && this.access?.dependsOnLog(this.context) === true;
+  }
+
+  get #isClosed(): boolean {
+    const { isImporting, importRun } = this.replica.view().administration;
+    return isImporting && this.context?.metadata.get(importKey) !== importRun;
+  }
+
+  #check(check: Check): void {
+    this.checkOpen();
+    const { rights } = this;
+    if (rights !== undefined) check(rights);
+  }
+
+  /** Calls `run` in the turn of a successful check. A refusal is final only when this replica has caught up with the log. */
+  #ifPermitted<Value>(check: Check, run: () => Promise<Value>): Promise<Value> {
+    try {
+      this.#check(check);
+    } catch (error) {
+      if (!this.#dependsOnLog && !this.#isClosed) throw error;
+      return this.barrier().then(() => {
+        this.#check(check);
+        return run();
+      });
+    }
+    return run();
+  }
+
+  /** A permission can be withdrawn by a command that the read has waited for. */
+  #read<Value>(check: Check, run: () => Promise<Value>): Promise<Value> {
+    const { fence } = this.replica.view().administration;
+    return this.#ifPermitted(check, run).then((value) => {
+      if (this.replica.view().administration.fence !== fence) this.#check(check);
+      return value;
+    });
+  }
+
+  /** If permissions change before the write is applied, it is rejected there, and checked again here (R23). */
+  #write(
+    plain: EncodedWrite | EncodedStoreOperation,
+    session: Session | undefined,
+    check: Check,
+  ): Promise<Result> {
+    const propose = (): Promise<Result> => {
+      const { fence, isImporting } = this.replica.view().administration;
+      if (isImporting) throw closedForImport();
+      const user = this.user?.stored?.name ?? '';
+      const write = fence === 0 && user === '' ? plain : { ...plain, issuer: encodeIssuer({ fence, user }) };
+      return this.frontend.propose({ kind: 'write', write, session, requestId: this.requestId }, this.origin);
+    };
+    return this.#ifPermitted(check, propose).catch((error: unknown) => {
+      if (!(error instanceof CallError) || error.reason !== 'RIGHTS_CHANGED' || this.origin.signal.aborted)
+        throw error;
+      return this.#write(plain, session, check);
+    });
   }
 
   #keysOfLease(): KeysOfLease {

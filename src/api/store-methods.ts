@@ -1,5 +1,6 @@
 import type { ServiceBackend } from '../replica/service-backend.js';
 import type { AccessControl } from './access/access-control.js';
+import { importMethod } from './admin/import.js';
 import { adminMethods } from './admin/methods.js';
 import { etcdMethods, type EtcdSettings } from './etcd/methods.js';
 import { keyValueMethods } from './kv/methods.js';
@@ -27,7 +28,7 @@ export function storeMethods({ replica, access, etcd, operations }: StoreMethods
     methods: [
       ...keyValueMethods(replica, access, operations),
       ...adminMethods(replica),
-      ...(ofEtcd?.methods ?? []),
+      ...(ofEtcd ? [importMethod(replica, access), ...ofEtcd.methods] : []),
     ],
     watches: ofEtcd?.watches,
   };

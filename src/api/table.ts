@@ -1,6 +1,7 @@
 import { CallError } from '../rpc/call-error.js';
 import type { StreamHandler } from '../rpc/handlers.js';
 import type { AccessControl } from './access/access-control.js';
+import { guarded } from './access/guard.js';
 import type { Method, MethodContext, StreamContext } from './method.js';
 
 /** What a client uses of a generated method definition. */
@@ -65,27 +66,3 @@ export class MethodTable {
 
 const unknownMethod = (path: string): CallError =>
   new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message: `unknown method ${path}` });
-
-/** Rejects a client without the permission before its request is decoded. */
-function guarded(method: Method, access: AccessControl): Method {
-  const { path, permission } = method;
-  // Watch and Pipeline report a refusal in the response to each request, and stay open.
-  if (permission === 'none' || (permission === 'keys' && method.kind === 'duplex')) return method;
-  const admitted = <Context extends MethodContext>(context: Context): Context => {
-    const rights = access.rightsOf(context);
-    try {
-      rights.checkMethod(path, permission === 'admin' ? 'admin' : 'user');
-    } catch (error) {
-      throw method.toError?.(error) ?? error;
-    }
-    return { rights, ...context };
-  };
-  switch (method.kind) {
-    case 'unary':
-      return { ...method, handle: async (request, context) => method.handle(request, admitted(context)) };
-    case 'response-stream':
-      return { ...method, handle: (request, context) => method.handle(request, admitted(context)) };
-    case 'duplex':
-      return { ...method, open: (send, context) => method.open(send, admitted(context)) };
-  }
-}

@@ -128,6 +128,13 @@ export const connectionOptions = (timeoutMs: number): Option[] => [
   fileOption('--cert', 'TLS client certificate').env('SYNOD_CERT'),
   fileOption('--key', 'private key for --cert').env('SYNOD_KEY'),
   fileOption('--token-file', "file that contains the user's access token"),
+  new Option('--user <name>', 'log in as this user, instead of --token-file')
+    .env('SYNOD_USER')
+    .conflicts('tokenFile'),
+  fileOption(
+    '--password-file',
+    "file that contains the user's password; by default it is read from SYNOD_PASSWORD",
+  ),
   durationOption('--timeout', 'timeout for each request, such as 500ms, 5s or 1m', timeoutMs),
   jsonOption(),
 ];

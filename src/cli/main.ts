@@ -1,5 +1,8 @@
 #!/usr/bin/env node
+import { basename } from 'node:path';
 import { runProcess } from './process.js';
 import { run } from './program.js';
 
-await runProcess(run);
+// A link with the name of one of etcd's programs runs the command of that name.
+const link = ['etcd', 'etcdutl'].filter((name) => name === basename(process.argv[1] ?? ''));
+await runProcess((commandLine, terminal) => run([...link, ...commandLine], terminal));

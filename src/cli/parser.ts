@@ -25,7 +25,9 @@ export interface CommandDefinition {
 export interface CommandGroup {
   readonly name: string;
   readonly description: string;
-  readonly commands: readonly CommandDefinition[];
+  /** Options that all of its commands have. */
+  readonly options?: readonly Option[];
+  readonly commands: readonly Definition[];
 }
 
 export type Definition = CommandDefinition | CommandGroup;
@@ -48,13 +50,13 @@ export function newProgram(
     });
   const add = (parent: Command, definition: Definition): void => {
     const command = parent.command(definition.name).description(definition.description);
+    for (const option of definition.options ?? []) command.addOption(option);
     if ('commands' in definition) {
       for (const child of definition.commands) add(command, child);
       return;
     }
-    const { options, notes, example, load } = definition;
+    const { notes, example, load } = definition;
     for (const argument of definition.arguments ?? []) command.addArgument(argument);
-    for (const option of options) command.addOption(option);
     if (notes !== undefined) command.addHelpText('after', notes);
     command.addHelpText('after', `\nExample:\n  $ ${example}\n`).action(async (...parsed: unknown[]) => {
       const action = await load();

@@ -4,8 +4,10 @@ import { checkDefinition } from './check/definition.js';
 import { configDefinition } from './config/definition.js';
 import { devDefinition } from './dev/definition.js';
 import { exitCodes, type ExitCode } from './errors.js';
+import { etcdDefinition, etcdutlDefinition, withGoSyntax } from './etcd/definition.js';
 import { keyDefinitions, leaseDefinition, lockDefinitions, rangeDefinitions } from './keys/definition.js';
 import { memberDefinition } from './member/definition.js';
+import { migrateDefinition } from './migrate/definition.js';
 import { newProgram, runProgram, type Definition, type SetExitCode } from './parser.js';
 import { serveDefinition, viewdDefinition } from './serve/definition.js';
 import { shellDefinition } from './shell/definition.js';
@@ -30,6 +32,7 @@ export function synodProgram(terminal: Terminal, setExitCode: SetExitCode): Comm
     ...[devDefinition(), serveDefinition(), viewdDefinition()],
     ...[...clientDefinitions(), shellDefinition(clientDefinitions)],
     ...[checkDefinition(), simDefinition(), snapshotDefinition(), certsDefinition(), configDefinition()],
+    ...[etcdDefinition(), etcdutlDefinition(), migrateDefinition()],
   ];
   return newProgram(definitions, terminal, setExitCode);
 }
@@ -38,5 +41,5 @@ export function synodProgram(terminal: Terminal, setExitCode: SetExitCode): Comm
 export async function run(commandLine: readonly string[], terminal: Terminal): Promise<ExitCode> {
   let exitCode: ExitCode = exitCodes.done;
   const program = synodProgram(terminal, (code) => (exitCode = code));
-  return (await runProgram(program, commandLine, terminal)) || exitCode;
+  return (await runProgram(program, withGoSyntax(commandLine), terminal)) || exitCode;
 }

@@ -28,6 +28,7 @@ export interface GatewayOptions {
 
 /** A longer request is parsed only for a client with valid credentials. */
 const anonymousLimitBytes = 16 * 1024;
+const catchUpLimitMs = 5000;
 /** Base64 and field names make JSON longer than protobuf. */
 const jsonGrowth = 2;
 const heldLimitBytes = 128 * 1024 * 1024;
@@ -113,8 +114,8 @@ export class Gateway implements HttpApi {
     limitBytes: number,
   ): AsyncGenerator<Buffer> {
     const splitter = new ObjectSplitter();
-    const checkJson = (bytes: number): void => {
-      if (bytes > anonymousLimitBytes) this.#identify(call);
+    const checkJson = async (bytes: number): Promise<void> => {
+      if (bytes > anonymousLimitBytes) await this.#identify(call);
       checkSize(bytes, jsonGrowth * limitBytes);
     };
     try {
@@ -125,12 +126,12 @@ export class Gateway implements HttpApi {
       ) {
         this.#incompleteRequests.set(exchange, splitter.heldBytes + part.length);
         for (const json of splitter.push(part)) {
-          checkJson(json.length);
+          await checkJson(json.length);
           const request = requestFromJson(input, json);
           checkSize(request.length, limitBytes);
           yield request;
         }
-        checkJson(splitter.heldBytes);
+        await checkJson(splitter.heldBytes);
         this.#incompleteRequests.set(exchange, splitter.heldBytes);
       }
       if (splitter.heldBytes > 0) throw new SyntaxError('unexpected EOF');
@@ -143,8 +144,13 @@ export class Gateway implements HttpApi {
     }
   }
 
-  #identify({ metadata, socket }: GatewayCall): void {
-    const user = this.options.access?.userOf({ metadata, connection: socket });
+  async #identify({ metadata, socket }: GatewayCall): Promise<void> {
+    const { access } = this.options;
+    const context = { metadata, connection: socket, signal: AbortSignal.timeout(catchUpLimitMs) };
+    // If this replica cannot catch up, its local state decides.
+    if (access?.userOf(context) instanceof CallError && access.dependsOnLog(context))
+      await access.catchUp(context).catch(() => undefined);
+    const user = access?.userOf(context);
     if (user instanceof CallError)
       throw new RequestError(status[user.code], toCallError(toEtcdError(user)).message);
   }

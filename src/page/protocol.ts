@@ -181,5 +181,6 @@ export type DevAction =
 export interface Calls {
   readonly read: [StoreQuery, StoreView];
   readonly write: [KeyWrite, Written];
+  readonly login: [{ readonly name: string; readonly password: string }, { readonly token: string }];
   readonly dev: [DevAction, object];
 }

@@ -118,7 +118,7 @@ async function answer(
     throw new PageError(403, 'The Synod-Page header is missing.');
   if (request.method !== (call === undefined ? 'GET' : 'POST'))
     throw new PageError(405, 'Method not allowed.');
-  options.authenticate(request);
+  if (path !== '/page/login') options.authenticate(request);
   if (call === undefined) {
     streamFrames(request, response, options);
     return;

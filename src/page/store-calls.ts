@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { z } from 'zod';
 import type { AccessControl, Credentials } from '../api/access/access-control.js';
-import { KeySet } from '../api/access/key-set.js';
+import { KeySet } from '../state/auth/key-set.js';
 import { oneKey, withPrefix } from '../state/mvcc/key-range.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
@@ -11,6 +11,7 @@ import type { KeyWrite, StoreView, Written } from './protocol.js';
 import { PageError, parseBody } from './site.js';
 import { StoreReader, type Rights } from './store-view.js';
 import {
+  AuthService,
   KVService,
   type Compare,
   Compare_CompareResult as CompareResult,
@@ -33,6 +34,7 @@ const storeQuery = z.object({
   changesAfter: revision,
 });
 const keyWrite = z.object({ key: binary.min(1), value: binary.nullable(), ifRevision: revision.optional() });
+const login = z.object({ name: z.string().max(4096), password: z.string().max(4096) });
 
 const allKeys = new KeySet([withPrefix('')]);
 const writeLimitMs = 5000;
@@ -65,6 +67,7 @@ const isTrusted = ({ socket }: IncomingMessage): boolean =>
 function writeFailure(error: unknown): PageError {
   const { code, reason, message } = toCallError(error);
   if (code === 'INVALID_ARGUMENT') return new PageError(400, `Not written: ${message}.`);
+  if (code === 'PERMISSION_DENIED') return new PageError(403, `Not written: ${message}.`);
   if (reason === 'NOT_PROPOSED')
     return new PageError(503, 'Not written: the replica could not propose the write.');
   return new PageError(503, `The write may or may not take effect: ${message}.`);
@@ -79,10 +82,25 @@ export class StoreCalls {
   ) {}
 
   readonly rightsOf = (request: IncomingMessage): Rights => {
-    if (this.access === undefined) return { read: allKeys, write: allKeys };
-    const user = this.access.userOf(credentialsOf(request));
+    const user = this.access?.userOf(credentialsOf(request));
+    if (user === undefined) return { read: allKeys, write: allKeys };
     if (user instanceof CallError) throw new PageError(401, `Access denied: ${user.message}.`);
+    if (user.stored?.isOutdated === true)
+      throw new PageError(401, 'Users or roles have changed. Sign in again.');
     return user;
+  };
+
+  readonly login = async (body: unknown, request: IncomingMessage): Promise<{ token: string }> => {
+    const context = { ...credentialsOf(request), signal: AbortSignal.timeout(writeLimitMs) };
+    const { token } = await this.table
+      .call(AuthService.authenticate, parseBody(login, body), context)
+      .catch((error: unknown) => {
+        const { code, message } = toCallError(error);
+        throw code === 'INVALID_ARGUMENT'
+          ? new PageError(401, 'Wrong user or password.')
+          : new PageError(503, `Cannot sign in: ${message}.`);
+      });
+    return { token };
   };
 
   /** Reads the local state, so that keys can be seen without a majority. */
@@ -133,7 +151,7 @@ export class StoreCalls {
   #writeObstacle(rights: Rights, request: IncomingMessage): PageError | undefined {
     if (rights.write.isEmpty)
       return new PageError(403, 'Read-only: you do not have write permission for any key.');
-    if (this.access === undefined && !isTrusted(request))
+    if (this.access?.isOn !== true && !isTrusted(request))
       return new PageError(
         403,
         'Read-only: writes from other machines require --access or a client certificate.',

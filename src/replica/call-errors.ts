@@ -18,6 +18,7 @@ const refusalDetails: Record<Refusal, Omit<CallErrorDetails, 'message'>> = {
   expired: { code: 'FAILED_PRECONDITION', reason: 'SESSION_EXPIRED' },
   'already-acknowledged': { code: 'FAILED_PRECONDITION', reason: 'ALREADY_ACKNOWLEDGED' },
   'sequence-reused': { code: 'INVALID_ARGUMENT', reason: 'SEQUENCE_REUSED' },
+  'rights-changed': { code: 'UNAVAILABLE', reason: 'RIGHTS_CHANGED' },
   'replies-full': { code: 'RESOURCE_EXHAUSTED', reason: 'REPLIES_FULL', retryAfterMs },
 };
 

@@ -47,6 +47,8 @@ export interface Engine {
   replay(): Promise<void>;
   /** Starts the protocol. Called after the hello protocol has started. */
   start(): void;
+  /** Claims the leadership if this replica could lead. Absent if the engine has no leaders. */
+  takeOver?(): void;
   /**
    * Records to append and sync again before old segments are deleted (R5); undefined if no segment may be deleted yet.
    * The caller appends them in the same turn.

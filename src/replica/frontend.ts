@@ -141,6 +141,8 @@ export class KeyValueFrontend implements Frontend {
         return this.#log.propose(encodeCommand(openSessionCommand(this.#options.random)), signal);
       case 'close-session':
       case 'set-alarm':
+      case 'log-in':
+      case 'import':
         return this.#log.propose(encodeCommand(proposal), signal);
       case 'renew-lease':
         return this.#renewLease(proposal.id, signal);

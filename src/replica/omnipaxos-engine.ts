@@ -75,6 +75,7 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     },
     replay: () => log.replay(),
     start: () => peer.start(),
+    takeOver: () => peer.takeOver(),
     liveRecords: () => peer.liveRecords()?.map(omnipaxosRecordToLog),
   };
 }

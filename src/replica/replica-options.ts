@@ -9,7 +9,7 @@ import type { Random } from '../runtime/random.js';
 import type { SliceLimits } from '../runtime/time-slices.js';
 import type { DataDirectory } from './directory/data-directory.js';
 import type { Engine, EngineFactory, RecoveredEngine } from './engine.js';
-import type { HelloLink, LimitsProposal } from './membership/handshake.js';
+import type { HelloLink, LimitsProposal, MemberListing } from './membership/handshake.js';
 import type { LogLimits } from './snapshots/compactor.js';
 import type { SnapshotLink } from './snapshots/transfer.js';
 import type { LogObserver } from '../replicated-log/observer.js';
@@ -40,6 +40,7 @@ export interface ReplicaSettings {
   readonly holdStateVersion?: boolean;
   /** Without it, the replica proposes no limits. */
   readonly proposedLimits?: LimitsProposal | undefined;
+  readonly listing?: MemberListing | undefined;
   /** For tests: the latest state version that earlier software applies. */
   readonly maximumStateVersion?: number;
   /** For tests: smaller limits of the store's history. */

@@ -1,3 +1,5 @@
+import type { Login } from '../state/administration.js';
+import type { StateView } from '../state/snapshot/writer.js';
 import { encodeCommand } from '../state/codec/command.js';
 import type { RequestLimits } from '../state/limits.js';
 import type { LeaseCommand } from '../state/operation.js';
@@ -15,6 +17,7 @@ import { divergedError, recoverReplica } from './directory/recovery.js';
 import { DivergenceDetector, type CheckpointMismatch } from './divergence.js';
 import type { Engine, EngineName, EngineOptions, RecoveredEngine } from './engine.js';
 import { KeyValueFrontend } from './frontend.js';
+import { Handover } from './handover.js';
 import { LeaseExpiry } from './lease-expiry.js';
 import { maintainLimits, requestLimitsOf } from './limits.js';
 import { VotingAdmission } from './membership/admission.js';
@@ -56,6 +59,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly engine: Opened;
   readonly helloProtocol: HelloProtocol;
   readonly frontend: KeyValueFrontend;
+  readonly handover: Handover;
   readonly #settings: ReplicaSettings;
   readonly #engineName: EngineName;
   readonly #state: KeyValueStateMachine;
@@ -135,6 +139,7 @@ export class Replica<Opened extends Engine = Engine> {
       trace: this.#trace,
       fatal: this.fail,
     });
+    this.handover = new Handover(registry.me, this.engine, clock);
     const { log } = this.engine;
     const shared = { registry, links, state, divergenceDetector, log };
     const turns = { precedence: () => this.#precedence(), isServing: () => this.serving, clock };
@@ -147,9 +152,7 @@ export class Replica<Opened extends Engine = Engine> {
       isLeaving: () => this.#membership.isLeaving,
       read: (operation) => state.store.get(operation),
       clusterId: () => registry.clusterId,
-      clock,
-      random: settings.random,
-      closing: this.#closing.signal,
+      ...{ clock, random: settings.random, closing: this.#closing.signal },
     });
     this.#leaseExpiry = new LeaseExpiry({
       versions: () => this.versions,
@@ -268,6 +271,10 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#state.changed;
   }
 
+  get loggedIn(): Listeners<[Login]> {
+    return this.#state.loggedIn;
+  }
+
   get versions(): VersionedStore | undefined {
     return this.#state.versions;
   }
@@ -284,6 +291,11 @@ export class Replica<Opened extends Engine = Engine> {
   async *save(signal: CancelSignal): AsyncIterable<TransferChunk> {
     await readyToSave(this.engine.log, this.#state, signal);
     yield* this.snapshotProvider.chunks();
+  }
+
+  async stateToSave(signal: CancelSignal): Promise<StateView> {
+    await readyToSave(this.engine.log, this.#state, signal);
+    return this.#state.snapshot().view;
   }
 
   /** Serves snapshots to peers and to clients that save them. */
@@ -362,7 +374,10 @@ export class Replica<Opened extends Engine = Engine> {
       return 'the disk is full: writes are rejected until space is freed';
     if (this.#snapshots.isFetching)
       return 'needs log entries that its peers have compacted, and fetches a snapshot from them';
-    return this.engine.unavailableReason || this.#admission.unavailableReason || this.#outage();
+    const closed = this.#state.administration.isImporting
+      ? 'closed to clients until `synod migrate` completes'
+      : '';
+    return this.engine.unavailableReason || this.#admission.unavailableReason || this.#outage() || closed;
   }
 
   /** Why the cluster cannot execute requests, as far as this replica can see; empty if it can. */
@@ -397,6 +412,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.#membership.onHello(peer, hello);
     if (hello.lastSlot !== undefined) this.engine.log.catchUpWith(peer, hello.lastSlot);
     this.#snapshots.onHello(peer, hello);
+    this.handover.onHello(peer, hello.handover);
   }
 
   #onMismatch({ kind, slot }: CheckpointMismatch): void {
@@ -420,6 +436,7 @@ export class Replica<Opened extends Engine = Engine> {
       engine: this.#engineName,
       checkpoint: this.#divergenceDetector.latest,
       lostVoters: this.#membership.lostVoters,
+      handover: this.handover.request,
       leases: this.#leaseExpiry.report(),
     };
   }

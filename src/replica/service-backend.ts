@@ -1,3 +1,6 @@
+import type { Login } from '../state/administration.js';
+import type { ImportStep } from '../state/import-steps.js';
+import type { StateView } from '../state/snapshot/writer.js';
 import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded-write.js';
 import type { RequestLimits } from '../state/limits.js';
 import type { GetOperation, Result, Session, SessionRequest } from '../state/operation.js';
@@ -6,6 +9,8 @@ import type { ReadView } from '../state/read-view.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
+import type { Handover } from './handover.js';
+import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
 import type { TransferChunk } from './snapshots/transfer.js';
 import type { ReplicaStatus } from './status.js';
@@ -37,6 +42,8 @@ export type Proposal =
     }
   | { readonly kind: 'renew-lease'; readonly id: LeaseId }
   | SetAlarm
+  | Login
+  | ImportStep
   | SessionRequest;
 
 /** Where a request comes from. */
@@ -65,6 +72,11 @@ export interface ServiceBackend {
   readonly frontend: Frontend;
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   save(signal: CancelSignal): AsyncIterable<TransferChunk>;
+  /** As `save`, for other formats. This and the next three are absent if the engine has no etcd API. */
+  stateToSave?(signal: CancelSignal): Promise<StateView>;
+  readonly loggedIn?: Listeners<[Login]>;
+  readonly handover?: Pick<Handover, 'moveTo'>;
+  readonly helloProtocol?: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;
   /** Cheap, unlike `status`. */
   readonly identity: BackendIdentity;
   /** The local state, which can be behind that of the cluster. */

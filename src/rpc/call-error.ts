@@ -40,6 +40,7 @@ export type CallReason =
   | 'WRONG_CLUSTER'
   | 'INVALID_CREDENTIALS'
   | 'ACCESS_DENIED'
+  | 'RIGHTS_CHANGED'
   | 'KEY_NOT_FOUND'
   | 'LEASE_NOT_FOUND'
   | 'LEASE_EXISTS'

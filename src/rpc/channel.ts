@@ -11,6 +11,7 @@ import {
 } from '@grpc/grpc-js';
 import type { ConnectionTls } from '../tls/connect.js';
 import type { Address } from './address.js';
+import type { ByteCounter } from './byte-counter.js';
 import type { Call, OpenDuplex, StreamCall } from './call.js';
 import { CallError, toCallError } from './call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
@@ -51,8 +52,9 @@ export function openChannel(
   address: Address,
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
+  bytes?: ByteCounter,
 ): Client {
-  return new Client(channelTarget(address), new CredentialsWithinLimits(address, tls), {
+  return new Client(channelTarget(address), new CredentialsWithinLimits(address, tls, bytes), {
     ...channelOptions,
     interceptors: [...interceptors],
   });

@@ -1,8 +1,9 @@
 import type { Client, Interceptor } from '@grpc/grpc-js';
 import { CredentialFiles } from '../tls/credential-files.js';
-import type { Address } from './address.js';
+import { formatAddress, isLoopback, type Address } from './address.js';
 import { bearerToken } from './bearer-token.js';
 import { openChannel } from './channel.js';
+import { passwordLogin } from './login.js';
 
 /** PEM files of a client. Changed files apply to new connections. */
 export interface ClientTls {
@@ -17,6 +18,10 @@ export interface ClientTls {
 export interface ClientCredentials {
   /** Identifies the user, if the replicas control access. Not sent over a network without encryption. */
   readonly token?: string;
+  /** Instead of `token`: the client logs in as this user, and again when its login expires. */
+  readonly user?: string;
+  /** Not sent over a network without encryption. */
+  readonly password?: string;
   /** Default: connections are not encrypted. */
   readonly tls?: ClientTls;
 }
@@ -24,12 +29,28 @@ export interface ClientCredentials {
 /** Opens a channel of a client. @throws RangeError if the credentials cannot be used for this address */
 export function openClientChannel(
   address: Address,
-  { token, tls }: ClientCredentials,
+  credentials: ClientCredentials,
   further: readonly Interceptor[] = [],
 ): Client {
+  checkLogin(address, credentials);
+  const { token, user, password = '', tls } = credentials;
   const interceptors = token === undefined ? [] : [bearerToken(token, address, tls !== undefined)];
+  if (user !== undefined) interceptors.push(passwordLogin(() => channel, user, password));
   const files = tls && clientFiles(tls);
-  return openChannel(address, [...interceptors, ...further], files && { files, expects: 'host' });
+  const channel = openChannel(address, [...interceptors, ...further], files && { files, expects: 'host' });
+  return channel;
+}
+
+/** @throws RangeError if the user and the password cannot be used for this address */
+export function checkLogin(address: Address, { token, user, password, tls }: ClientCredentials): void {
+  if (user === undefined && password === undefined) return;
+  if (user === undefined || password === undefined)
+    throw new RangeError('a user and a password must be specified together');
+  if (token !== undefined) throw new RangeError('specify either a token or a user, not both');
+  if (tls === undefined && !isLoopback(address))
+    throw new RangeError(
+      `cannot send a password to ${formatAddress(address)}: the connection is not encrypted`,
+    );
 }
 
 /** @throws RangeError for a certificate without a key, or a key without a certificate */

@@ -4,6 +4,7 @@ import type { Clock } from '../runtime/clock.js';
 import { Patience } from '../runtime/patience.js';
 import { secureSocket, type ConnectionTls } from '../tls/connect.js';
 import type { Address } from './address.js';
+import type { ByteCounter } from './byte-counter.js';
 
 /**
  * TCP doubles the wait before each retransmission. A connection or an attempt that lived through an outage therefore stays
@@ -60,6 +61,7 @@ export class CredentialsWithinLimits extends ChannelCredentials {
   constructor(
     private readonly address: Address,
     private readonly tls?: ConnectionTls,
+    private readonly bytes?: ByteCounter,
   ) {
     super();
   }
@@ -80,6 +82,7 @@ export class CredentialsWithinLimits extends ChannelCredentials {
       ...connector,
       waitForReady: () => probe(address, connectionLimits.connectMs),
       connect: async (socket) => {
+        this.bytes?.add(socket);
         endWhenSilent(socket, this.#patience);
         if (tls === undefined) return connector.connect(socket);
         return { socket: await secureSocket(socket, host, tls), secure: true };

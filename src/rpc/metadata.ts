@@ -15,3 +15,12 @@ export const metadataOf = (entries: Readonly<Record<string, string | undefined>>
   get: (name) => entries[name],
   getBinary: (name) => (entries[name] === undefined ? undefined : Buffer.from(entries[name])),
 });
+
+/**
+ * Sent by a client that has a password. If its token is missing or has expired, its call or stream ends with UNAVAILABLE, so that the
+ * client's usual retry follows its next login.
+ */
+export const loginKey = 'synod-login';
+
+/** The id of an import, with which `synod migrate` reads a store that is closed to other clients. */
+export const importKey = 'synod-import';

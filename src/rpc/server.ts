@@ -2,7 +2,7 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { lstat, unlink } from 'node:fs/promises';
 import type { RequestListener } from 'node:http';
-import { createServer, type ListenOptions, type Server as NetServer } from 'node:net';
+import { createServer, type ListenOptions, type Server as NetServer, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { CallObserver, InjectFault, MethodHandler } from '../grpc-server/call.js';
 import type { HttpApi } from '../grpc-server/http-exchange.js';
@@ -13,6 +13,7 @@ import { errorMessage } from '../runtime/errors.js';
 import { CredentialsError } from '../tls/credentials.js';
 import { createTlsListener, type ListenerTls } from '../tls/listener.js';
 import { formatAddress, type Address } from './address.js';
+import { ByteCounter } from './byte-counter.js';
 import { receiveLimitBytes } from './channel.js';
 import { probe } from './connect.js';
 import { limitHandshakes } from './handshake-limit.js';
@@ -80,8 +81,9 @@ const passingTo = (listener: NetServer): NetServer =>
 
 type ObserverFor = (path: string, request: MethodHandler['request']) => CallObserver;
 
-/** A gRPC server on one address. */
+/** A gRPC server on one or more addresses. */
 export class Server {
+  readonly bytes = new ByteCounter();
   readonly #grpc: GrpcServer;
   readonly #listeners: NetServer[] = [];
   readonly #methods = new Map<string, MethodHandler>();
@@ -206,7 +208,7 @@ export class Server {
   }
 
   async #createListener(tls: ListenerTls | undefined): Promise<NetServer> {
-    if (tls === undefined) return createServer({ noDelay: true }, (socket) => this.#grpc.accept(socket));
+    if (tls === undefined) return createServer({ noDelay: true }, (socket) => this.#accept(socket));
     const listener = await createTlsListener(tls, (socket, refusal) => this.#acceptSecured(socket, refusal));
     limitHandshakes(listener, this.#handshakes);
     return listener;
@@ -223,10 +225,15 @@ export class Server {
     return typeof bound === 'object' && bound !== null ? bound.port : 0;
   }
 
+  #accept(socket: Socket): void {
+    this.bytes.add(socket);
+    this.#grpc.accept(socket);
+  }
+
   /** All calls of a refused client fail with the reason. Most clients show nothing of a connection that closes at once. */
   #acceptSecured(socket: TLSSocket, refusal: string | undefined): void {
     if (refusal === undefined) {
-      this.#grpc.accept(socket);
+      this.#accept(socket);
       return;
     }
     this.#grpc.accept(socket, { code: statusCode.unavailable, message: `TLS: ${refusal}` });

@@ -43,6 +43,7 @@ const reasons: ReadonlySet<string> = new Set<CallReason>([
   'WRONG_CLUSTER',
   'INVALID_CREDENTIALS',
   'ACCESS_DENIED',
+  'RIGHTS_CHANGED',
   'KEY_NOT_FOUND',
   'LEASE_NOT_FOUND',
   'LEASE_EXISTS',

@@ -1,3 +1,6 @@
+import { resolve, sep } from 'node:path';
+import type { CompactionPolicy } from '../api/etcd/auto-compaction.js';
+import type { MemberSettings } from '../api/etcd/cluster.js';
 import { serverAddress } from '../engines/primary-backup/ids.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { defaultLogLimits } from '../replica/snapshots/compactor.js';
@@ -12,7 +15,9 @@ import {
   type SessionParameters,
 } from '../state/limits.js';
 import { freePortBeside, peerAddressBeside, peerAddressOf } from './addresses.js';
+import type { BackupOptions } from './backups.js';
 import {
+  defaultBackups,
   defaultElectionTimeoutMs,
   defaultPingIntervalMs,
   defaultWatchProgressIntervalMs,
@@ -21,18 +26,33 @@ import { planListeners, planPrimaryBackupListeners, type ListenerPlan } from './
 import { checkAddress, checkMembers, checkPositive, OptionsError, type Given } from './members.js';
 import type {
   JoinClusterOptions,
+  LoginOptions,
   NodeOptions,
   StartPrimaryBackupOptions,
   StartReplicaOptions,
 } from './options.js';
 import type { ClusterOptions, DirectoryOptions } from './storage.js';
+import type { EtcdTrust } from './tls.js';
+
+/** An address beside the first one for clients and for peers. */
+export interface FurtherListener {
+  /** `metrics` has only the pages for probes and scrapers. */
+  readonly use: 'clients' | 'peers' | 'metrics';
+  readonly address: Address;
+  readonly hasTls: boolean;
+}
 
 /**
  * The configuration of a process, validated and with its defaults applied. Flags, the configuration file and the options of the library
  * all fill it. Building it opens no file and no port, so an invalid value has no side effects.
  */
-export interface NodeConfig extends Given<NodeOptions>, DirectoryOptions {
+export interface NodeConfig extends Given<NodeOptions>, Given<LoginOptions>, DirectoryOptions {
   readonly listeners: ListenerPlan;
+  /** Whether `tls` applies to further listeners only. */
+  readonly isFirstListenerPlain?: boolean;
+  readonly furtherListeners?: readonly FurtherListener[];
+  readonly etcdTrust?: EtcdTrust;
+  readonly listings?: MemberSettings['listings'];
   readonly roundTimeoutMs: number;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
@@ -51,6 +71,8 @@ export interface ReplicaConfig extends NodeConfig {
   /** The address at which the other replicas reach this one. */
   readonly peerAddress: Address;
   readonly advertise: Address | undefined;
+  readonly backups: Required<BackupOptions> | undefined;
+  readonly compaction?: CompactionPolicy | undefined;
   readonly quotaBytes: number;
   readonly requests: RequestLimits;
   readonly settings: Pick<
@@ -105,6 +127,15 @@ function checkRequestLimits(limits: RequestLimits): RequestLimits {
   return limits;
 }
 
+function checkBackups(options: BackupOptions, dataDirectory: string | undefined): Required<BackupOptions> {
+  const { directory, intervalMs = defaultBackups.intervalMs, keep = defaultBackups.keep } = options;
+  if (dataDirectory !== undefined && (resolve(directory) + sep).startsWith(resolve(dataDirectory) + sep))
+    throw new OptionsError(`the backup directory ${directory} must be outside the data directory`);
+  if (!Number.isInteger(keep) || keep < 1)
+    throw new OptionsError(`backups.keep must be a whole number from 1, not ${keep}`);
+  return { directory, intervalMs: checkPositive('backups.intervalMs', intervalMs), keep };
+}
+
 const optionalAddress = (text: string | undefined): Address | undefined =>
   text === undefined ? undefined : checkAddress(text);
 
@@ -123,6 +154,7 @@ export function replicaConfig(
     cluster,
     peerAddress,
     advertise: optionalAddress(options.advertise),
+    backups: options.backups && checkBackups(options.backups, options.dataDirectory),
     quotaBytes: checkQuota(options.quotaBytes ?? 0),
     requests: checkRequestLimits({
       bytes: options.maxRequestBytes ?? defaultRequestLimits.bytes,

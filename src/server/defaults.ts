@@ -24,3 +24,9 @@ export const version = '0.1.0';
 
 /** Share of the calls without a `traceparent` that are traced, if traces are on. */
 export const defaultTraceRatio = 0.01;
+
+/** As in etcd. */
+export const defaultTokenTtlMs = 300_000;
+export const bcryptCosts = { lowest: 4, usual: 10, highest: 31 } as const;
+
+export const defaultBackups = { intervalMs: 3_600_000, keep: 24 } as const;

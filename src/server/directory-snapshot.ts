@@ -12,10 +12,12 @@ import type { Slot } from '../replicated-log/ids.js';
 import { silentLogger } from '../runtime/logger.js';
 import { beginSnapshotFile } from '../storage/snapshots/files.js';
 import { engineNamed } from './engines.js';
-import { SnapshotError } from './snapshot-save-restore.js';
+import { saveForEtcd, SnapshotError, type SnapshotFormat } from './snapshot-save-restore.js';
 
 export interface SnapshotOutput {
   readonly path: string;
+  /** Default: `synod`. */
+  readonly format?: SnapshotFormat;
   readonly signal: AbortSignal;
   /** Called with the number of bytes written so far. */
   readonly onProgress?: (bytes: number) => void;
@@ -73,9 +75,12 @@ async function readDirectory(directory: string): Promise<SalvagedState> {
 async function writeState(
   state: SalvagedState['state'],
   through: Slot,
-  { path, signal, onProgress }: SnapshotOutput,
+  output: SnapshotOutput,
 ): Promise<SavedState> {
   const snapshot = state.snapshot();
+  const { path, format, signal, onProgress } = output;
+  const saved = { through, keys: state.store.size, digest: Buffer.from(snapshot.digest).toString('hex') };
+  if (format === 'etcd') return { ...saved, bytes: await saveForEtcd(state, output) };
   const writer = await beginSnapshotFile(nodeDisk(dirname(resolve(path))), basename(path), through);
   let bytes = 0;
   try {
@@ -89,7 +94,7 @@ async function writeState(
   } finally {
     await writer.cancel();
   }
-  return { through, bytes, keys: state.store.size, digest: Buffer.from(snapshot.digest).toString('hex') };
+  return { ...saved, bytes };
 }
 
 const nothingToSave = (dataDirectory: string, problems: readonly string[]): SnapshotError =>

@@ -1,9 +1,10 @@
 import type { Client } from '@grpc/grpc-js';
-import { openAccessControl, type AccessControl } from '../api/access/access-control.js';
+import type { AccessControl } from '../api/access/access-control.js';
 import type { Health } from '../api/admin/health.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import type { Address } from '../rpc/address.js';
-import type { Server } from '../rpc/server.js';
+import { Server } from '../rpc/server.js';
+import { openAccess, type AccessFor } from './access.js';
 import type { NodeConfig } from './config.js';
 import { limitConnections } from './connection-limit.js';
 import { hasInterceptors, serverFactory } from './interceptors/option.js';
@@ -14,6 +15,9 @@ import { closeGraceMs, serveClientServices } from './services/client-services.js
 import { publishHealth } from './services/health.js';
 import { serveHealthAndReflection } from './services/operator-services.js';
 import { openTls, type ReplicaTls } from './tls.js';
+
+/** Probes and scrapers need few, and must not use up the descriptors of the process. */
+const metricsConnections = 64;
 
 /** What a node needs to know about its replica. */
 export interface HostedReplica {
@@ -30,17 +34,24 @@ export interface HostedReplica {
  */
 export class Node {
   readonly channels: PeerChannels;
+  readonly #metricsServer = new Server();
+  #access: AccessControl | undefined;
   #stopHealth: (() => void) | undefined;
 
   private constructor(
     private readonly config: NodeConfig,
     readonly monitoring: Monitoring,
     readonly tls: ReplicaTls,
-    private readonly access: AccessControl | undefined,
+    private readonly accessFor: AccessFor,
     private readonly clientServer: Server,
     readonly peerServer: Server,
   ) {
-    this.channels = new PeerChannels((peer) => config.peerInterceptors?.(peer), tls.toPeers);
+    this.channels = new PeerChannels(
+      (peer) => config.peerInterceptors?.(peer),
+      tls.toPeers,
+      peerServer.bytes,
+    );
+    this.#metricsServer.limitConnections(metricsConnections, () => undefined);
     limitConnections(config.listeners.clients && clientServer, peerServer, config.logger);
   }
 
@@ -51,8 +62,8 @@ export class Node {
   static async open(config: NodeConfig): Promise<Node> {
     const { logger } = config;
     const monitoring = new Monitoring(config);
-    const access = await openAccessControl(config.access, logger);
-    const tls = await openTls(config, logger);
+    const access = await openAccess(config);
+    const tls = await openTls(config, logger, config.etcdTrust);
     const newServer = await serverFactory(config);
     return new Node(config, monitoring, tls, access, newServer(), newServer());
   }
@@ -67,8 +78,15 @@ export class Node {
     // Peers record this incarnation as soon as they can connect, so their listener is last. A replica in memory that failed afterwards
     // could not start again.
     const clients =
-      listeners.clients && (await this.clientServer.listen(listeners.clients, this.tls.clients));
+      listeners.clients &&
+      (await this.clientServer.listen(
+        listeners.clients,
+        this.config.isFirstListenerPlain ? undefined : this.tls.clients,
+      ));
     replica.onClientsListening?.(clients);
+    const servers = { clients: this.clientServer, peers: this.peerServer, metrics: this.#metricsServer };
+    for (const { use, address, hasTls } of this.config.furtherListeners ?? [])
+      await servers[use].listen(address, hasTls ? this.tls[use === 'peers' ? use : 'clients'] : undefined);
     const peers = listeners.peers && (await this.peerServer.listen(listeners.peers, this.tls.peers));
     this.#stopHealth = publishHealth(replica.backend, replica.heartbeatIntervalMs, healths, logger);
     return listenAddresses({ clients, peers });
@@ -77,20 +95,29 @@ export class Node {
   /** Closes the replica before the listeners, so that the requests in progress still get a response. */
   async close(closeReplica: () => Promise<void> | undefined): Promise<void> {
     this.#stopHealth?.();
-    this.access?.file.close();
+    this.#access?.file?.close();
     await closeReplica();
     this.channels.retain([]);
-    await Promise.all([this.clientServer.close(closeGraceMs), this.peerServer.close(closeGraceMs)]);
+    await Promise.all(
+      [this.clientServer, this.peerServer, this.#metricsServer].map((server) => server.close(closeGraceMs)),
+    );
     await this.monitoring.close();
   }
 
   /** Returns the health services that must report whether the replica is serving. */
   async #addServices(backend: ServiceBackend): Promise<Health[]> {
-    const { config, clientServer, peerServer, monitoring, access, tls } = this;
+    const { config, clientServer, peerServer, monitoring, tls } = this;
+    const access = (this.#access = this.accessFor(backend));
     const { listeners, dataDirectory, peerInterceptors } = config;
     const channelTo = (address: string, id: number): Client =>
       openPeerChannel(address, peerInterceptors?.(id), tls.toPeers);
-    const page = { peerServer, dataDirectory, channelTo, isOff: hasInterceptors(config) };
+    const page = {
+      peerServer,
+      metricsServer: this.#metricsServer,
+      dataDirectory,
+      channelTo,
+      isOff: hasInterceptors(config),
+    };
     const health = await serveClientServices(clientServer, backend, config, monitoring, access, tls, page);
     const { services } = peerServer;
     const peerHealth = await serveHealthAndReflection(peerServer, undefined);

@@ -4,6 +4,7 @@ import type { ReadPath } from '../replica/replica-options.js';
 import type { Logger } from '../runtime/logger.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { Disk } from '../storage/disk.js';
+import type { BackupOptions } from './backups.js';
 import type { IncomingCallOptions } from './interceptors/option.js';
 import type { MemberOption } from './members.js';
 import type { TracingOptions } from './monitoring/monitoring.js';
@@ -50,8 +51,20 @@ export interface JoinClusterOptions extends ReplicaProcessOptions {
   readonly peerAddress: string;
 }
 
+/** How the users of the Auth API log in. */
+export interface LoginOptions {
+  /** As in etcd: `simple`, the default, or `jwt,sign-method=…,priv-key=…,pub-key=…,ttl=…`. Must be equal on all replicas. */
+  readonly authToken?: string;
+  /** Time without use after which a simple token expires; default 300,000. */
+  readonly authTokenTtlMs?: number;
+  /** For new passwords, from 4 to 31; default 10. */
+  readonly bcryptCost?: number;
+}
+
 /** Options of every replica. */
-interface ReplicaProcessOptions extends NodeOptions {
+interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
+  /** Saves backups on a schedule. Default: none. */
+  readonly backups?: BackupOptions;
   /** The address to listen on for peers: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. Default: the one at which they reach this replica. */
   readonly peerListen?: string;
   /**

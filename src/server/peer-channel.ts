@@ -1,6 +1,7 @@
 import type { Client, Interceptor } from '@grpc/grpc-js';
 import type { Member } from '../replicated-log/peer-registry.js';
 import { parseAddress } from '../rpc/address.js';
+import type { ByteCounter } from '../rpc/byte-counter.js';
 import { openChannel } from '../rpc/channel.js';
 import type { ConnectionTls } from '../tls/connect.js';
 
@@ -18,11 +19,12 @@ export class PeerChannels {
   constructor(
     private readonly interceptorsFor: (peer: number) => readonly Interceptor[] | undefined,
     private readonly tls: ConnectionTls | undefined,
+    private readonly bytes?: ByteCounter,
   ) {}
 
   /** Closes the channel to the former address of the peer. */
   open({ id, address }: Member): Client {
-    const channel = openPeerChannel(address, this.interceptorsFor(id), this.tls);
+    const channel = openChannel(parseAddress(address), this.interceptorsFor(id), this.tls, this.bytes);
     this.#channels.get(id)?.close();
     this.#channels.set(id, channel);
     return channel;

@@ -2,6 +2,7 @@ import { mkdir } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { SnapshotServiceService as definition } from '../../gen/synod/snapshot/v1/snapshot.js';
+import { saveAsEtcd, type EtcdOutput } from '../etcd-data/save.js';
 import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { realClock } from '../nodejs/clock.js';
@@ -18,20 +19,14 @@ import { parseAddress } from '../rpc/address.js';
 import { CallError } from '../rpc/call-error.js';
 import { streamCall } from '../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
-import { errorMessage } from '../runtime/errors.js';
-import { StorageDamage } from '../storage/errors.js';
 import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots/files.js';
-import { readSnapshot } from '../storage/snapshots/stream.js';
 import { restoredClusterId } from './cluster-id.js';
 import { checkMembers, type MemberOption } from './members.js';
+import { loadSnapshot, SnapshotError, type LoadOptions } from './snapshot-load.js';
 
-/** A snapshot file that cannot be restored, or an unsuitable target directory. */
-export class SnapshotError extends Error {
-  constructor(message: string) {
-    super(message);
-    this.name = 'SnapshotProblem';
-  }
-}
+export { SnapshotError };
+
+export type SnapshotFormat = 'synod' | 'etcd';
 
 export interface SaveOptions {
   /** Tried in order until one has sent the whole snapshot. */
@@ -39,6 +34,8 @@ export interface SaveOptions {
   /** Of a user with the role `root`, if the replicas control access. */
   readonly credentials?: ClientCredentials;
   readonly path: string;
+  /** Default: `synod`. */
+  readonly format?: SnapshotFormat;
   /** Timeout for each endpoint. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
@@ -86,7 +83,8 @@ async function saveFrom(endpoint: string, options: SaveOptions): Promise<SavedSn
   try {
     for await (const { through, chunk } of streamCall(channel, definition.save)({}, { signal: expired })) {
       const { number, content, last } = verifiedChunk(chunkFromWire(chunk));
-      if (number === 0) writer = await beginSnapshotFile(disk, basename(path), through);
+      if (number === 0 && options.format !== 'etcd')
+        writer = await beginSnapshotFile(disk, basename(path), through);
       builder.take(content);
       await writer?.write(content);
       bytes += content.length;
@@ -94,7 +92,8 @@ async function saveFrom(endpoint: string, options: SaveOptions): Promise<SavedSn
       if (last) {
         const { digest } = builder.finish();
         builder.install();
-        await writer?.commit();
+        if (writer === undefined) bytes = await saveForEtcd(state, options);
+        else await writer.commit();
         return {
           through,
           bytes,
@@ -122,6 +121,14 @@ async function saveFrom(endpoint: string, options: SaveOptions): Promise<SavedSn
   }
 }
 
+/** Returns the size of the file. A state without revisions is upgraded first. @throws SnapshotError */
+export function saveForEtcd(state: KeyValueStateMachine, output: EtcdOutput): Promise<number> {
+  if (state.administration.isImporting)
+    throw new SnapshotError('the cluster holds an unfinished migration; nothing was saved');
+  if (state.versions === undefined) state.beginCluster();
+  return saveAsEtcd(state.snapshot().view, output, realClock);
+}
+
 function verifiedChunk(chunk: SnapshotChunk): SnapshotChunk {
   if (chunk.crc === crc32(chunk.content)) return chunk;
   throw new CallError({
@@ -131,18 +138,17 @@ function verifiedChunk(chunk: SnapshotChunk): SnapshotChunk {
   });
 }
 
-export interface RestoreOptions {
-  readonly path: string;
+export interface RestoreOptions extends LoadOptions {
   /** A new or empty directory. */
   readonly dataDirectory: string;
   readonly id: number;
   /** All members of the new cluster, this one included. */
   readonly peers: readonly MemberOption[];
   readonly engine: string;
-  /** Added to the revision, the same for all members. Default: 10^9. Only 0 keeps the history. */
-  readonly bumpRevision?: number;
-  /** Called with the number of bytes read from the file so far, and then with those written to the directory. */
-  readonly onProgress?: (bytes: number, phase: 'reading' | 'writing') => void;
+  /** Added to the revision, the same for all members. Default: 10^9, and 0 for a file that etcd wrote. Only 0 keeps the history. */
+  readonly bumpRevision?: number | undefined;
+  /** Clusters that are restored with different tokens reject each other's members. */
+  readonly clusterToken?: string;
 }
 
 export interface RestoredSnapshot {
@@ -162,12 +168,13 @@ export interface RestoredSnapshot {
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredSnapshot> {
   const members = checkMembers(options.peers, options.id);
-  const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
-  const saved = await loadSnapshot(state, options);
-  const { dataDirectory, bumpRevision = defaultRevisionBump } = options;
+  const { state, digest, isOwn } = await loadSnapshot(options, members);
+  if (state.administration.isImporting)
+    throw new SnapshotError(`${options.path} holds an unfinished migration`);
+  const { dataDirectory, clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
   checkBump(bumpRevision, revisionOf(state));
   state.beginCluster(bumpRevision);
-  const clusterId = restoredClusterId(saved.digest, members, bumpRevision);
+  const clusterId = restoredClusterId(digest + clusterToken, members, bumpRevision);
   await mkdir(dataDirectory, { recursive: true, mode: directoryMode });
   if ((await directoryContent(dataDirectory)).length > 0) {
     throw new SnapshotError(`${dataDirectory} is not empty; choose an empty or new directory`);
@@ -233,37 +240,4 @@ async function initializeDirectory(
     digest: Buffer.from(digest).toString('hex'),
     clusterId,
   };
-}
-
-/** @throws SnapshotError if the file is damaged or incomplete */
-async function loadSnapshot(
-  state: KeyValueStateMachine,
-  { path, onProgress }: RestoreOptions,
-): Promise<{ readonly digest: string }> {
-  const builder = state.builder();
-  try {
-    const file = await nodeDisk(dirname(resolve(path))).open(basename(path));
-    try {
-      const { chunks } = await readSnapshot(file, path);
-      let bytes = 0;
-      for await (const chunk of chunks) {
-        builder.take(chunk);
-        bytes += chunk.length;
-        onProgress?.(bytes, 'reading');
-      }
-    } finally {
-      await file.close();
-    }
-    const { digest } = builder.finish();
-    builder.install();
-    return { digest: Buffer.from(digest).toString('hex') };
-  } catch (error) {
-    throw new SnapshotError(describeRestoreError(path, error));
-  }
-}
-
-function describeRestoreError(path: string, error: unknown): string {
-  if (error instanceof StorageDamage)
-    return `${path} is damaged or incomplete: ${error.problem}; use another copy`;
-  return `${path} cannot be restored: ${errorMessage(error)}`;
 }

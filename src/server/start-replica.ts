@@ -1,3 +1,4 @@
+import { compactByPolicy } from '../api/etcd/auto-compaction.js';
 import { realClock } from '../nodejs/clock.js';
 import { usableHeapBytes } from '../nodejs/memory.js';
 import { realRandom } from '../nodejs/random.js';
@@ -5,6 +6,7 @@ import type { Replica } from '../replica/replica.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { formatAddress } from '../rpc/address.js';
 import { reachableAddress } from './addresses.js';
+import { Backups } from './backups.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
 import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';
@@ -42,11 +44,13 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
   const node = await Node.open(config);
   const closing = new AbortController();
   let replica: Replica | undefined;
+  let backingUp: Promise<void> | undefined;
   const storage = await storageFor(config, node, (error) => (replica?.fail ?? config.onFailure)(error));
   const close = async () => {
     closing.abort();
     await node.close(() => replica?.close() ?? storage.directory?.log.close());
     await storage.release();
+    await backingUp;
   };
   try {
     const engine = engineNamed(storage.engine);
@@ -67,6 +71,10 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
       },
     });
     replica.start();
+    node.monitoring.backups = config.backups && new Backups(config.backups, replica, logger);
+    backingUp = node.monitoring.backups?.run(closing.signal);
+    if (config.compaction !== undefined)
+      void compactByPolicy(replica, config.compaction, realClock, closing.signal);
     if (cluster.kind === 'joiner')
       void searchMembers(replica, { endpoints: cluster.endpoints, tls: node.tls.toPeers }, closing.signal);
     const advertised = registry.clientAddresses.get(registry.me);
@@ -95,12 +103,23 @@ function storageFor(
 }
 
 const settingsOf = (
-  { settings, quotaBytes, requests, roundTimeoutMs, logger, trace, onFailure }: ReplicaConfig,
+  {
+    settings,
+    quotaBytes,
+    requests,
+    roundTimeoutMs,
+    logger,
+    trace,
+    onFailure,
+    listings,
+    peerAddress,
+  }: ReplicaConfig,
   { monitoring }: Node,
   storage: ReplicaStorage,
 ): ReplicaSettings => ({
   ...storage,
   ...settings,
+  listing: listings?.get(formatAddress(peerAddress)),
   proposedLimits: { heapBytes: usableHeapBytes(), quotaBytes, requests },
   roundTimeoutMs,
   clock: realClock,

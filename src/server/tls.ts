@@ -10,7 +10,7 @@ import { CredentialsError, type CredentialPaths } from '../tls/credentials.js';
 import { HandshakeLog } from '../tls/handshake-log.js';
 import type { ListenerTls } from '../tls/listener.js';
 import { peerRole, peerRoleOf } from '../tls/peer-role.js';
-import { certificateOf } from '../tls/verification.js';
+import { certificateOf, type AllowedNames } from '../tls/verification.js';
 import type { Given } from './members.js';
 
 /** PEM files of a server. Changed files apply to new connections within seconds. */
@@ -82,14 +82,26 @@ export interface ReplicaTls {
   readonly toViewService: ConnectionTls | undefined;
 }
 
+/** etcd's rule in place of the peer role: a peer has any certificate of the CA, and proves the host name that was dialled. */
+export interface EtcdTrust {
+  readonly clients: AllowedNames;
+  readonly peers: AllowedNames;
+  /** Whether the certificate of a client identifies a user. */
+  readonly namesUsers: boolean;
+}
+
 /** @throws CredentialsError if a certificate for peers is unusable, or not for a replica */
-export async function openTls({ tls, peerTls }: Given<TlsOptions>, logger: Logger): Promise<ReplicaTls> {
-  const clients = tls && clientListenerTls(tls, logger);
+export async function openTls(
+  { tls, peerTls }: Given<TlsOptions>,
+  logger: Logger,
+  trust?: EtcdTrust,
+): Promise<ReplicaTls> {
+  const clients = tls && { ...clientListenerTls(tls, logger), allowed: trust?.clients };
   if (peerTls === undefined)
     return { clients, peers: undefined, toPeers: undefined, toViewService: undefined };
   const files = credentialFiles(peerTls, logger);
   const { certificate } = await files.refresh();
-  if (certificate === undefined || peerRoleOf(certificate) === undefined) {
+  if (certificate === undefined || (trust === undefined && peerRoleOf(certificate) === undefined)) {
     throw new CredentialsError(
       `${peerTls.cert}: is not a peer certificate; expected a URI like ${peerRole('CLUSTER')} among its subject alternative names`,
     );
@@ -98,8 +110,8 @@ export async function openTls({ tls, peerTls }: Given<TlsOptions>, logger: Logge
   const onRefused = (reason: string, host: string) => log.failed('certificate', reason, host);
   return {
     clients,
-    peers: { files, accepts: 'peers', clock: realClock, logger },
-    toPeers: { files, expects: 'peer', onRefused },
+    peers: { files, accepts: 'peers', allowed: trust?.peers, clock: realClock, logger },
+    toPeers: { files, expects: trust ? 'host' : 'peer', onRefused },
     toViewService: { files, expects: 'host', onRefused },
   };
 }

@@ -2,6 +2,8 @@ import { memberCommandProblem } from '../replicated-log/membership-check.js';
 import { Reader } from '../runtime/protobuf.js';
 import { decodeGenerically, idOffsetLimit } from './codec/command.js';
 import { commandTags, enterWrite, readSession, skipArguments } from './codec/encoded-write.js';
+import { issuerOf, withoutIssuer } from './codec/issuer.js';
+import { importStepProblem } from './import-steps.js';
 import { requestLimitsProblem } from './limits.js';
 import type { Session } from './operation.js';
 import { leaseProblem, storeOperationProblem } from './store-validate.js';
@@ -27,7 +29,10 @@ export interface CommandLimits {
  * Describes why a replica must not put a command into its log; undefined if it may. Servers propose only commands without a
  * problem, and every command without one can be applied.
  */
-export function commandProblem(bytes: Uint8Array, limits: CommandLimits): string | undefined {
+export function commandProblem(issued: Uint8Array, limits: CommandLimits): string | undefined {
+  // This throws if the issuer cannot be decoded.
+  issuerOf(issued);
+  const bytes = withoutIssuer(issued);
   const session = sessionOfWrite(bytes);
   if (session !== undefined) return sessionProblem(session, limits.sequenceWindow);
   const command = decodeTransaction(bytes, true) ?? decodeGenerically(bytes);
@@ -44,6 +49,9 @@ export function commandProblem(bytes: Uint8Array, limits: CommandLimits): string
       return command.idOffset < idOffsetLimit
         ? undefined
         : `the offset ${command.idOffset} of session ids is too high`;
+    case 'import':
+      return importStepProblem(command);
+    case 'log-in':
     case 'close-session':
     case 'set-alarm':
       return undefined;

@@ -1,6 +1,8 @@
 import type { StoreCounters } from './mvcc/store.js';
 import type { Membership } from '../replicated-log/membership.js';
 import { hash64Bytes, Hasher, type Hash64 } from '../runtime/hash.js';
+import { initialAdministration, type Administration } from './administration.js';
+import { encodeAdministration } from './codec/administration-wire.js';
 import { quotaOrigins, type ClusterLimits } from './quota.js';
 import { latestVersion, type StateVersion } from './versions.js';
 
@@ -21,6 +23,8 @@ export interface DigestedState {
   readonly membership: Membership;
   /** Absent before state version 6. */
   readonly limits?: ClusterLimits | undefined;
+  /** Covered from state version 7 on. */
+  readonly administration?: Administration;
 }
 
 function hashLimits({ origin, quotaBytes, historyBytes, requests, isFull, alarms }: ClusterLimits): Hash64 {
@@ -56,6 +60,7 @@ export function digestOf({
   version,
   membership,
   limits,
+  administration = initialAdministration,
 }: DigestedState): Uint8Array {
   const bytes = new Uint8Array(latestVersion.digestBytes);
   const view = new DataView(bytes.buffer);
@@ -78,5 +83,6 @@ export function digestOf({
   bytes.set(hash64Bytes(requests.sum), 116);
   bytes.set(hash64Bytes(hashMembership(membership)), 124);
   if (limits !== undefined) bytes.set(hash64Bytes(hashLimits(limits)), 132);
+  bytes.set(hash64Bytes(new Hasher().bytes(encodeAdministration(administration)).finish()), 140);
   return bytes.slice(0, version.digestBytes);
 }

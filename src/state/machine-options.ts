@@ -2,7 +2,7 @@ import type { Slot } from '../replicated-log/ids.js';
 import { foundedBy, type Membership } from '../replicated-log/membership.js';
 import type { LogObserver } from '../replicated-log/observer.js';
 import type { Member } from '../replicated-log/peer-registry.js';
-import { initialHistoryLimits, type SessionParameters } from './limits.js';
+import { initialHistoryLimits, usedHistoryLimitBytes, type SessionParameters } from './limits.js';
 import type { HistoryLimits } from './mvcc/history.js';
 import type { Result } from './operation.js';
 
@@ -41,3 +41,10 @@ export const foundersOf = ({ members = [] }: KeyValueStateOptions, nextId?: numb
 
 export const historyLimitsOf = ({ historyLimits }: KeyValueStateOptions): HistoryLimits =>
   historyLimits ?? initialHistoryLimits;
+
+/** The limit of the history once the versioned store is used. @param setBytes by a command; 0 if none has set it */
+export function usedHistoryLimitOf(options: KeyValueStateOptions, setBytes: number): number {
+  const highest =
+    options.usedHistoryLimitBytes ?? options.historyLimits?.historyBytes ?? usedHistoryLimitBytes;
+  return setBytes > 0 ? Math.min(setBytes, highest) : highest;
+}

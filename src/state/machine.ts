@@ -2,7 +2,6 @@ import { expireLease, renewLeases, run } from './mvcc/operation.js';
 import { bumpedStore } from './mvcc/restore.js';
 import { expireLeaseInSlices, runInSlices, type Slicing } from './mvcc/sliced.js';
 import { emptyStore, type VersionedStore } from './mvcc/store.js';
-import type { Admission } from './mvcc/transaction.js';
 import type { Slot } from '../replicated-log/ids.js';
 import {
   applyMemberCommand,
@@ -18,36 +17,44 @@ import type {
   SlotWork,
   Snapshotable,
   StateMachine,
-  StateSnapshot,
 } from '../replicated-log/state-machine.js';
 import { Listeners } from '../runtime/events.js';
 import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
+import {
+  initialAdministration,
+  leaseDenial,
+  withAuthChange,
+  type Administration,
+  type Login,
+} from './administration.js';
+import type { AuthChange } from './auth/changes.js';
 import { CheckpointSchedule } from './checkpoint-schedule.js';
 import { commandProblem } from './command-check.js';
 import { decodeCommand } from './codec/command.js';
+import { issuerOf, withoutIssuer } from './codec/issuer.js';
 import { digestOf } from './digest.js';
+import { applyImportStep, type ImportStep } from './import-steps.js';
 import { Store } from './legacy/store.js';
 import { versionedStoreOf } from './legacy/upgrade.js';
-import { textHashOf } from './legacy/write-hash.js';
-import { usedHistoryLimitBytes } from './limits.js';
-import { foundersOf, historyLimitsOf, type KeyValueStateOptions } from './machine-options.js';
+import {
+  foundersOf,
+  historyLimitsOf,
+  usedHistoryLimitOf,
+  type KeyValueStateOptions,
+} from './machine-options.js';
 import type { Command, Result, Session, StoreCommand, WriteResult } from './operation.js';
 import {
-  afterFreeing,
   applyLimitsCommand,
-  entryBytes,
-  exceedsQuota,
-  hasAlarm,
   inheritedLimits,
   newLimits,
   usedBytes,
   type ClusterLimits,
   type LimitsCommand,
 } from './quota.js';
-import { RecentRequests } from './recent-requests.js';
+import { QuotaGuard } from './quota-guard.js';
 import { Sessions } from './sessions.js';
 import { StateBuilder } from './snapshot/builder.js';
-import { createSnapshot } from './snapshot/writer.js';
+import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
 import type { StateStore } from './store.js';
 import { decodeUnbounded, spendIfShort, type Decoded, type UnboundedCommand } from './unbounded-commands.js';
 import { noSpace, VersionedTexts } from './versioned-texts.js';
@@ -59,28 +66,32 @@ import {
   type StateVersion,
 } from './versions.js';
 import { bytesWriteOf, decodeBytesWrite, type BytesWrite } from './codec/write-decoder.js';
-import { BytesWriteIdentity, identityOf, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
+import { storeWriteIdentity } from './write-identity.js';
+import { WriteLedger } from './write-ledger.js';
 
 export type { ApplyObserver, KeyValueStateOptions } from './machine-options.js';
 
+const rightsChanged: Result = { kind: 'refused', refusal: 'rights-changed', detail: 'permissions changed' };
+
 /**
- * The replicated state: store, sessions, membership, limits and state version. Deterministic; changes only by `apply` and by installing a
+ * The replicated state: store, sessions, membership, limits, users and state version. Deterministic; changes only by `apply` and by installing a
  * snapshot.
  */
 export class KeyValueStateMachine implements StateMachine<Result>, CommandChecker, Snapshotable {
   /** Emits in the turn in which the state has changed: after each applied slot, and after the installation of a snapshot. */
   readonly changed = new Listeners<[]>();
+  readonly loggedIn = new Listeners<[Login]>();
+  readonly #quota = new QuotaGuard(this);
   readonly #options: KeyValueStateOptions;
   readonly #schedule: CheckpointSchedule;
   #store: StateStore;
-  #sessions: Sessions;
-  #requests = new RecentRequests();
+  #ledger: WriteLedger;
   #version: StateVersion;
   #membership: Membership;
-  #limits: ClusterLimits | undefined;
+  #administration = initialAdministration;
   #applied: Slot | undefined;
   /** While a slot is applied in slices: the state before it, for digests and snapshots (R22). */
-  #beforeSlot: StateSnapshot | undefined;
+  #beforeSlot: ViewSnapshot | undefined;
 
   constructor(options: KeyValueStateOptions) {
     this.#options = options;
@@ -89,9 +100,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       ? new VersionedTexts(emptyStore(historyLimitsOf(this.#options)))
       : new Store();
     this.#schedule = new CheckpointSchedule(options.checkpointIntervalSlots);
-    this.#sessions = new Sessions(options.sessionParameters);
+    this.#ledger = new WriteLedger(this, new Sessions(options.sessionParameters));
     this.#membership = foundersOf(this.#options);
-    this.#limits = this.#version.hasLimits ? newLimits : undefined;
+    this.#quota.limits = this.#version.hasLimits ? newLimits : undefined;
   }
 
   get store(): StateStore {
@@ -114,7 +125,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   get sessions(): Sessions {
-    return this.#sessions;
+    return this.#ledger.sessions;
   }
 
   get stateVersion(): number {
@@ -133,7 +144,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   /** Undefined before state version 6. */
   get limits(): ClusterLimits | undefined {
-    return this.#limits;
+    return this.#quota.limits;
+  }
+
+  get administration(): Administration {
+    return this.#administration;
   }
 
   /** The last slot applied or covered by an installed snapshot. */
@@ -150,15 +165,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   /** Covers store, sessions, requests, counters, membership, limits and state version (R13). */
   digest(): Uint8Array {
     if (this.#beforeSlot !== undefined) return this.#beforeSlot.digest;
-    const { store, sessions, version, membership, limits } = this;
-    return digestOf({
-      store: store.counters,
-      sessions,
-      requests: this.#requests,
-      version,
-      membership,
-      limits,
-    });
+    const { version, membership, limits, administration } = this;
+    const [store, { sessions, requests }] = [this.#store.counters, this.#ledger];
+    return digestOf({ store, sessions, requests, version, membership, limits, administration });
   }
 
   /**
@@ -186,9 +195,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const results: Result[] = [];
     for (const [index, bytes] of commands.entries()) {
       const command = decoded[index];
-      const usedBefore = this.#usedWhileFull;
-      results.push(command ? yield* this.#runInSlices(command, bytes, on) : this.#run(slot, bytes));
-      this.#clearAlarm(usedBefore);
+      const usedBefore = this.#quota.usedWhileFull;
+      // An import can replace the store within a slot.
+      const slicing = { ...on, store: this.versions ?? on.store };
+      results.push(command ? yield* this.#runInSlices(command, bytes, slicing) : this.#run(slot, bytes));
+      this.#quota.clearAlarm(usedBefore);
     }
     this.#beforeSlot = undefined;
     this.#applied = slot;
@@ -218,27 +229,21 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   recordedResult(command: Uint8Array): Result | undefined {
-    const decoded = decodeCommand(command);
-    if (decoded.kind !== 'write' && decoded.kind !== 'store-write') return undefined;
-    const identity =
-      decoded.kind === 'store-write'
-        ? storeWriteIdentity(command)
-        : this.#identityOf(bytesWriteOf(decoded.operation));
-    const decision = this.#sessions.decideRepeated(decoded.session, identity);
-    return decision?.kind === 'duplicate' ? decision.result : decision;
+    return this.#ledger.recordedResult(command);
   }
 
-  snapshot(): StateSnapshot {
+  snapshot(): ViewSnapshot {
     if (this.#beforeSlot !== undefined) return this.#beforeSlot;
     return createSnapshot({
       through: this.#applied,
       version: this.#version,
       membership: this.#membership,
-      limits: this.#limits,
+      limits: this.#quota.limits,
+      administration: this.#administration,
       sessionParameters: this.#options.sessionParameters,
       store: this.#store.snapshot(),
-      sessions: this.#sessions.view(),
-      requests: this.#requests.view(),
+      sessions: this.#ledger.sessions.view(),
+      requests: this.#ledger.requests.view(),
       chunkLimitFragments: this.#options.chunkLimitFragments,
     });
   }
@@ -251,11 +256,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
         throw new Error(`a snapshot through ${through ?? 'nothing'} cannot follow slot ${this.#applied}`);
       }
       this.#store = store;
-      this.#sessions = sessions;
-      this.#requests = requests;
+      this.#ledger = new WriteLedger(this, sessions, requests);
+      this.#administration = built.administration;
       this.#version = version;
       this.#membership = version.hasMembership ? membership : foundersOf(this.#options, membership.nextId);
-      this.#limits = built.limits;
+      this.#quota.limits = built.limits;
       this.#applied = through;
       this.#beforeSlot = undefined;
       this.#schedule.reset();
@@ -270,56 +275,48 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
    */
   beginCluster(revisionBump = 0): void {
     const { nextId } = this.#membership;
-    this.#sessions = new Sessions(this.#options.sessionParameters);
+    this.#ledger = new WriteLedger(
+      this,
+      new Sessions(this.#options.sessionParameters),
+      this.#ledger.requests,
+    );
     this.#setVersion(latestVersion);
     this.#membership = foundersOf(this.#options, nextId);
     if (revisionBump > 0 && this.versions !== undefined)
       this.#store = new VersionedTexts(bumpedStore(this.versions, revisionBump));
-    this.#limits = inheritedLimits;
+    this.#quota.limits = inheritedLimits;
   }
 
-  #runAndClearAlarm(slot: Slot, bytes: Uint8Array, decoded: Command | undefined): Result {
-    const usedBefore = this.#usedWhileFull;
-    const result = decoded === undefined ? this.#run(slot, bytes) : this.#execute(slot, decoded, bytes);
-    this.#clearAlarm(usedBefore);
+  #runAndClearAlarm(slot: Slot, issued: Uint8Array, decoded: Command | undefined): Result {
+    const usedBefore = this.#quota.usedWhileFull;
+    const result = this.#run(slot, issued, decoded);
+    this.#quota.clearAlarm(usedBefore);
     return result;
   }
-
-  get #usedWhileFull(): number {
-    return this.#limits?.isFull === true ? usedBytes(this.versions) : 0;
-  }
-
-  #clearAlarm(usedBefore: number): void {
-    if (this.#limits?.isFull !== true) return;
-    const used = usedBytes(this.versions);
-    if (used < usedBefore) this.#limits = afterFreeing(this.#limits, used);
-  }
-
-  /** Raises the alarm if the quota is the cause of a refusal. */
-  readonly #admits: Admission = (entries, bytes) => {
-    const limits = this.#limits;
-    if (limits === undefined) return true;
-    if (hasAlarm(limits)) return false;
-    if (!exceedsQuota(limits, usedBytes(this.versions) + entries * entryBytes + bytes)) return true;
-    this.#limits = { ...limits, isFull: true };
-    return false;
-  };
 
   #changeLimits(command: LimitsCommand): Result {
     const { versions, hasShortHistory } = this;
     // A faulty replica that proposes the command before its state version must not stop the others.
-    if (this.#limits !== undefined && versions !== undefined) {
-      this.#limits = applyLimitsCommand(this.#limits, command, usedBytes(versions));
+    if (this.#quota.limits !== undefined && versions !== undefined) {
+      this.#quota.limits = applyLimitsCommand(this.#quota.limits, command, usedBytes(versions));
       if (!hasShortHistory || !this.hasShortHistory) versions.setHistoryLimit(this.#usedHistoryLimitBytes);
     }
     return { kind: 'limits-set' };
   }
 
-  #run(slot: Slot, bytes: Uint8Array): Result {
-    const write = decodeBytesWrite(bytes);
+  #run(slot: Slot, issued: Uint8Array, decoded?: Command): Result {
+    const bytes = withoutIssuer(issued);
+    const write = decoded === undefined ? decodeBytesWrite(bytes) : undefined;
     // For a store that holds only text, `decodeCommand` replaces bytes that are not valid UTF-8.
-    if (write !== undefined && this.#store.canHold(write)) return this.#write(write.session, write);
-    return this.#execute(slot, decodeCommand(bytes), bytes);
+    if (write !== undefined && this.#store.canHold(write))
+      return this.#fenced(issued) ?? this.#write(write.session, write);
+    return this.#execute(slot, decoded ?? decodeCommand(bytes), issued);
+  }
+
+  /** Rejects a write whose permissions may have been withdrawn since they were checked (R23). A copy that ran before keeps its result. */
+  #fenced(issued: Uint8Array): Result | undefined {
+    if (issuerOf(issued).fence >= this.#administration.fence) return undefined;
+    return this.recordedResult(issued) ?? rightsChanged;
   }
 
   #execute(slot: Slot, command: Command, bytes: Uint8Array): Result {
@@ -329,17 +326,19 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
         return this.#store.get(command);
       case 'write': {
         const requestId = version.hasRequestIds ? command.requestId : undefined;
-        return this.#write(command.session, bytesWriteOf(command.operation), requestId);
+        return (
+          this.#fenced(bytes) ?? this.#write(command.session, bytesWriteOf(command.operation), requestId)
+        );
       }
       case 'open-session': {
         const idOffset = version.hasRandomSessionIds ? command.idOffset : 0;
         return {
           kind: 'session-opened',
-          clientId: this.#sessions.open(idOffset, version.expiresUnusedSessionsFirst),
+          clientId: this.#ledger.sessions.open(idOffset, version.expiresUnusedSessionsFirst),
         };
       }
       case 'close-session':
-        this.#sessions.close(command.clientId);
+        this.#ledger.sessions.close(command.clientId);
         return { kind: 'session-closed' };
       case 'raise-version':
         return this.#raiseVersion(command.stateVersion);
@@ -359,43 +358,78 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       case 'set-limits':
       case 'set-alarm':
         return this.#changeLimits(command);
+      case 'log-in':
+        this.loggedIn.emit(command);
+        return { kind: 'administered' };
+      case 'import':
+        return this.#import(command);
     }
   }
 
-  #executeOnStore(store: VersionedStore, command: StoreCommand, bytes: Uint8Array): Result {
-    switch (command.kind) {
-      case 'store-write': {
-        const { session, operation, requestId } = command;
-        const identity = storeWriteIdentity(bytes);
-        const write = (): WriteResult => ({ kind: 'stored', outcome: run(store, operation, this.#admits) });
-        store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
-        return (
-          this.#repeated(session, identity) ??
-          this.#record(session, identity, this.#runOnce(requestId, identity, write))
-        );
-      }
-      case 'renew-leases':
-        return { kind: 'leases-renewed', ids: renewLeases(store, command.ids) };
-      case 'expire-lease':
-        return { kind: 'lease-expired', expired: expireLease(store, command.id, command.renewal) };
-    }
-  }
-
-  /** As `#executeOnStore`. */
-  *#runInSlices(command: UnboundedCommand, bytes: Uint8Array, { store, budget }: Slicing): Sliced<Result> {
+  #executeOnStore(store: VersionedStore, command: StoreCommand, issued: Uint8Array): Result {
+    if (command.kind === 'renew-leases')
+      return { kind: 'leases-renewed', ids: renewLeases(store, command.ids) };
     if (command.kind === 'expire-lease') {
-      const expired = yield* expireLeaseInSlices(store, command.id, command.renewal, budget);
+      const expired = !this.#administration.isImporting && expireLease(store, command.id, command.renewal);
       return { kind: 'lease-expired', expired };
     }
     const { session, operation, requestId } = command;
-    const identity = storeWriteIdentity(bytes);
+    const identity = storeWriteIdentity(withoutIssuer(issued));
+    const write = (): WriteResult =>
+      operation.kind === 'change-auth'
+        ? this.#changeAuth(operation.change, store)
+        : (leaseDenial(this.#administration, issuerOf(issued), operation, store) ?? {
+            kind: 'stored',
+            outcome: run(store, operation, this.#quota.admits),
+          });
     store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
-    const earlier = this.#repeated(session, identity);
+    return (
+      this.#fenced(issued) ??
+      this.#ledger.repeated(session, identity) ??
+      this.#ledger.runOnce(session, requestId, identity, write)
+    );
+  }
+
+  /** As `#executeOnStore`. */
+  *#runInSlices(command: UnboundedCommand, issued: Uint8Array, { store, budget }: Slicing): Sliced<Result> {
+    if (command.kind === 'expire-lease') {
+      const expired =
+        !this.#administration.isImporting &&
+        (yield* expireLeaseInSlices(store, command.id, command.renewal, budget));
+      return { kind: 'lease-expired', expired };
+    }
+    const { session, operation, requestId } = command;
+    if (operation.kind === 'change-auth') return this.#executeOnStore(store, command, issued);
+    const identity = storeWriteIdentity(withoutIssuer(issued));
+    store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
+    const earlier = this.#fenced(issued) ?? this.#ledger.repeated(session, identity);
     if (earlier !== undefined) return earlier;
-    let result = requestId === undefined ? undefined : this.#requests.recorded(requestId, identity);
-    result ??= { kind: 'stored', outcome: yield* runInSlices(store, operation, budget, this.#admits) };
-    const finished = (): WriteResult => result;
-    return this.#record(session, identity, this.#runOnce(requestId, identity, finished));
+    let result = requestId === undefined ? undefined : this.#ledger.requests.recorded(requestId, identity);
+    result ??= leaseDenial(this.#administration, issuerOf(issued), operation, store);
+    result ??= { kind: 'stored', outcome: yield* runInSlices(store, operation, budget, this.#quota.admits) };
+    return this.#ledger.runOnce(session, requestId, identity, () => result);
+  }
+
+  #changeAuth(change: AuthChange, { revision }: VersionedStore): WriteResult {
+    const next = this.#version.hasAdministration
+      ? withAuthChange(this.#administration, change)
+      : 'not-available';
+    if (typeof next === 'string') return { kind: 'stored', outcome: next };
+    this.#administration = next;
+    return { kind: 'stored', outcome: { revision, changes: 0, succeeded: [] } };
+  }
+
+  #import(step: ImportStep): Result {
+    const { administration, versions: store, version, limits } = this;
+    const next =
+      version.hasAdministration && store
+        ? applyImportStep({ administration, store }, step, limits)
+        : 'the state version is too low';
+    if (typeof next === 'string') return { kind: 'administered', problem: next };
+    this.#administration = next.administration;
+    if (next.store !== store) this.#store = new VersionedTexts(next.store);
+    next.store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
+    return { kind: 'administered' };
   }
 
   #changeMembership(slot: Slot, command: MemberCommand): MemberResult {
@@ -409,45 +443,15 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   #write(session: Session, write: BytesWrite, requestId?: string): Result {
     const store = this.#store;
-    const identity = this.#identityOf(write);
-    const repeated = this.#repeated(session, identity);
+    const identity = this.#ledger.identityOf(write);
+    const repeated = this.#ledger.repeated(session, identity);
     if (repeated !== undefined) return repeated;
-    const result = this.#record(
-      session,
-      identity,
-      this.#runOnce(requestId, identity, () =>
-        this.#admits(1, write.key.text.length + write.value.text.length) ? store.apply(write) : noSpace,
-      ),
+    const result = this.#ledger.runOnce(session, requestId, identity, () =>
+      this.#quota.admits(1, write.key.text.length + write.value.text.length) ? store.apply(write) : noSpace,
     );
     // A request id can have returned the result of an earlier copy.
     if (result.kind !== 'put' || requestId !== undefined || store.versions === undefined) return result;
     return { kind: 'put', revision: store.versions.revision };
-  }
-
-  #runOnce(requestId: string | undefined, identity: WriteIdentity, run: () => WriteResult): WriteResult {
-    return requestId === undefined ? run() : this.#requests.runOnce(requestId, identity, run);
-  }
-
-  /** Begins a write (R8). Returns the recorded result of an earlier copy or a refusal, and undefined if the write is to run. */
-  #repeated(session: Session, identity: WriteIdentity): Result | undefined {
-    const decision = this.#sessions.beginWrite(session, identity);
-    switch (decision.kind) {
-      case 'run':
-        return undefined;
-      case 'refused':
-        return decision;
-      case 'duplicate':
-        return decision.result;
-    }
-  }
-
-  #record(session: Session, { hash }: WriteIdentity, result: WriteResult): Result {
-    this.#sessions.record(session, result, this.#version.recordsWriteHashes ? hash : undefined);
-    return result;
-  }
-
-  #identityOf(write: BytesWrite): WriteIdentity {
-    return this.#version.hashesWritesAsBytes ? new BytesWriteIdentity(write) : identityOf(textHashOf(write));
   }
 
   #raiseVersion(number: number): Result {
@@ -461,14 +465,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (version.hasVersionedStore && !this.#version.hasVersionedStore)
       this.#store = versionedStoreOf(this.#store, historyLimitsOf(this.#options));
     if (version.hasMembership && !this.#version.hasMembership) this.#membership = foundersOf(this.#options);
-    if (version.hasLimits) this.#limits ??= inheritedLimits;
+    if (version.hasLimits) this.#quota.limits ??= inheritedLimits;
     this.#version = version;
   }
 
   get #usedHistoryLimitBytes(): number {
-    const { usedHistoryLimitBytes: given, historyLimits } = this.#options;
-    const highest = given ?? historyLimits?.historyBytes ?? usedHistoryLimitBytes;
-    const set = this.#limits?.historyBytes ?? 0;
-    return set > 0 ? Math.min(set, highest) : highest;
+    return usedHistoryLimitOf(this.#options, this.limits?.historyBytes ?? 0);
   }
 }

@@ -1,3 +1,6 @@
+import type { Login } from './administration.js';
+import type { AuthChange } from './auth/changes.js';
+import type { ImportStep } from './import-steps.js';
 import type { StoreOperation } from './mvcc/operation.js';
 import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
@@ -54,14 +57,20 @@ export type Command =
   | StoreCommand
   /** From state version 5 on. */
   | MemberCommand
-  | LimitsCommand;
+  | LimitsCommand
+  /** From state version 7 on. */
+  | Login
+  | ImportStep;
+
+/** What a `store-write` runs once. Users can change from state version 7 on. */
+export type SessionOperation = StoreOperation | { readonly kind: 'change-auth'; readonly change: AuthChange };
 
 /** Commands from state version 4 on. */
 export type StoreCommand =
   | ({
       readonly kind: 'store-write';
       readonly session: Session;
-      readonly operation: StoreOperation;
+      readonly operation: SessionOperation;
     } & Repeatable)
   | LeaseCommand;
 
@@ -86,9 +95,9 @@ export type WriteResult =
  */
 export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused' | 'no-space';
 
-/** Reasons to reject a write because of its session. These results are not recorded. */
+/** Reasons to reject a write because of its session or its issuer. These results are not recorded. */
 export type SessionRefusal =
-  'never-issued' | 'expired' | 'already-acknowledged' | 'sequence-reused' | 'replies-full';
+  'never-issued' | 'expired' | 'already-acknowledged' | 'sequence-reused' | 'replies-full' | 'rights-changed';
 
 export type Result =
   | WriteResult
@@ -102,6 +111,8 @@ export type Result =
   | MemberResult
   /** Of a `LimitsCommand`, which has no effect before state version 6. */
   | { readonly kind: 'limits-set' }
+  /** Of a `Login` or an `ImportStep`, with the reason if it was rejected. */
+  | { readonly kind: 'administered'; readonly problem?: string }
   | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };
 
 export type SessionRequest =

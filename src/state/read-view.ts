@@ -1,6 +1,7 @@
 import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
+import { initialAdministration, type Administration } from './administration.js';
 import type { FollowedHistory, StoreEvent } from './mvcc/history.js';
 import { evaluateInSlices, replyInSlices } from './long-reads.js';
 import type { KeyRange } from './mvcc/key-range.js';
@@ -30,13 +31,16 @@ export interface ViewSource {
   readonly versions: VersionedStore | undefined;
   /** The history is short until the first transaction is applied; see `usedHistoryLimitBytes`. */
   readonly hasShortHistory: boolean;
+  /** Absent if the engine has no users and imports. */
+  readonly administration?: Administration;
+  readonly version?: { readonly hasAdministration: boolean };
 }
 
 /**
  * Read access to the versioned store at one revision. The revision is that of the view's first use, so a compaction cannot overtake
  * a view on its way to the reader. Keys and ranges stay readable while the store changes, until their revision is compacted.
  *
- * All members but `isAvailable` throw `StoreRefused` if there is no versioned store, or if the requested revision cannot be read.
+ * All members but the first three throw `StoreRefused` if there is no versioned store, or if the requested revision cannot be read.
  */
 export class ReadView {
   #pinned: VersionedStore | undefined;
@@ -49,6 +53,16 @@ export class ReadView {
 
   get isAvailable(): boolean {
     return this.source.versions !== undefined;
+  }
+
+  /** Whether the state version has users and imports. */
+  get hasAdministration(): boolean {
+    return this.source.version?.hasAdministration === true;
+  }
+
+  /** The current one, because it has no history. */
+  get administration(): Administration {
+    return this.source.administration ?? initialAdministration;
   }
 
   get revision(): number {

@@ -1,7 +1,7 @@
 import type { KeyRange } from './mvcc/key-range.js';
-import type { StoreOperation } from './mvcc/operation.js';
 import type { Transaction, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
+import type { SessionOperation } from './operation.js';
 
 export const leaseProblem = (id: LeaseId): string | undefined =>
   id === '0' ? 'the number 0 stands for no lease' : undefined;
@@ -40,7 +40,7 @@ function transactionProblem({ compares, success, failure }: Transaction): string
 }
 
 /** Describes why the store cannot apply an operation; undefined if it can. */
-export function storeOperationProblem(operation: StoreOperation): string | undefined {
+export function storeOperationProblem(operation: SessionOperation): string | undefined {
   switch (operation.kind) {
     case 'transaction':
       return transactionProblem(operation.transaction);
@@ -50,6 +50,8 @@ export function storeOperationProblem(operation: StoreOperation): string | undef
       return operation.ttlSeconds < 1
         ? 'the lease has no time to live'
         : (leaseProblem(operation.id) ?? numberProblem(operation.ttlSeconds));
+    case 'change-auth':
+      return undefined;
     case 'revoke-lease':
       return leaseProblem(operation.id);
   }

@@ -2,6 +2,7 @@ import { Reader } from '../runtime/protobuf.js';
 import { SliceBudget } from '../runtime/time-slices.js';
 import { decodeCommand } from './codec/command.js';
 import { commandTags } from './codec/encoded-write.js';
+import { withoutIssuer } from './codec/issuer.js';
 import { spendOnLease, spendOnTransaction } from './mvcc/sliced.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { Command } from './operation.js';
@@ -13,7 +14,8 @@ export type UnboundedCommand = Extract<Command, { readonly kind: 'store-write' |
 export type Decoded = readonly (UnboundedCommand | undefined)[];
 
 /** Decodes a transaction or the end of a lease. Returns undefined for any other command, without decoding it. */
-export function decodeUnbounded(bytes: Uint8Array): UnboundedCommand | undefined {
+export function decodeUnbounded(issued: Uint8Array): UnboundedCommand | undefined {
+  const bytes = withoutIssuer(issued);
   const reader = new Reader(bytes);
   reader.skip(commandTags.session);
   const isUnbounded =

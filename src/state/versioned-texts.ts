@@ -99,7 +99,7 @@ export class VersionedTexts implements StateStore {
 
   snapshot(): StoreSnapshot {
     const view = this.versions.view();
-    return { counters: view, chunks: (limit) => storeChunks(view, limit) };
+    return { counters: view, versions: view, chunks: (limit) => storeChunks(view, limit) };
   }
 
   #append(key: HashedBytes, suffix: HashedBytes): WriteResult {

@@ -17,6 +17,8 @@ export interface StateVersion {
   readonly hasMembership: boolean;
   /** The quota, the limit of the history and the alarms are part of the state, and commands can change them. */
   readonly hasLimits: boolean;
+  /** Users, roles and the progress of an import are part of the state, and writes are checked against them. */
+  readonly hasAdministration: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -35,6 +37,7 @@ const initial: StateVersion = {
   expiresUnusedSessionsFirst: false,
   hasMembership: false,
   hasLimits: false,
+  hasAdministration: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -75,10 +78,26 @@ const withLimits: StateVersion = {
   digestBytes: 140,
 };
 
-const all = [initial, withWriteHashes, withByteHashes, withVersionedStore, withMembership, withLimits];
+const withAdministration: StateVersion = {
+  ...withLimits,
+  number: 7,
+  hasAdministration: true,
+  snapshotFormat: 5,
+  digestBytes: 148,
+};
+
+const all = [
+  initial,
+  withWriteHashes,
+  withByteHashes,
+  withVersionedStore,
+  withMembership,
+  withLimits,
+  withAdministration,
+];
 
 /** New clusters start with this version. */
-export const latestVersion = withLimits;
+export const latestVersion = withAdministration;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

@@ -8,13 +8,15 @@ import type { CredentialFiles } from './credential-files.js';
 import type { Credentials } from './credentials.js';
 import { HandshakeLog, type FailureKind } from './handshake-log.js';
 import { peerRoleOf } from './peer-role.js';
-import { certificateProblem, type Expectation } from './verification.js';
+import { certificateProblem, type AllowedNames, type Expectation } from './verification.js';
 
 /** TLS of a listener. */
 export interface ListenerTls {
   readonly files: CredentialFiles;
   /** `peers`: only replicas of this cluster. `clients`: any certificate of the CA, or no certificate if there is no CA. */
   readonly accepts: 'clients' | 'peers';
+  /** If present, any certificate of the CA with these names is accepted, also as that of a peer. */
+  readonly allowed?: AllowedNames | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -33,7 +35,7 @@ const expiryNoticeMs = 14 * dayMs;
  * @throws CredentialsError
  */
 export async function createTlsListener(
-  { files, accepts, clock, logger }: ListenerTls,
+  { files, accepts, allowed, clock, logger }: ListenerTls,
   onConnection: (socket: TLSSocket, refusal: string | undefined) => void,
 ): Promise<NetServer> {
   let credentials = await files.refresh();
@@ -50,7 +52,8 @@ export async function createTlsListener(
   });
   if (requestCert) trustIntermediates(server);
   server.on('secureConnection', (socket) => {
-    const problem = requestCert ? certificateProblem(socket, expectation(accepts, credentials)) : undefined;
+    const expected: Expectation = allowed ? { kind: 'named', ...allowed } : expectation(accepts, credentials);
+    const problem = requestCert ? certificateProblem(socket, expected) : undefined;
     if (problem !== undefined) log.failed('certificate', problem, remoteOf(socket));
     onConnection(socket, problem);
   });

@@ -1,12 +1,20 @@
 import { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
 import { checkServerIdentity, type TLSSocket } from 'node:tls';
 import { errorMessage } from '../runtime/errors.js';
 import { validityProblem } from './credentials.js';
 import { alternativeNames, peerRoleOf } from './peer-role.js';
 
+/** If a list is not empty, a certificate must have one of its names. */
+export interface AllowedNames {
+  readonly commonNames: readonly string[];
+  readonly hosts: readonly string[];
+}
+
 /** What the certificate of the other side has to prove, beside its issuer. */
 export type Expectation =
   | { readonly kind: 'any-client' }
+  | ({ readonly kind: 'named' } & AllowedNames)
   | { readonly kind: 'host'; readonly host: string }
   | { readonly kind: 'peer'; readonly role: string | undefined };
 
@@ -81,6 +89,18 @@ function nameProblem(certificate: X509Certificate, expected: Expectation): strin
   switch (expected.kind) {
     case 'any-client':
       return undefined;
+    case 'named': {
+      const { commonNames, hosts } = expected;
+      const legacy = certificate.toLegacyObject();
+      if (commonNames.length > 0 && !commonNames.some((name) => name === legacy.subject.CN))
+        return 'has a common name that is not allowed';
+      const hasHost = (host: string): boolean =>
+        (isIP(host) === 0 ? certificate.checkHost(host, { subject: 'never' }) : certificate.checkIP(host)) !==
+        undefined;
+      return hosts.length === 0 || hosts.some(hasHost)
+        ? undefined
+        : `has no allowed host name; its names: ${names()}`;
+    }
     case 'host':
       return checkServerIdentity(expected.host, certificate.toLegacyObject()) === undefined
         ? undefined

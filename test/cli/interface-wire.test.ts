@@ -2,7 +2,8 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
-import { unauthenticated } from '../../src/api/access/access-control.js';
+import { Unidentified } from '../../src/api/access/unidentified.js';
+import { closedForImport } from '../../src/api/caller.js';
 import { permissionDenied } from '../../src/api/access/rights.js';
 import {
   pipelineFrameLimitBytes,
@@ -48,6 +49,7 @@ const reasons: Readonly<Record<CallReason, true>> = {
   WRONG_CLUSTER: true,
   INVALID_CREDENTIALS: true,
   ACCESS_DENIED: true,
+  RIGHTS_CHANGED: true,
   KEY_NOT_FOUND: true,
   LEASE_NOT_FOUND: true,
   LEASE_EXISTS: true,
@@ -79,6 +81,7 @@ const clientErrors = [
       'already-acknowledged',
       'sequence-reused',
       'replies-full',
+      'rights-changed',
       'request-id-reused',
     ] as const
   ).map((refusal) => refusalError(refusal, '')),
@@ -98,7 +101,8 @@ const clientErrors = [
   memberErrors.notLearner(),
   membersRefused(''),
   membersNotReady(''),
-  unauthenticated(''),
+  new Unidentified('invalid-token', ''),
+  closedForImport(),
   permissionDenied({ name: 'a' }, ''),
   sessionlessWriteError(new LogError({ kind: 'outcome-unknown', stage: 'proposed' })),
   ...(

@@ -41,9 +41,11 @@ const flagTable = (heading: string): string[][] =>
 function documentedFlags(command: Command): string[][] {
   const own = flagTable(headingOf(command));
   if (!command.options.some(({ long }) => long === '--endpoints')) return own;
-  const excluded = /client flags\S* except `(\S+)`/.exec(section(headingOf(command)))?.[1];
+  const excluded =
+    /client flags\S* except `(\S+)`(?: and `(\S+)`)?/.exec(section(headingOf(command))) ?? ([] as string[]);
   const inherited = flagTable('## Client flags').filter(
-    ([flag]) => !own.some(([other]) => other === flag) && quoted(flag!)[0]!.split(' ')[0] !== excluded,
+    ([flag]) =>
+      !own.some(([other]) => other === flag) && !excluded.includes(quoted(flag!)[0]!.split(' ')[0]!),
   );
   return [...inherited, ...own];
 }
@@ -90,6 +92,8 @@ describe('docs/interface.md', () => {
     expect(documented).to.have.members([
       ...new Set(actual),
       `${tokenVariable},--token-file`,
+      'SYNOD_PASSWORD,--password-file',
+      'SYNOD_FROM_PASSWORD,--from-password-file',
       allowFuseVariable,
     ]);
     for (const { long } of options.filter((option) => option.envVar === undefined))

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { withGoSyntax } from '../../src/cli/etcd/definition.js';
 import { synodProgram } from '../../src/cli/program.js';
 import { version } from '../../src/index.js';
 import { leafCommands, pathOf } from './command-tree.js';
@@ -308,7 +309,7 @@ describe('Help and version', () => {
         .join(' ')
         .replace(/'[^']*'/, 'quoted')
         .split(' ');
-      await parsing.parseAsync(plain, { from: 'user' });
+      await parsing.parseAsync(withGoSyntax(plain), { from: 'user' });
     }
   });
 });

@@ -1,6 +1,8 @@
 import { expect } from 'chai';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { AuthService } from '../../gen/etcdserverpb/rpc.js';
+import { callAt, loggedIn } from '../support/users.js';
 import { Clerk } from '../../src/index.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { stateVersions } from '../../src/state/versions.js';
@@ -80,6 +82,11 @@ describe('compatibility with earlier versions', () => {
           await expectValues(address);
           if (Number(generation.slice('format-'.length)) >= 6)
             await expectValues(address, { [longEntry.key]: longEntry.value });
+          if (Number(generation.slice('format-'.length)) < 7) return;
+          await callAt(address)(AuthService.authEnable, {});
+          const asRoot = await loggedIn(address, 'root');
+          expect((await asRoot(AuthService.userList, {})).users).to.deep.equal(['late', 'root', 'shop']);
+          await asRoot(AuthService.authDisable, {});
         });
         await withReplica({ engine, dataDirectory }, expectValues);
       });

@@ -5,12 +5,14 @@
 import { copyFile, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { AuthService } from '../../gen/etcdserverpb/rpc.js';
 import { Clerk } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { saveSnapshot } from '../../src/server/snapshot-save-restore.js';
 import { startReplica } from '../../src/server/start-replica.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { until } from '../support/until.js';
+import { callAt, enableAuth, loggedIn, newUser } from '../support/users.js';
 import { writeClusterFixture } from './cluster-fixture.js';
 import {
   backupFile,
@@ -36,6 +38,10 @@ for (const engine of votingEngines) {
     ...{ segmentBytes: 65_536, logLimitSlots: 64, logLimitBytes: 262_144, maxTxnOps: 1000 },
   });
   await untilAllServe([replica]);
+  await enableAuth(callAt(listen));
+  await (
+    await loggedIn(listen, 'root')
+  )(AuthService.authDisable, {});
   const session = await writeValues(listen);
   const clerk = new Clerk({ endpoints: [listen] });
   // The log limit makes the replica write a snapshot; the values after that stay in the log.
@@ -44,6 +50,7 @@ for (const engine of votingEngines) {
     return (await readdir(dataDirectory)).some((name) => /^snapshot-\d+$/.test(name)) || undefined;
   });
   await clerk.put('after the snapshot', 'value');
+  await callAt(listen)(AuthService.userAdd, newUser('late'));
   await clerk.put(longEntry.key, longEntry.value);
   await clerk.close();
   await writeFile(join(target, `${engine}.json`), `${JSON.stringify(session)}\n`);

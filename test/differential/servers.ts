@@ -75,7 +75,7 @@ export async function startEtcd(flags: readonly string[] = []): Promise<Server> 
 }
 
 export async function startSynod(
-  options: Pick<StartReplicaOptions, 'engine' | 'access' | 'quotaBytes'>,
+  options: Pick<StartReplicaOptions, 'engine' | 'access' | 'quotaBytes' | 'bcryptCost' | 'authToken'>,
 ): Promise<Server> {
   // The test is not about elections, so a busy machine should not cause one.
   const cluster = await startLocalCluster(memberCount, { ...options, electionTimeoutMs: 2000 });

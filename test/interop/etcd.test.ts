@@ -50,7 +50,8 @@ describe('clients of etcd', () => {
   ): Promise<Ended> => {
     const env = { ...process.env, ETCDCTL_ENDPOINTS: endpoints.join(), ...etcdctlTimeouts };
     const child = spawn(program, commandLine, { env });
-    child.stdin.end(input);
+    // A program that reads no input can exit before it is written.
+    child.stdin.on('error', () => undefined).end(input);
     const [stdout, stderr] = await Promise.all([
       text(child.stdout),
       text(child.stderr),
@@ -197,10 +198,10 @@ describe('clients of etcd', () => {
         expect(await member(`remove ${id}`)).to.include('removed');
       });
 
-      it('receive a clear text for what Synod does not offer', async () => {
-        await fails('user add root:x', /users and roles are managed in the access file/);
-        await fails('role add r', /users and roles are managed in the access file/);
-        await fails('auth enable', /users and roles are managed in the access file/);
+      it('receive a clear text for a request that is refused', async () => {
+        await fails('user get absent', /user name not found/);
+        await fails('role get absent', /role name not found/);
+        await fails('auth enable', /root user does not exist/);
         await fails('move-leader 1', /bad leader transferee/);
       });
     });

@@ -84,12 +84,50 @@ export const apiMutants: readonly Mutant[] = [
     name: 'reads-are-not-checked',
     rule: 'access control: a read needs the right to all of its keys',
     engine,
-    edits: [{ file: 'api/caller.js', find: 'this.rights?.checkRead(ranges);', replace: '' }],
+    edits: [{ file: 'api/caller.js', find: '(rights) => rights.checkRead(ranges)', replace: '() => {}' }],
   },
   {
     name: 'any-user-is-an-administrator',
     rule: 'access control: the table rejects a user without the permission of a method',
     engine,
-    edits: [{ file: 'api/table.js', find: "permission === 'admin' ? 'admin' : 'user'", replace: "'user'" }],
+    edits: [
+      { file: 'api/access/guard.js', find: "permission === 'admin' ? 'admin' : 'user'", replace: "'user'" },
+    ],
+  },
+  {
+    name: 'withdrawn-permission-still-writes',
+    rule: 'R23: a write that was checked before a withdrawal is rejected when it is applied',
+    engine,
+    detectedBy: 'sim/permissions',
+    edits: [
+      {
+        file: 'state/machine.js',
+        find: 'issuerOf(issued).fence >= this.#administration.fence',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'withdrawn-permission-still-reads',
+    rule: 'R23: a read is checked again if permissions changed while it waited',
+    engine,
+    detectedBy: 'sim/permissions',
+    edits: [
+      { file: 'api/caller.js', find: 'administration.fence !== fence', replace: 'administration.fence < 0' },
+    ],
+  },
+  {
+    name: 'denied-by-a-stale-replica',
+    rule: 'R23: a replica catches up before it denies a request',
+    engine,
+    detectedBy: 'sim/permissions',
+    edits: [{ file: 'api/caller.js', find: '!this.#dependsOnLog && !this.#isClosed', replace: 'true' }],
+  },
+  {
+    name: 'users-not-installed',
+    rule: 'R13: a replica takes users and roles from a snapshot',
+    engine,
+    detectedBy: 'state/administration',
+    edits: [{ file: 'state/machine.js', find: 'this.#administration = built.administration;', replace: '' }],
   },
 ];

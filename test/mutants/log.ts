@@ -11,9 +11,9 @@ export const logMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/machine.js',
-        find: 'sessions: this.#sessions.view(),',
+        find: 'sessions: this.#ledger.sessions.view(),',
         replace: `sessions: {
-                ...this.#sessions.view(),
+                ...this.#ledger.sessions.view(),
                 size: 0,
                 sum: { first: 0, second: 0 },
                 entries: () => [],

@@ -116,9 +116,9 @@ export const readMutants: readonly Mutant[] = [
     ],
     edits: [
       {
-        file: 'state/machine.js',
-        find: 'this.#sessions.record(',
-        replace: "if (result.kind !== 'refused') this.#sessions.record(",
+        file: 'state/write-ledger.js',
+        find: 'this.sessions.record(',
+        replace: "if (result.kind !== 'refused') this.sessions.record(",
       },
     ],
   },
@@ -128,9 +128,9 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/machine.js',
-        find: 'this.#sessions.record(',
-        replace: "if (result.kind !== 'append') this.#sessions.record(",
+        file: 'state/write-ledger.js',
+        find: 'this.sessions.record(',
+        replace: "if (result.kind !== 'append') this.sessions.record(",
       },
     ],
   },
@@ -147,8 +147,8 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/machine.js',
-        find: 'this.#requests = requests;',
-        replace: 'this.#requests = new RecentRequests();',
+        find: 'new WriteLedger(this, sessions, requests)',
+        replace: 'new WriteLedger(this, sessions)',
       },
     ],
   },

@@ -22,7 +22,7 @@ export const upgradeMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/machine.js',
-        find: 'run(store, operation, this.#admits)',
+        find: 'run(store, operation, this.#quota.admits)',
         replace: 'run(store, operation)',
       },
     ],
@@ -32,7 +32,7 @@ export const upgradeMutants: readonly Mutant[] = [
     rule: 'R14: a replica takes the limits and alarms from a snapshot',
     engine: 'omnipaxos',
     detectedBy: 'state/quota',
-    edits: [{ file: 'state/machine.js', find: 'this.#limits = built.limits;', replace: '' }],
+    edits: [{ file: 'state/machine.js', find: 'this.#quota.limits = built.limits;', replace: '' }],
   },
   {
     name: 'state-version-not-held',

@@ -33,7 +33,11 @@ export const versionedStoreMutants: readonly Mutant[] = [
     rule: 'R8: a copy of a transaction is recognized by its request id',
     engine,
     edits: [
-      { file: 'state/machine.js', find: 'this.#runOnce(requestId, identity, write)', replace: 'write()' },
+      {
+        file: 'state/machine.js',
+        find: 'runOnce(session, requestId, identity, write)',
+        replace: 'runOnce(session, undefined, identity, write)',
+      },
     ],
   },
   {

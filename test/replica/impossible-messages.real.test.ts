@@ -168,6 +168,7 @@ describe('replicas that receive impossible messages', () => {
                 lostVoters: [],
                 leases: undefined,
                 heapBytes: 0,
+                ...{ name: '', clientUrls: [], handoverRound: 0, successor: 0 },
                 quotaBytes: 0,
                 requests: undefined,
                 clientAddress: '',

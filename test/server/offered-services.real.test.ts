@@ -36,6 +36,7 @@ const forClients = [
 ];
 const ofEtcd = [
   ...['KV', 'Watch', 'Lease', 'Maintenance', 'Cluster', 'Auth'].map((name) => `etcdserverpb.${name}`),
+  'synod.admin.v1.ImportService',
   'v3lockpb.Lock',
   'v3electionpb.Election',
 ];

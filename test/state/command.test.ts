@@ -105,7 +105,12 @@ describe('the encoding of commands', () => {
         const bytes = encodeTransaction(transaction);
         const kind = { $case: 'transaction', value: Transaction.decode(bytes) } as const;
         expect(bytes).to.deep.equal(Buffer.from(Transaction.encode(kind.value).finish()));
-        const command = CommandMessage.encode({ session: session(1, 1), requestId: '', kind }).finish();
+        const command = CommandMessage.encode({
+          session: session(1, 1),
+          requestId: '',
+          issuer: undefined,
+          kind,
+        }).finish();
         expect(decodeGenerically(command)).to.deep.include({
           operation: { kind: 'transaction', transaction },
         });

@@ -31,7 +31,12 @@ const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
 const generated = ({ kind, key, value }: WriteOperation, session: Session): Uint8Array => {
   const $case = { put: 'put', append: 'append', 'put-hash': 'putHash' }[kind] as 'put';
-  return Command.encode({ session, requestId: '', kind: { $case, value: { key, value } } }).finish();
+  return Command.encode({
+    session,
+    requestId: '',
+    issuer: undefined,
+    kind: { $case, value: { key, value } },
+  }).finish();
 };
 
 /** What the generated decoder makes of a request: the log entry, or undefined if the request is refused. */

@@ -77,6 +77,8 @@ export class ReferenceState {
       case 'expire-lease':
       case 'set-limits':
       case 'set-alarm':
+      case 'log-in':
+      case 'import':
         throw new RangeError(`the reference has no ${command.kind}`);
       case 'register':
       case 'announce':

@@ -2,6 +2,7 @@ import { PutRequest } from '../../gen/synod/kv/v1/kv.js';
 import { Caller, type CalledReplica } from '../../src/api/caller.js';
 import { execute as executeAs, keyValueMethods } from '../../src/api/kv/methods.js';
 import type { OperationObserver } from '../../src/api/kv/pipeline.js';
+import { realClock } from '../../src/nodejs/clock.js';
 import type { Frontend, Proposal } from '../../src/replica/service-backend.js';
 import { clusterKey, metadataOf } from '../../src/rpc/metadata.js';
 import type { Server } from '../../src/rpc/server.js';
@@ -9,6 +10,7 @@ import type { CancelSignal } from '../../src/runtime/cancellation.js';
 import { mount } from '../../src/server/services/mount.js';
 import type { Request, Result, WriteOperation } from '../../src/state/operation.js';
 import { defaultRequestLimits } from '../../src/state/limits.js';
+import { ReadView } from '../../src/state/read-view.js';
 
 /** Executes a request of KVService at a replica, as a client with all rights. */
 export function execute(
@@ -26,8 +28,8 @@ const unexpected = (): never => {
 };
 
 function requestOf(proposal: Proposal): Request {
-  if (proposal.kind === 'renew-lease' || proposal.kind === 'set-alarm') return unexpected();
-  if (proposal.kind !== 'write') return proposal;
+  if (proposal.kind === 'open-session' || proposal.kind === 'close-session') return proposal;
+  if (proposal.kind !== 'write') return unexpected();
   const { key, value } = PutRequest.decode(proposal.write.fields);
   const kind = proposal.write.kind as WriteOperation['kind'];
   return { kind: 'operation', operation: { kind, key, value }, session: proposal.session };
@@ -46,7 +48,7 @@ export function serveFakeStore(
   };
   const replica = {
     frontend,
-    view: unexpected,
+    view: () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock),
     leaderAddress: undefined,
     membersHash: 0,
     requestLimits: defaultRequestLimits,

@@ -1,66 +1,123 @@
 import { CallError } from '../../rpc/call-error.js';
-import type { Logger } from '../../runtime/logger.js';
+import { loginKey } from '../../rpc/metadata.js';
 import type { MethodContext } from '../method.js';
-import { openAccessFile, type AccessFile } from './access-file.js';
+import type { AccessFile } from './access-file.js';
 import { certificateName } from './certificate.js';
 import type { Policy, User } from './policy.js';
 import { Rights } from './rights.js';
-import { Unidentified, type CredentialsProblem } from './unidentified.js';
+import { storedName, type StoredUsers } from './stored-users.js';
+import { Unidentified } from './unidentified.js';
 
 /** The parts of a call that identify its client. */
 export type Credentials = Pick<MethodContext, 'metadata' | 'connection'>;
 
-/** Decides who may do what. */
-export class AccessControl {
-  constructor(readonly file: Pick<AccessFile, 'policy' | 'watch' | 'close'>) {}
+type Identify = () => User | CallError;
 
-  /** Returns the user with its present rights, or the error of a client that is none. */
-  userOf(credentials: Credentials): User | CallError {
-    return identify(this.file.policy, credentials);
+const tokenOf = ({ metadata }: Credentials): string | undefined =>
+  (metadata.get('token') ?? metadata.get('authorization'))?.replace(/^Bearer +/i, '');
+
+/** Decides who may do what, by the access file and by the users of the Auth API. */
+export class AccessControl {
+  constructor(
+    readonly file: Pick<AccessFile, 'policy' | 'watch' | 'close'> | undefined,
+    readonly stored?: StoredUsers,
+    private readonly usesCertificates = true,
+  ) {}
+
+  /** While false, every client may do everything. */
+  get isOn(): boolean {
+    return this.file !== undefined || this.stored?.auth.isEnabled === true;
   }
 
-  /** Whether a token belongs to the user with this name. */
-  readonly isToken = (name: string, token: string): boolean =>
-    this.file.policy.userWithToken(token)?.name === name;
+  /** Returns the user with its present rights, or the error of a client that is none; undefined unless `isOn`. */
+  userOf(credentials: Credentials): User | CallError | undefined {
+    return this.isOn ? this.#identifier(credentials)() : undefined;
+  }
 
-  /** Returns the rights of the client of one call or stream. They follow the policy, which can change while a stream is open. */
+  /** Returns the rights of the client of one call or stream. They can change while a stream is open. */
   rightsOf(credentials: Credentials): Rights {
-    let policy: Policy | undefined;
-    let user: User | CallError | undefined;
+    const identify = this.#identifier(credentials);
     return new Rights(() => {
-      if (user === undefined || policy !== this.file.policy) {
-        ({ policy } = this.file);
-        user = identify(policy, credentials);
-      }
+      const user = identify();
       if (user instanceof CallError) throw user;
       return user;
     });
   }
-}
 
-/** Returns the access control by the file at `path`; undefined without a path. @throws AccessFileError */
-export const openAccessControl = async (
-  path: string | undefined,
-  logger: Logger,
-): Promise<AccessControl | undefined> =>
-  path === undefined ? undefined : new AccessControl(await openAccessFile(path, logger));
-
-/** Returns the user, or the error of a client that is none. A token takes precedence over a certificate. */
-function identify(policy: Policy, { metadata, connection }: Credentials): User | CallError {
-  const authorization = metadata.get('authorization');
-  const etcdToken = metadata.get('token');
-  if (authorization !== undefined || etcdToken !== undefined) {
-    const token = etcdToken ?? /^Bearer +(\S+)$/i.exec(authorization ?? '')?.[1];
-    const user = token === undefined ? undefined : policy.userWithToken(token);
-    return user ?? unauthenticated('invalid token');
+  /** Whether a decision about this client can differ once the replica has applied more of the log. */
+  dependsOnLog(credentials: Credentials): boolean {
+    const { file, stored } = this;
+    if (file === undefined || stored === undefined) return stored !== undefined;
+    const token = tokenOf(credentials);
+    if (token !== undefined) return token.includes('.') && file.policy.userWithToken(token) === undefined;
+    const name = certificateName(credentials.connection);
+    return name !== undefined && file.policy.userNamed(name) === undefined;
   }
-  const name = certificateName(connection);
-  if (name === undefined) return unauthenticated('a token or a client certificate is required', 'missing');
-  return (
-    policy.userNamed(name) ??
-    unauthenticated(`user ${JSON.stringify(name)} of the client certificate does not exist`, 'unknown-user')
-  );
-}
 
-export const unauthenticated = (message: string, problem: CredentialsProblem = 'invalid-token'): CallError =>
-  new Unidentified(problem, message);
+  /** Waits for the logins and changes that other replicas have acknowledged. Without a leader, the local state has to do. */
+  async catchUp({ signal, connection }: MethodContext): Promise<void> {
+    const replica = this.stored?.replica;
+    if (replica?.hasLeader === true) await replica.frontend.read(false, { signal, client: connection });
+  }
+
+  /** A token takes precedence over a certificate. */
+  #identifier(credentials: Credentials): Identify {
+    const token = tokenOf(credentials);
+    const find =
+      token === undefined ? () => this.#byCertificate(credentials) : this.#byToken(token, credentials);
+    const hasPassword = credentials.metadata.get(loginKey) !== undefined;
+    return () => {
+      const user = find();
+      if (
+        hasPassword &&
+        (token === undefined || user instanceof CallError || user.stored?.isOutdated === true)
+      )
+        return new Unidentified('invalid-token', 'invalid auth token', 'UNAVAILABLE');
+      if (user instanceof CallError || !this.#isInBoth(user)) return user;
+      return new Unidentified(
+        'unknown-user',
+        `user ${JSON.stringify(user.name)} exists in both the access file and the cluster`,
+      );
+    };
+  }
+
+  #isInBoth({ name }: User): boolean {
+    const users = this.stored?.auth.users;
+    if (users === undefined || users.size === 0) return false;
+    return this.file?.policy.userNamed(name) !== undefined && users.has(storedName(name));
+  }
+
+  #byToken(token: string, { metadata }: Credentials): Identify {
+    // Only the tokens of logins may omit the scheme of this header.
+    const hasScheme = metadata.get('token') !== undefined || metadata.get('authorization') !== token;
+    let policy: Policy | undefined;
+    let ofFile: User | undefined;
+    let findStored: (() => User | undefined) | undefined;
+    return () => {
+      if (hasScheme && policy !== this.file?.policy) {
+        policy = this.file?.policy;
+        ofFile = policy?.userWithToken(token);
+      }
+      if (ofFile !== undefined) return ofFile;
+      findStored ??= this.stored?.finderOf(token);
+      return findStored?.() ?? new Unidentified('invalid-token', 'invalid token');
+    };
+  }
+
+  #byCertificate({ connection }: Credentials): User | CallError {
+    const { file, stored } = this;
+    const name = this.usesCertificates ? certificateName(connection) : undefined;
+    if (name === undefined)
+      return file === undefined
+        ? new Unidentified('not-logged-in', 'a user and a password, or a client certificate, are required')
+        : new Unidentified('missing', 'a token or a client certificate is required');
+    const ofFile = file?.policy.userNamed(name);
+    if (ofFile !== undefined) return ofFile;
+    if (stored !== undefined && (file === undefined || stored.auth.users.has(storedName(name))))
+      return stored.userNamed(storedName(name));
+    return new Unidentified(
+      'unknown-user',
+      `user ${JSON.stringify(name)} of the client certificate does not exist`,
+    );
+  }
+}

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
-import { KeySet } from './key-set.js';
+import { KeySet } from '../../state/auth/key-set.js';
 import { Policy, type User } from './policy.js';
 
 /** The role with all rights. It is built in, as in etcd. */

@@ -1,5 +1,5 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
-import type { KeySet } from './key-set.js';
+import type { KeySet } from '../../state/auth/key-set.js';
 
 /** A user with the rights of all of its roles. */
 export interface User {
@@ -12,6 +12,8 @@ export interface User {
   readonly needsAdminToCompact?: boolean;
   /** SHA-256 hashes of the tokens that identify the user. */
   readonly tokenHashes: readonly Uint8Array[];
+  /** Present for a user of the Auth API. `isOutdated`: its token is too old for requests with keys. */
+  readonly stored?: { readonly name: string; readonly isOutdated: boolean };
 }
 
 export const hashToken = (token: string): Uint8Array => createHash('sha256').update(token).digest();

@@ -1,12 +1,13 @@
 import { CallError } from '../../rpc/call-error.js';
 import { keyOf, type EncodedWrite } from '../../state/codec/encoded-write.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { StoreOperation } from '../../state/mvcc/operation.js';
+import type { SessionOperation } from '../../state/operation.js';
 import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import { toBinaryString } from '../../runtime/bytes.js';
-import type { KeySet } from './key-set.js';
+import type { KeySet } from '../../state/auth/key-set.js';
 import type { User } from './policy.js';
+import { Unidentified } from './unidentified.js';
 
 /** The keys that a request reads and writes. */
 interface Use {
@@ -48,9 +49,12 @@ function isCovered(set: KeySet, ranges: Iterable<KeyRange>): boolean {
 const covers = (user: User, { reads, writes }: Use): boolean =>
   isCovered(user.read, reads) && isCovered(user.write, writes);
 
+/** As in etcd, every user of the Auth API may have leases. */
+const mayHaveLeases = (user: User): boolean => user.stored !== undefined || !user.write.isEmpty;
+
 /** Who uses a lease can delete all of its keys, or keep them. */
 const permitsLease = (user: User, id: LeaseId, keysOf: KeysOfLease): boolean =>
-  !user.write.isEmpty && isCovered(user.write, Array.from(keysOf(id), oneKey));
+  mayHaveLeases(user) && isCovered(user.write, Array.from(keysOf(id), oneKey));
 
 export const permissionDenied = ({ name }: Pick<User, 'name'>, action: string): CallError =>
   new CallError({
@@ -62,7 +66,15 @@ export const permissionDenied = ({ name }: Pick<User, 'name'>, action: string): 
 /** The checks for the requests of one client. Each throws a `CallError`, which contains no key, unless the request is permitted. */
 export class Rights {
   /** @param user returns the client's user with its current rights, or throws if the client is not authenticated */
-  constructor(private readonly user: () => User) {}
+  constructor(readonly user: () => User) {}
+
+  /** The user, for a request with keys. */
+  #current(): User {
+    const user = this.user();
+    if (user.stored?.isOutdated === true)
+      throw new Unidentified('outdated-token', 'users or roles have changed; log in again');
+    return user;
+  }
 
   checkMethod(path: string, permission: 'user' | 'admin'): void {
     const user = this.user();
@@ -70,14 +82,14 @@ export class Rights {
   }
 
   checkGet(key: string): void {
-    const user = this.user();
+    const user = this.#current();
     // Clerks ask for the empty key, which does not exist, to learn the cluster of a replica.
     if (key !== '' && !user.read.covers(oneKey(toBinaryString(Buffer.from(key)))))
       throw permissionDenied(user, 'get this key');
   }
 
   checkWrite(write: EncodedWrite): void {
-    const user = this.user();
+    const user = this.#current();
     const range = oneKey(toBinaryString(keyOf(write)));
     // PutHash returns the previous value, so it reads too.
     if (!covers(user, { reads: write.kind === 'put-hash' ? [range] : [], writes: [range] }))
@@ -91,15 +103,15 @@ export class Rights {
   }
 
   checkRead(ranges: Iterable<KeyRange>): void {
-    const user = this.user();
+    const user = this.#current();
     // Some requests read no key, but the leases or the revision of the store.
-    if ((user.read.isEmpty && user.write.isEmpty) || !isCovered(user.read, ranges))
+    if ((user.read.isEmpty && !mayHaveLeases(user)) || !isCovered(user.read, ranges))
       throw permissionDenied(user, 'read these keys');
   }
 
   /** @param reveals the keys whose previous values the response will contain */
-  checkOperation(operation: StoreOperation, reveals: readonly KeyRange[], keysOf: KeysOfLease): void {
-    const user = this.user();
+  checkOperation(operation: SessionOperation, reveals: readonly KeyRange[], keysOf: KeysOfLease): void {
+    const user = operation.kind === 'transaction' ? this.#current() : this.user();
     if (!isCovered(user.read, reveals) || !permitsOperation(user, operation, keysOf))
       throw permissionDenied(user, operation.kind === 'transaction' ? 'use these keys' : 'write');
   }
@@ -110,7 +122,7 @@ export class Rights {
   }
 }
 
-function permitsOperation(user: User, operation: StoreOperation, keysOf: KeysOfLease): boolean {
+function permitsOperation(user: User, operation: SessionOperation, keysOf: KeysOfLease): boolean {
   switch (operation.kind) {
     case 'transaction':
       return covers(user, useOfTransaction(operation.transaction, keysOf));
@@ -118,7 +130,9 @@ function permitsOperation(user: User, operation: StoreOperation, keysOf: KeysOfL
       return permitsLease(user, operation.id, keysOf);
     // They belong to no key.
     case 'grant-lease':
-      return !user.write.isEmpty;
+      return mayHaveLeases(user);
+    case 'change-auth':
+      return user.isAdmin;
     case 'compact':
       return user.needsAdminToCompact === true ? user.isAdmin : !user.write.isEmpty;
   }

@@ -1,40 +1,197 @@
-import type {
-  AuthenticateRequest,
-  AuthenticateResponse,
-  AuthStatusResponse,
+import {
+  AuthService as service,
+  type AuthenticateRequest,
+  type AuthUserAddRequest,
+  type AuthUserChangePasswordRequest,
+  type ResponseHeader,
 } from '../../../gen/etcdserverpb/rpc.js';
+import { permissionFromEtcd, permissionToEtcd } from '../../etcd-data/messages.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import { authErrors, notOffered } from './errors.js';
+import { byName, root, rootPermission, type Auth } from '../../state/auth/auth.js';
+import { noArguments, type AuthChange } from '../../state/auth/changes.js';
+import type { AccessControl } from '../access/access-control.js';
+import { shownName, storedName, type StoredUsers } from '../access/stored-users.js';
+import type { Caller } from '../caller.js';
+import { unary, type Method, type MethodContext, type Traits } from '../method.js';
+import { authErrors, notOffered, notUpgraded, refusalError } from './errors.js';
 import { Headers } from './header.js';
 
-/**
- * The service `etcdserverpb.Auth`, without its transport. Users and roles are in the access file of the replicas, and cannot be
- * changed by clients.
- */
+/** bcrypt ignores the rest. */
+const passwordLimitBytes = 72;
+/** Any client can make this many bytes wait for bcrypt. */
+const loginLimitBytes = 16 * 1024;
+
+interface Headed {
+  readonly header: ResponseHeader;
+}
+
+/** The service `etcdserverpb.Auth`, without its transport. */
 export class AuthApi {
   readonly #headers: Headers;
 
-  /** @param isUserToken whether a token belongs to a user; undefined without access control */
   constructor(
-    backend: Pick<ServiceBackend, 'identity' | 'view'>,
-    private readonly isUserToken: ((name: string, token: string) => boolean) | undefined,
+    private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'hasLeader'>,
+    private readonly access: AccessControl | undefined,
+    private readonly callerOf: (context: MethodContext) => Caller,
   ) {
     this.#headers = new Headers(backend);
   }
 
-  status(): AuthStatusResponse {
-    return { header: this.#headers.current, enabled: this.isUserToken !== undefined, authRevision: 0n };
+  async status(context: MethodContext): Promise<Headed & { enabled: boolean; authRevision: bigint }> {
+    if (this.backend.hasLeader) await this.callerOf(context).barrier();
+    return {
+      header: this.#headers.current,
+      enabled: this.access?.isOn === true,
+      authRevision: BigInt(this.#auth.revision),
+    };
   }
 
-  /** The password of a user is its token. Clients send it with each call from then on. */
-  authenticate({ name, password }: AuthenticateRequest): AuthenticateResponse {
-    if (this.isUserToken === undefined) throw authErrors.notEnabled();
-    if (!this.isUserToken(name, password)) throw authErrors.wrongPassword();
-    return { header: this.#headers.current, token: password };
+  async authenticate(
+    request: AuthenticateRequest,
+    context: MethodContext,
+  ): Promise<Headed & { token: string }> {
+    const { name, password } = request;
+    const policy = this.access?.file?.policy;
+    // The password of a user in the access file is its token.
+    const isOfFile = policy?.userNamed(name) !== undefined;
+    if (isOfFile && policy.userWithToken(password)?.name !== name) throw authErrors.wrongPassword();
+    return {
+      token: isOfFile ? password : await this.#logIn(request, context),
+      header: this.#headers.current,
+    };
   }
 
-  /** Answers every other method. */
-  refuse(): never {
-    throw notOffered('users and roles are managed in the access file of each replica; see docs/security.md');
+  async #logIn({ name, password }: AuthenticateRequest, context: MethodContext): Promise<string> {
+    const [caller, user] = [this.callerOf(context), storedName(name)];
+    await caller.barrier();
+    if (this.access?.isOn !== true) throw authErrors.notEnabled();
+    const { passwords, tokens } = this.#stored;
+    const found = this.#auth.users.get(user);
+    if (found !== undefined && found.passwordHash === undefined) throw authErrors.noPassword();
+    if (!(await passwords.matches(password, found?.passwordHash, context))) throw authErrors.wrongPassword();
+    const { users, revision } = this.#auth;
+    // The password may have changed while it was checked.
+    if (users.get(user)?.tokensFrom !== found?.tokensFrom) return this.#logIn({ name, password }, context);
+    return tokens.issue({ user, revision }, (login) => caller.administer(login));
   }
+
+  async addUser({ name, password, options }: AuthUserAddRequest, context: MethodContext): Promise<Headed> {
+    if (this.access?.file?.policy.userNamed(name) !== undefined) throw refusalError('user-exists');
+    const passwordHash = options?.noPassword === true ? undefined : await this.#hash(password, context);
+    return this.change('add-user', { user: name, passwordHash }, context);
+  }
+
+  async changePassword(
+    { name, password, hashedPassword }: AuthUserChangePasswordRequest,
+    context: MethodContext,
+  ): Promise<Headed> {
+    const given = Buffer.from(hashedPassword, 'base64');
+    if (given.toString('base64') !== hashedPassword) throw authErrors.noPassword();
+    const passwordHash =
+      password !== '' && hashedPassword === ''
+        ? await this.#hash(password, context)
+        : given.toString('latin1');
+    return this.change('change-password', { user: name, passwordHash }, context);
+  }
+
+  /** @param given has names as text */
+  async change(
+    action: AuthChange['action'],
+    given: Partial<AuthChange>,
+    context: MethodContext,
+  ): Promise<Headed> {
+    const caller = this.callerOf(context);
+    if (!this.backend.view().hasAdministration) await caller.barrier();
+    if (!this.backend.view().hasAdministration) throw notUpgraded('users and roles cannot be changed');
+    const { user, role, ...rest } = { ...noArguments, ...given };
+    const change = { ...rest, action, user: storedName(user), role: storedName(role) };
+    const { revision } = await caller.run({ kind: 'change-auth', change });
+    return { header: this.#headers.at(revision) };
+  }
+
+  /** @param isOwn whether a user of this name may read it without the role `root` */
+  async read<Fields>(
+    context: MethodContext,
+    select: (auth: Auth) => Fields,
+    isOwn?: (auth: Auth, user: string) => boolean,
+  ): Promise<Headed & Fields> {
+    const caller = this.callerOf(context);
+    await caller.barrier();
+    const name = caller.user?.stored?.name;
+    if (name === undefined || isOwn?.(this.#auth, name) !== true) caller.checkAdmin('Auth for other users');
+    return { header: this.#headers.current, ...select(this.#auth) };
+  }
+
+  #hash(password: string, context: MethodContext): Promise<string> {
+    if (Buffer.byteLength(password) > passwordLimitBytes) throw authErrors.longPassword();
+    return this.#stored.passwords.hash(password, context);
+  }
+
+  get #auth(): Auth {
+    return this.backend.view().administration.auth;
+  }
+
+  get #stored(): StoredUsers {
+    if (this.access?.stored === undefined) throw notOffered('this replica has no passwords');
+    return this.access.stored;
+  }
+}
+
+const namesOf = (entries: ReadonlyMap<string, unknown>): string[] =>
+  byName(entries).map(([name]) => shownName(name));
+
+function entryOf<Value>(entries: ReadonlyMap<string, Value>, name: string, kind: 'user' | 'role'): Value {
+  const value = entries.get(storedName(name));
+  if (value === undefined) throw refusalError(`${kind}-not-found`);
+  return value;
+}
+
+export function authMethods(api: AuthApi, traits: Omit<Traits, 'permission'>): Method[] {
+  const admin: Traits = { ...traits, permission: 'admin' };
+  const anyUser: Traits = { ...traits, permission: 'user' };
+  const anyone: Traits = { ...traits, permission: 'none', receiveLimitBytes: loginLimitBytes };
+  return [
+    unary(service.authStatus, anyone, (_, call) => api.status(call)),
+    unary(service.authenticate, anyone, (request, call) => api.authenticate(request, call)),
+    unary(service.authEnable, admin, (_, call) => api.change('enable', {}, call)),
+    unary(service.authDisable, admin, (_, call) => api.change('disable', {}, call)),
+    unary(service.userAdd, admin, (request, call) => api.addUser(request, call)),
+    unary(service.userChangePassword, admin, (request, call) => api.changePassword(request, call)),
+    unary(service.userDelete, admin, ({ name }, call) => api.change('delete-user', { user: name }, call)),
+    unary(service.userGrantRole, admin, (request, call) => api.change('grant-role', request, call)),
+    unary(service.userRevokeRole, admin, ({ name, role }, call) =>
+      api.change('revoke-role', { user: name, role }, call),
+    ),
+    unary(service.roleAdd, admin, ({ name }, call) => api.change('add-role', { role: name }, call)),
+    unary(service.roleDelete, admin, (request, call) => api.change('delete-role', request, call)),
+    unary(service.roleGrantPermission, admin, ({ name, perm }, call) =>
+      api.change('grant-permission', { role: name, permission: perm && permissionFromEtcd(perm) }, call),
+    ),
+    unary(service.roleRevokePermission, admin, ({ role, ...range }, call) =>
+      api.change(
+        'revoke-permission',
+        { role, permission: permissionFromEtcd({ ...range, permType: 0 }) },
+        call,
+      ),
+    ),
+    unary(service.userList, admin, (_, call) => api.read(call, ({ users }) => ({ users: namesOf(users) }))),
+    unary(service.roleList, admin, (_, call) => api.read(call, ({ roles }) => ({ roles: namesOf(roles) }))),
+    unary(service.userGet, anyUser, ({ name }, call) =>
+      api.read(
+        call,
+        ({ users }) => ({ roles: entryOf(users, name, 'user').roles.map(shownName) }),
+        (_, user) => user === storedName(name),
+      ),
+    ),
+    unary(service.roleGet, anyUser, ({ role }, call) =>
+      api.read(
+        call,
+        ({ roles }) => {
+          const granted = entryOf(roles, role, 'role');
+          return { perm: (role === root ? [rootPermission] : granted).map(permissionToEtcd) };
+        },
+        ({ users }, user) => users.get(user)?.roles.includes(storedName(role)) === true,
+      ),
+    ),
+  ];
 }

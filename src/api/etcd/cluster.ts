@@ -6,6 +6,7 @@ import type {
   ResponseHeader,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { addressFromWire } from '../../replica/membership/handshake-wire.js';
+import type { MemberListing } from '../../replica/membership/handshake.js';
 import type { VoterChange } from '../../replica/membership/operations.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -22,6 +23,12 @@ export interface UrlSchemes {
   readonly peers: UrlScheme;
 }
 
+export interface MemberSettings {
+  readonly schemes: UrlSchemes;
+  /** By peer address: this replica, and the members that have not sent their own listing. */
+  readonly listings?: ReadonlyMap<string, MemberListing> | undefined;
+}
+
 /** Clients connect to these URLs in place of those that they were given. Those of Unix sockets have no host. */
 const urlOf = (scheme: UrlScheme, address: string): string =>
   address.startsWith('unix:') ? address : `${scheme}://${address}`;
@@ -36,8 +43,12 @@ export class ClusterApi {
   readonly #headers: Headers;
 
   constructor(
-    private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'status' | 'memberOperations'>,
+    private readonly backend: Pick<
+      ServiceBackend,
+      'identity' | 'view' | 'status' | 'memberOperations' | 'helloProtocol'
+    >,
     private readonly schemes: UrlSchemes,
+    private readonly listings?: MemberSettings['listings'],
   ) {
     this.#headers = new Headers(backend);
   }
@@ -111,14 +122,21 @@ export class ClusterApi {
 
   #members(): Member[] {
     const { clusterId, peers, voters } = this.backend.status();
-    return peers.map(({ id, address, peerAddress }) => ({
-      ID: memberNumber(clusterId, id),
-      // Clients take a member without a name for one that has not started yet.
-      name: address === undefined && isLearner(voters, id) ? '' : `replica-${id}`,
-      peerURLs: [urlOf(this.schemes.peers, peerAddress)],
-      clientURLs: address === undefined ? [] : [urlOf(this.schemes.clients, address)],
-      isLearner: isLearner(voters, id),
-    }));
+    return peers.map(({ id, address, peerAddress }) => {
+      const listing = this.backend.helloProtocol?.lastHello(id)?.listing ?? this.listings?.get(peerAddress);
+      const { name = `replica-${id}`, clientUrls = [] } = listing ?? {};
+      return {
+        ID: memberNumber(clusterId, id),
+        // Clients take a member without a name for one that has not started yet.
+        name: address === undefined && isLearner(voters, id) ? '' : name,
+        peerURLs: [urlOf(this.schemes.peers, peerAddress)],
+        clientURLs:
+          address === undefined || clientUrls.length > 0
+            ? [...clientUrls]
+            : [urlOf(this.schemes.clients, address)],
+        isLearner: isLearner(voters, id),
+      };
+    });
   }
 }
 

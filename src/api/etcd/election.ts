@@ -109,7 +109,7 @@ export class ElectionApi {
       if (versions.length === 0) await this.feed.nextChange([range], signal);
       for (const version of versions) {
         // The rights of the client can have changed.
-        caller.checkRead([range]);
+        caller.checkWatching(range);
         yield this.#responseOf(version, version.modRevision);
         last = version;
       }

@@ -10,6 +10,11 @@ const invalid = (message: string): CallError =>
 /** The error of what Synod does not offer. */
 export const notOffered = (message: string): CallError =>
   new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message });
+
+/** The error of what needs a later state version. */
+export const notUpgraded = (what: string): CallError =>
+  notOffered(`${what} until all replicas are upgraded and run without --hold-state-version`);
+
 const tooMany = 'etcdserver: too many requests';
 const spaceExceeded = 'etcdserver: mvcc: database space exceeded';
 
@@ -42,6 +47,8 @@ export const memberErrors = {
   notLearner: () => refused('FAILED_PRECONDITION', 'etcdserver: can only promote a learner member'),
   urlsExist: () => refused('FAILED_PRECONDITION', 'etcdserver: Peer URLs already exists'),
   invalidUrls: () => invalid('etcdserver: given member URLs are invalid'),
+  notLeader: () => refused('FAILED_PRECONDITION', 'etcdserver: not leader'),
+  slowTransfer: () => refused('UNAVAILABLE', 'etcdserver: request timed out, leader transfer took too long'),
   badTransferee: () => refused('FAILED_PRECONDITION', 'etcdserver: bad leader transferee'),
 } as const;
 
@@ -50,9 +57,34 @@ export const authErrors = {
   /** The official Go client goes on without a token. */
   notEnabled: () => refused('FAILED_PRECONDITION', 'etcdserver: authentication is not enabled'),
   wrongPassword: () => invalid('etcdserver: authentication failed, invalid user ID or password'),
+  noPassword: () =>
+    refused('UNKNOWN', 'auth: authentication failed, password was given for no password user'),
+  longPassword: () => refused('UNKNOWN', 'bcrypt: password length exceeds 72 bytes'),
 } as const;
 
+const permissionDenied = 'etcdserver: permission denied';
+
+const ofUsers = (text: string, code: CallCode = 'FAILED_PRECONDITION'): CallErrorDetails => ({
+  code,
+  reason: 'BAD_REQUEST',
+  message: `etcdserver: ${text}`,
+});
+
 const refusals: Record<StoreRefusal, CallErrorDetails> = {
+  'permission-denied': { code: 'PERMISSION_DENIED', reason: 'ACCESS_DENIED', message: permissionDenied },
+  'root-missing': ofUsers('root user does not exist'),
+  'root-role-missing': ofUsers('root user does not have root role'),
+  'user-empty': ofUsers('user name is empty', 'INVALID_ARGUMENT'),
+  'user-exists': ofUsers('user name already exists'),
+  'user-not-found': ofUsers('user name not found'),
+  'role-empty': ofUsers('role name is empty', 'INVALID_ARGUMENT'),
+  'role-exists': ofUsers('role name already exists'),
+  'role-not-found': ofUsers('role name not found'),
+  'role-not-granted': ofUsers('role is not granted to the user'),
+  'permission-missing': ofUsers('permission not given', 'INVALID_ARGUMENT'),
+  'permission-not-granted': ofUsers('permission is not granted to the role'),
+  'invalid-auth-change': ofUsers('invalid auth management', 'INVALID_ARGUMENT'),
+  'auth-full': ofUsers('users and roles would exceed 4 MiB', 'RESOURCE_EXHAUSTED'),
   'key-not-found': {
     code: 'INVALID_ARGUMENT',
     reason: 'KEY_NOT_FOUND',
@@ -104,11 +136,11 @@ export const noLeader = (): CallError =>
  */
 const notExecuted = 'there is no connection available';
 
-const permissionDenied = 'etcdserver: permission denied';
-
-/** The official Go client logs in again after the first two. */
+/** The official Go client logs in again after all but the last. */
 const credentialsTexts: Record<CredentialsProblem, string> = {
   missing: 'etcdserver: user name is empty',
+  'not-logged-in': 'etcdserver: user name is empty',
+  'outdated-token': 'etcdserver: revision of auth store is old',
   'invalid-token': 'etcdserver: invalid auth token',
   'unknown-user': permissionDenied,
 };
@@ -124,7 +156,13 @@ export function toEtcdError(error: unknown): unknown {
       ...(error.leader === undefined ? {} : { leader: error.leader }),
       ...details,
     });
-  if (error instanceof Unidentified) return translated({ message: credentialsTexts[error.problem] });
+  if (error instanceof Unidentified) {
+    const isInvalid = error.problem === 'not-logged-in' || error.problem === 'outdated-token';
+    return translated({
+      message: credentialsTexts[error.problem],
+      ...(isInvalid && { code: 'INVALID_ARGUMENT' }),
+    });
+  }
   switch (error.reason) {
     case 'OUTCOME_UNKNOWN':
       return translated({ code: 'UNAVAILABLE', message: outcomeUnknownText });
@@ -152,6 +190,7 @@ export function toEtcdError(error: unknown): unknown {
 /** The codes that etcd has for these texts, as Go prints them. */
 const goCodes: ReadonlyMap<string, string> = new Map([
   [credentialsTexts.missing, 'InvalidArgument'],
+  [credentialsTexts['outdated-token'], 'InvalidArgument'],
   [credentialsTexts['invalid-token'], 'Unauthenticated'],
 ]);
 

@@ -17,11 +17,12 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
 import { Hasher } from '../../runtime/hash.js';
 import type { ReadView } from '../../state/read-view.js';
 import type { Caller } from '../caller.js';
 import { isLearner } from './cluster.js';
-import { memberErrors, notOffered } from './errors.js';
+import { memberErrors, notOffered, notUpgraded } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
 /**
@@ -37,7 +38,7 @@ const contactLimitMs = 1000;
  * The id of the leader. Clients of etcd wait for a leader, so an engine without one names the reachable replica with the lowest id.
  * Undefined if writes cannot be agreed on.
  */
-function leaderOf({ id, leader, peers, serving }: ReplicaStatus): number | undefined {
+export function leaderOf({ id, leader, peers, serving }: ReplicaStatus): number | undefined {
   if (leader !== undefined) return leader.replica;
   if (!serving) return undefined;
   return peers.find((peer) => peer.id === id || (peer.lastHeardMsAgo ?? Infinity) <= contactLimitMs)?.id;
@@ -63,7 +64,10 @@ export class MaintenanceApi {
   readonly #headers: Headers;
 
   constructor(
-    private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'status' | 'space' | 'serving'>,
+    private readonly backend: Pick<
+      ServiceBackend,
+      'identity' | 'view' | 'status' | 'space' | 'serving' | 'handover'
+    >,
   ) {
     this.#headers = new Headers(backend);
   }
@@ -111,10 +115,7 @@ export class MaintenanceApi {
     const { limits } = this.backend.space;
     if (isActive && alarm === AlarmType.CORRUPT)
       throw notOffered('Synod stops a corrupt replica automatically');
-    if (isActive && limits === undefined)
-      throw notOffered(
-        'alarms cannot be raised until all replicas are upgraded and run without --hold-state-version',
-      );
+    if (isActive && limits === undefined) throw notUpgraded('alarms cannot be raised');
     if (alarm !== AlarmType.NOSPACE || limits === undefined) return respond([]);
     const member = String(memberID);
     const isClearable = limits.isFull || limits.alarms.includes(member);
@@ -149,11 +150,16 @@ export class MaintenanceApi {
     };
   }
 
-  moveLeader({ targetID }: MoveLeaderRequest): MoveLeaderResponse {
+  async moveLeader({ targetID }: MoveLeaderRequest, signal: CancelSignal): Promise<MoveLeaderResponse> {
     const status = this.backend.status();
+    const { handover } = this.backend;
     const target = status.peers.find(({ id }) => memberNumber(status.clusterId, id) === targetID);
-    if (target === undefined) throw memberErrors.badTransferee();
-    if (target.id !== leaderOf(status)) throw notOffered('Synod elects its leader automatically');
+    if (target === undefined || isLearner(status.voters, target.id)) throw memberErrors.badTransferee();
+    if (target.id === leaderOf(status)) return { header: undefined };
+    if (status.leader === undefined || handover === undefined)
+      throw notOffered(`the engine ${status.engine} has no leader to move`);
+    if (status.leader.replica !== status.id) throw memberErrors.notLeader();
+    if (!(await handover.moveTo(target.id, signal))) throw memberErrors.slowTransfer();
     return { header: undefined };
   }
 

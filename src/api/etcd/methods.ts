@@ -14,7 +14,8 @@ import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { AccessControl } from '../access/access-control.js';
 import { Caller } from '../caller.js';
 import { duplex, responseStream, unary, type Method, type MethodContext, type Traits } from '../method.js';
-import type { UrlSchemes } from './cluster.js';
+import { AuthApi, authMethods } from './auth.js';
+import type { MemberSettings } from './cluster.js';
 import { ElectionApi } from './election.js';
 import { toEtcdError, toLockError } from './errors.js';
 import { KeyValueApi } from './kv.js';
@@ -31,10 +32,9 @@ import { encodeWatchReply } from './watch-wire.js';
 import { defaultWatchSettings, type WatchSettings } from './watch-settings.js';
 import { WatchApi } from './watch.js';
 
-export interface EtcdSettings {
+export interface EtcdSettings extends MemberSettings {
   readonly clock: Clock;
   readonly random: Random;
-  readonly schemes: UrlSchemes;
   readonly watches?: Partial<WatchSettings>;
   /** The size of a write that this replica proposes as the limit. */
   readonly maxRequestBytes?: number | undefined;
@@ -63,7 +63,7 @@ const waitsForLeader = (context: MethodContext, isStream: boolean): boolean =>
 export function etcdMethods(
   replica: ServiceBackend,
   access: AccessControl | undefined,
-  { clock, random, schemes, ...settings }: EtcdSettings,
+  { clock, random, ...settings }: EtcdSettings,
 ): { readonly methods: Method[]; readonly watches: Pick<WatchApi, 'count'> } {
   const leader = new LeaderRequirement(replica, clock, settings.toleratedTimeouts);
   const receiveLimitBytes = (settings.maxRequestBytes ?? defaultRequestLimits.bytes) + messageMarginBytes;
@@ -81,7 +81,8 @@ export function etcdMethods(
     watchMethod(setting, watches),
     ...leaseMethods(setting, leases),
     ...lockMethods(setting, leases, watches.feed, clock),
-    ...operatorMethods(replica, access, schemes, traits),
+    ...operatorMethods(replica, access, { ...settings, clock }, traits),
+    ...authMethods(new AuthApi(replica, access, (context) => setting.callerOf(context, 'one')), traits),
   ];
   return { methods: methods.map((method) => leader.apply(method)), watches };
 }
@@ -133,7 +134,9 @@ function keyMethods({ replica, traits, callerOf }: Setting, clock: Clock): Metho
 
 const watchMethod = ({ traits, callerOf }: Setting, watches: WatchApi): Method =>
   duplex({ ...watchService.watch, responseSerialize: encodeWatchReply }, traits, (send, context) => {
-    const stream = watches.open(send, callerOf(context, 'many'), context.flow);
+    const caller = callerOf(context, 'many');
+    caller.checkOpen();
+    const stream = watches.open(send, caller, context.flow);
     context.signal.addEventListener('abort', () => stream.close());
     return {
       onMessage: (request) => stream.receive(request),

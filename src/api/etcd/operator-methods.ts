@@ -1,15 +1,14 @@
 import {
-  AuthService as authService,
   ClusterService as clusterService,
   MaintenanceService as maintenanceService,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { logCallError } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { Clock } from '../../runtime/clock.js';
 import type { AccessControl } from '../access/access-control.js';
 import { Caller } from '../caller.js';
 import { responseStream, unary, type Method, type Traits } from '../method.js';
-import { AuthApi } from './auth.js';
-import { ClusterApi, type UrlSchemes } from './cluster.js';
+import { ClusterApi, type MemberSettings } from './cluster.js';
 import { MaintenanceApi } from './maintenance.js';
 import { etcdSnapshot } from './snapshot.js';
 
@@ -17,16 +16,13 @@ import { etcdSnapshot } from './snapshot.js';
 export function operatorMethods(
   replica: ServiceBackend,
   access: AccessControl | undefined,
-  schemes: UrlSchemes,
+  { schemes, listings, clock }: MemberSettings & { readonly clock: Clock },
   traits: Omit<Traits, 'permission'>,
 ): Method[] {
   const admin: Traits = { ...traits, permission: 'admin' };
   const user: Traits = { ...traits, permission: 'user' };
-  const anyone: Traits = { ...traits, permission: 'none' };
   const maintenance = new MaintenanceApi(replica);
-  const cluster = new ClusterApi(replica, schemes);
-  const auth = new AuthApi(replica, access?.isToken);
-  const { authStatus, authenticate, ...userManagement } = authService;
+  const cluster = new ClusterApi(replica, schemes, listings);
   return [
     unary(maintenanceService.status, user, () => maintenance.status()),
     unary(maintenanceService.alarm, user, (request, context) =>
@@ -35,11 +31,13 @@ export function operatorMethods(
     unary(maintenanceService.defragment, admin, () => maintenance.defragment()),
     unary(maintenanceService.hash, admin, () => maintenance.hash()),
     unary(maintenanceService.hashKv, admin, (request) => maintenance.hashKv(request)),
-    unary(maintenanceService.moveLeader, admin, (request) => maintenance.moveLeader(request)),
+    unary(maintenanceService.moveLeader, admin, (request, { signal }) =>
+      maintenance.moveLeader(request, signal),
+    ),
     unary(maintenanceService.downgrade, admin, (request) => maintenance.downgrade(request)),
     responseStream(maintenanceService.snapshot, admin, async function* (_request, { signal }) {
       try {
-        yield* etcdSnapshot(replica.save(signal));
+        yield* etcdSnapshot(replica, signal, clock);
       } catch (error) {
         throw logCallError(error);
       }
@@ -53,13 +51,6 @@ export function operatorMethods(
     unary(clusterService.memberRemove, admin, (request, { signal }) => cluster.memberRemove(request, signal)),
     unary(clusterService.memberPromote, admin, (request, { signal }) =>
       cluster.memberPromote(request, signal),
-    ),
-
-    // etcd clients log in with these two.
-    unary(authStatus, anyone, () => auth.status()),
-    unary(authenticate, anyone, (request) => auth.authenticate(request)),
-    ...Object.values(userManagement).map((method) =>
-      unary<unknown, never>(method, admin, () => auth.refuse()),
     ),
   ];
 }

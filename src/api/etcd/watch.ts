@@ -19,7 +19,7 @@ import { WatchFeed, type Watcher } from './watch-feed.js';
 import { defaultWatchSettings } from './watch-settings.js';
 import { eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
 
-type WatchingCaller = Pick<Caller, 'run' | 'checkRead'>;
+type WatchingCaller = Pick<Caller, 'run' | 'checkRead' | 'checkWatching'>;
 
 /** The service `etcdserverpb.Watch`, without its transport. */
 export class WatchApi {
@@ -168,7 +168,7 @@ export class WatchStream {
   #refusalOf({ startRevision, watchId }: WatchCreateRequest, range: KeyRange): string | undefined {
     const { key, end } = range;
     if (startRevision < 0n) return refusalError('revision-compacted').message;
-    const denial = this.#denialOf(range);
+    const denial = this.#denialOf(range, false);
     if (denial !== undefined) return denial;
     if (end !== undefined && end !== unlimited && key >= end) return 'mvcc: watcher range is empty';
     return watchId !== 0n && this.#isInUse(watchId)
@@ -177,9 +177,10 @@ export class WatchStream {
   }
 
   /** Returns why the client may not read a range. */
-  #denialOf(range: KeyRange): string | undefined {
+  #denialOf(range: KeyRange, isOpen: boolean): string | undefined {
     try {
-      this.caller.checkRead([range]);
+      if (isOpen) this.caller.checkWatching(range);
+      else this.caller.checkRead([range]);
       return undefined;
     } catch (error) {
       return toCancelReason(error);
@@ -211,7 +212,7 @@ export class WatchStream {
       return false;
     }
     // The rights of the client can have changed.
-    const cancelReason = this.#denialOf(watch.range);
+    const cancelReason = this.#denialOf(watch.range, true);
     if (cancelReason !== undefined) {
       this.#cancel(watch, { cancelReason });
       return true;

@@ -1,4 +1,4 @@
-import { openAccessFile } from '../../api/access/access-file.js';
+import { openAccess } from '../../server/access.js';
 import { silentLogger } from '../../runtime/logger.js';
 import { listenAddresses } from '../../server/listeners.js';
 import { openTls } from '../../server/tls.js';
@@ -27,7 +27,7 @@ export async function checkConfigCommand(
   try {
     const { clients } = await openTls(config, silentLogger);
     await clients?.files.refresh();
-    if (config.access !== undefined) await openAccessFile(config.access, silentLogger);
+    await openAccess(config);
   } catch (error) {
     throw startFailure(error);
   }

@@ -60,6 +60,12 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly watchProgressNotifyInterval: number;
   readonly insecure?: boolean;
   readonly access?: string;
+  readonly authToken: string;
+  readonly authTokenTtl: number;
+  readonly bcryptCost: number;
+  readonly backupDir?: string;
+  readonly backupInterval: number;
+  readonly backupKeep: number;
   readonly traceEndpoint?: string;
   readonly traceRatio: number | undefined;
   readonly logLevel: LogLevel;
@@ -89,6 +95,8 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
   const flags = hasRatio ? parsed : { ...parsed, traceRatio: undefined };
   const { engine, join } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
+  if (given.has('backupInterval') || given.has('backupKeep'))
+    requireOption(flags.backupDir, '--backup-dir <directory>');
   try {
     const server =
       engine === 'primary-backup'
@@ -131,6 +139,13 @@ const replicaOptions = (flags: ServeFlags) => ({
   logLimitSlots: flags.logLimitSlots,
   logLimitBytes: flags.logLimitBytes,
   reads: flags.reads,
+  authToken: flags.authToken,
+  authTokenTtlMs: flags.authTokenTtl,
+  bcryptCost: flags.bcryptCost,
+  backups:
+    flags.backupDir === undefined
+      ? undefined
+      : { directory: flags.backupDir, intervalMs: flags.backupInterval, keep: flags.backupKeep },
   watchProgressIntervalMs: flags.watchProgressNotifyInterval,
 });
 

@@ -1,6 +1,10 @@
 import { Option } from 'commander';
 import { formatAddress, isHttpUrl, parseAddress } from '../../rpc/address.js';
+import { parseGoDuration } from '../../runtime/go-duration.js';
 import {
+  bcryptCosts,
+  defaultBackups,
+  defaultTokenTtlMs,
   defaultDeadPings,
   defaultElectionTimeoutMs,
   defaultPingIntervalMs,
@@ -18,6 +22,7 @@ import {
   fileOption,
   integer,
   logLevelOption,
+  parseDirectory,
   parseEndpoint,
   parseEndpoints,
   parseId,
@@ -152,6 +157,49 @@ const limitOptions = (): Option[] => [
   ).default(defaultRequestLimits.operations),
 ];
 
+export function parseBackupInterval(text: string): number {
+  const intervalMs = parseGoDuration(text);
+  if (intervalMs >= 1000) return intervalMs;
+  throw new RangeError('Expected at least 1s');
+}
+
+const backupOptions = (): Option[] =>
+  group('Backup options:', [
+    valueOption('--backup-dir <directory>', 'save backups to this directory on a schedule', parseDirectory),
+    valueOption(
+      '--backup-interval <duration>',
+      'interval between backups, such as 15m or 6h',
+      parseBackupInterval,
+    ).default(defaultBackups.intervalMs, '1h'),
+    valueOption('--backup-keep <count>', 'number of backups to keep', integer(1)).default(
+      defaultBackups.keep,
+    ),
+  ]);
+
+const securityOptions = (): Option[] =>
+  group('Security options:', [
+    ...serverTlsOptions(),
+    fileOption('--peer-tls-cert', 'TLS certificate for peer connections'),
+    fileOption('--peer-tls-key', 'private key for --peer-tls-cert'),
+    fileOption('--peer-tls-ca', 'CA certificate for verifying peers'),
+    insecureOption(),
+    fileOption('--access', 'file of users and their permissions; it enables authentication'),
+    new Option(
+      '--auth-token <type>',
+      'tokens of users who log in: simple, or jwt,sign-method=…,priv-key=…',
+    ).default('simple'),
+    durationOption(
+      '--auth-token-ttl',
+      'time without use after which a simple token expires',
+      defaultTokenTtlMs,
+    ),
+    valueOption(
+      '--bcrypt-cost <cost>',
+      'cost of hashing a new password',
+      integer(bcryptCosts.lowest, bcryptCosts.highest),
+    ).default(bcryptCosts.usual),
+  ]);
+
 export const serveOptions = (): Option[] => [
   fileOption('--config', 'YAML file with values for the other flags; the command line takes precedence'),
   ...clusterOptions(),
@@ -200,14 +248,8 @@ export const serveOptions = (): Option[] => [
     .env('SYNOD_TRACE_RATIO')
     .default(defaultTraceRatio),
   logLevelOption('info'),
-  ...group('Security options:', [
-    ...serverTlsOptions(),
-    fileOption('--peer-tls-cert', 'TLS certificate for peer connections'),
-    fileOption('--peer-tls-key', 'private key for --peer-tls-cert'),
-    fileOption('--peer-tls-ca', 'CA certificate for verifying peers'),
-    insecureOption(),
-    fileOption('--access', 'file of users and their permissions; without it, every client has full access'),
-  ]),
+  ...securityOptions(),
+  ...backupOptions(),
   ...primaryBackupGroup(
     valueOption('--view-service <address>', 'address of the view service', parseEndpoint).default(
       viewServiceAddress(defaultPort),

@@ -5,7 +5,12 @@ import { describeCallError } from '../../rpc/describe-error.js';
 import { peerAddressOf } from '../../server/addresses.js';
 import { saveDirectory } from '../../server/directory-snapshot.js';
 import type { MemberOption } from '../../server/members.js';
-import { restoreSnapshot, saveSnapshot, SnapshotError } from '../../server/snapshot-save-restore.js';
+import {
+  restoreSnapshot,
+  saveSnapshot,
+  SnapshotError,
+  type SnapshotFormat,
+} from '../../server/snapshot-save-restore.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
 import { clientCredentials, type CredentialFlags } from '../credentials.js';
@@ -34,6 +39,7 @@ export interface SaveFlags extends CredentialFlags {
   /** Replaces `endpoints`: the snapshot comes from the data directory of a stopped replica. */
   readonly dataDir?: string;
   readonly json?: boolean;
+  readonly format: SnapshotFormat;
   readonly force?: boolean;
 }
 
@@ -44,7 +50,7 @@ export interface RestoreFlags {
   readonly replicas?: number;
   readonly port: number;
   readonly engine: EngineName;
-  readonly bumpRevision: number;
+  readonly bumpRevision?: number;
   readonly json?: boolean;
 }
 
@@ -62,11 +68,13 @@ async function saveFromCluster(file: string, flags: SaveFlags, terminal: Termina
   const credentials = await clientCredentials({ ...flags, endpoints });
   const role = viewService === undefined ? '' : `, the primary according to view service ${viewService}`;
   const { through, keys, bytes, digest, endpoint } = await saveFile(file, flags, terminal, (output) =>
-    saveSnapshot({ endpoints, credentials, timeoutMs, ...output }).catch((error: unknown) => {
-      throw error instanceof CallError
-        ? requestFailure(error, endpoints.join(', ') + role, timeoutMs)
-        : error;
-    }),
+    saveSnapshot({ endpoints, credentials, timeoutMs, format: flags.format, ...output }).catch(
+      (error: unknown) => {
+        throw error instanceof CallError
+          ? requestFailure(error, endpoints.join(', ') + role, timeoutMs)
+          : error;
+      },
+    ),
   );
   return printFields({ file, through, keys, bytes, digest, endpoint }, flags, terminal);
 }
@@ -96,7 +104,9 @@ async function saveFromDirectory(
 ): Promise<ExitCode> {
   const { json } = flags;
   await requireDirectory(dataDir);
-  const saved = await saveFile(file, flags, terminal, (output) => saveDirectory(dataDir, output));
+  const saved = await saveFile(file, flags, terminal, (output) =>
+    saveDirectory(dataDir, { ...output, format: flags.format }),
+  );
   const { replica, through, keys, bytes, digest, problems } = saved;
   const trouble = problems.join('; ');
   printFields({ file, replica, through, keys, bytes, digest, ...(json && { trouble }) }, flags, terminal);
@@ -227,7 +237,7 @@ function targetOf({ dataDir, id, peers, replicas, port }: RestoreFlags): Target 
 }
 
 /** Prints fields as JSON, or one per line. */
-function printFields(
+export function printFields(
   fields: Readonly<Record<string, string | number>>,
   flags: Pick<SaveFlags, 'json'>,
   terminal: Terminal,
@@ -269,7 +279,7 @@ export const saveFile = <Value>(
     throw new CommandFailure({ kind: 'interrupted', message: 'interrupted; nothing was saved' });
   });
 
-function fileFailure(error: unknown, file: string): CommandFailure {
+export function fileFailure(error: unknown, file: string): CommandFailure {
   if (error instanceof CommandFailure) return error;
   if (error instanceof SnapshotError || error instanceof NoSpaceError || error instanceof StorageFailure)
     return storageFailure(error.message);

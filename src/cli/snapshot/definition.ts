@@ -44,6 +44,9 @@ export const snapshotDefinition = (): CommandGroup => ({
         dataDirOption('read the data directory of a stopped replica, instead of --endpoints').conflicts(
           'viewService',
         ),
+        new Option('--format <format>', 'file format; both Synod and etcd restore the format etcd')
+          .default('synod')
+          .choices(['synod', 'etcd']),
         forceOption(),
       ],
       example: 'synod snapshot save backup.synod',
@@ -51,7 +54,7 @@ export const snapshotDefinition = (): CommandGroup => ({
     },
     {
       name: 'restore',
-      description: 'create the data directories of a new cluster from a snapshot',
+      description: 'create the data directories of a new cluster from a snapshot of Synod or etcd',
       arguments: [new Argument('<file>')],
       options: [
         dataDirOption('directory to create; if it exists, it must be empty').makeOptionMandatory(),
@@ -69,9 +72,9 @@ export const snapshotDefinition = (): CommandGroup => ({
           .argParser(withUsageError(parseEngine)),
         valueOption(
           '--bump-revision <count>',
-          'add this to the revision and compact the history; 0 keeps both',
+          'add this to the revision and compact the history; 0 keeps both, and is the default for a file that etcd wrote',
           integer(0, 1e14),
-        ).default(defaultRevisionBump),
+        ).default(undefined, String(defaultRevisionBump)),
         jsonOption(),
       ],
       example: 'synod snapshot restore backup.synod --data-dir restored --replicas 3',

@@ -179,6 +179,15 @@ export class OmnipaxosCore {
     });
   }
 
+  /** Claims a ballot although the leader is alive, because the leader has asked for it. */
+  takeOver(): OmnipaxosStep {
+    return this.#step((step) => {
+      const { promised } = this.log;
+      if (this.phase.kind === 'following' && this.#isEligible && this.#election.isQuorumConnected)
+        this.#sequencePaxos.startPreparing(step, this.#election.claim({ promised }));
+    });
+  }
+
   /** Whether this replica could lead. */
   get #isEligible(): boolean {
     const { me, mayVote, hasSpace } = this.#options;

@@ -170,6 +170,10 @@ export class OmnipaxosPeer {
     if (next?.number !== this.#core.epoch.number) this.#run(() => this.#core.enterEpoch());
   }
 
+  takeOver(): void {
+    this.#run(() => this.#core.takeOver());
+  }
+
   /** Asks `peers`, by default all connected ones, whether their promise is still this leader's ballot. */
   confirmLeadership(number: number, peers?: Iterable<ReplicaId>): void {
     if (this.leadership.kind === 'leading') this.#run(() => this.#core.confirmLeadership(number, peers));

@@ -20,23 +20,35 @@ function setToken(token: string | undefined): void {
 
 function SignIn() {
   const [token, setDraft] = useState('');
+  const [name, setName] = useState('');
+  const [problem, setProblem] = useState('');
   if (!isSecureContext) return <p>Sign-in is disabled because this connection is not encrypted.</p>;
   const submit = (event: Event) => {
     event.preventDefault();
-    setToken(token);
+    if (name === '') setToken(token);
+    else
+      call('login', { name, password: token }).then(
+        (response) => setToken(response.token),
+        (error: unknown) => setProblem(error instanceof Error ? error.message : String(error)),
+      );
   };
   return (
     <form class="sign-in" onSubmit={submit}>
       <label class="field">
-        Token
+        User (optional)
+        <input autocomplete="username" onInput={(event) => setName(event.currentTarget.value)} />
+      </label>
+      <label class="field">
+        {name === '' ? 'Token' : 'Password'}
         <input
           type="password"
           required
-          pattern="[!-~]+"
+          pattern={name === '' ? '[!-~]+' : '.+'}
           onInput={(event) => setDraft(event.currentTarget.value)}
         />
       </label>
       <button class="main">Sign in</button>
+      {problem !== '' && <p role="alert">{problem}</p>}
     </form>
   );
 }

@@ -11,7 +11,7 @@ import { formatAddress, parseAddress } from '../../rpc/address.js';
 import type { Codec } from '../../rpc/peer-method.js';
 import { leaseReportFromWire, leaseReportToWire } from '../lease-wire.js';
 import { requestLimitsProblem } from '../../state/limits.js';
-import type { Hello, LimitsProposal } from './handshake.js';
+import type { Hello, LimitsProposal, MemberListing } from './handshake.js';
 
 export const memberToWire = ({ id, address }: Member): MemberMessage => ({ replicaId: id, address });
 export const memberFromWire = ({ replicaId: id, address }: MemberMessage): Member => ({
@@ -38,6 +38,10 @@ const helloToWire = (hello: Hello): HelloMessage => ({
   heapBytes: hello.proposedLimits?.heapBytes ?? 0,
   quotaBytes: hello.proposedLimits?.quotaBytes ?? 0,
   requests: hello.proposedLimits?.requests,
+  name: hello.listing?.name ?? '',
+  clientUrls: [...(hello.listing?.clientUrls ?? [])],
+  handoverRound: hello.handover?.round ?? 0,
+  successor: hello.handover?.successor ?? 0,
   clientAddress: hello.clientAddress ?? '',
 });
 
@@ -70,6 +74,14 @@ function proposalFromWire({ heapBytes, quotaBytes, requests }: HelloMessage): Li
   return { heapBytes, quotaBytes, ...(requests && { requests }) };
 }
 
+const listingLimit = 4096;
+
+/** @throws RangeError if it is too long for a Hello */
+export function checkedListing({ name, clientUrls }: MemberListing): MemberListing {
+  if ([name, ...clientUrls].join().length <= listingLimit) return { name, clientUrls };
+  throw new RangeError(`the name and the client URLs of a member exceed ${listingLimit} characters`);
+}
+
 function helloFromWire(message: HelloMessage | undefined): Hello {
   if (message?.sessionParameters === undefined)
     throw new Error('the Hello is empty or has no session parameters');
@@ -96,6 +108,10 @@ function helloFromWire(message: HelloMessage | undefined): Hello {
     lostVoters: message.lostVoters.map(replicaId),
     ...(message.leases && { leases: leaseReportFromWire(message.leases) }),
     ...(message.heapBytes > 0 && { proposedLimits: proposalFromWire(message) }),
+    ...(message.name !== '' && { listing: checkedListing(message) }),
+    ...(message.successor > 0 && {
+      handover: { successor: replicaId(message.successor), round: message.handoverRound },
+    }),
     clientAddress:
       message.clientAddress === '' ? undefined : addressFromWire('client', message.clientAddress),
   };

@@ -8,6 +8,7 @@ import { describeCallError } from '../../rpc/describe-error.js';
 import { anySignal } from '../../runtime/abort.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
+import { Listeners } from '../../runtime/events.js';
 import type { LeaseReport } from '../lease-ages.js';
 
 /** Configuration that must be equal on all replicas of a cluster (R11). */
@@ -40,6 +41,18 @@ export interface LimitsProposal {
   readonly requests?: RequestLimits | undefined;
 }
 
+/** How a replica appears in the member list of the etcd API. */
+export interface MemberListing {
+  readonly name: string;
+  readonly clientUrls: readonly string[];
+}
+
+/** The sender leads in this round, and asks the successor to take over. */
+export interface HandoverRequest {
+  readonly successor: ReplicaId;
+  readonly round: number;
+}
+
 /** Exchanged between all replicas at a fixed interval, independent of the engine. */
 export interface Hello extends ClusterIdentity {
   /** The sender's address for clients; undefined if it sends none. */
@@ -65,6 +78,9 @@ export interface Hello extends ClusterIdentity {
   readonly leases?: LeaseReport | undefined;
   /** Earlier releases send none. */
   readonly proposedLimits?: LimitsProposal | undefined;
+  /** Absent for the defaults. */
+  readonly listing?: MemberListing | undefined;
+  readonly handover?: HandoverRequest | undefined;
 }
 
 export interface HelloLink {
@@ -138,6 +154,8 @@ export interface HelloProtocolOptions {
  * compared (R11). The Hellos also drive catch-up, status and health, so these work without client traffic.
  */
 export class HelloProtocol {
+  /** Emits for each Hello that this replica has sent. The time is undefined if it failed. */
+  readonly exchanged = new Listeners<[peer: ReplicaId, roundTripMs: number | undefined]>();
   readonly #options: HelloProtocolOptions;
   readonly #lastHellos = new Map<ReplicaId, Hello>();
   readonly #failures = new Map<ReplicaId, HelloFailure>();
@@ -216,6 +234,7 @@ export class HelloProtocol {
         const answer = await link.hello(registry.envelope(peer, ownHello()), { timeoutMs });
         if (isConnected) registry.patience.observeDelay(clock.now() - askedMs);
         isConnected = true;
+        this.exchanged.emit(peer, clock.now() - askedMs);
         await this.#receive(answer, askedMs);
         this.#failures.delete(peer);
         onOutcome(peer, answer.body);
@@ -234,6 +253,7 @@ export class HelloProtocol {
           receivedHellos: this.#failures.get(peer)?.receivedHellos ?? 0,
         });
         registry.onHelloFailed(peer);
+        this.exchanged.emit(peer, undefined);
         await this.#waitBeforeRetry(peer, Math.min(retryMs, intervalMs));
         retryMs *= 2;
       }

@@ -36,4 +36,5 @@ export const ownHello = (
   isDiskFull: settings.directory?.log.hasSpace === false,
   reachedMembers: registry.reachedMembers,
   proposedLimits: settings.proposedLimits,
+  listing: settings.listing,
 });

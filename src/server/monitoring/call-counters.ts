@@ -1,6 +1,7 @@
 import { status } from '@grpc/grpc-js';
 import type { CallObserver } from '../../grpc-server/call.js';
 import type { OperationObserver } from '../../api/kv/pipeline.js';
+import type { Method } from '../../api/method.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { durationBoundsMs, Histogram } from '../../runtime/histogram.js';
 
@@ -8,6 +9,7 @@ const statusCodes = 17;
 
 /** Counts the calls of one method since the start. */
 export class MethodCounters implements CallObserver {
+  type: 'unary' | 'server_stream' | 'bidi_stream' = 'unary';
   started = 0;
   /** Calls that have ended, indexed by the status code of gRPC. */
   readonly ended = new Float64Array(statusCodes);
@@ -68,6 +70,21 @@ export class CallCounters {
       onEnd: (kind, outcome, startMs) =>
         byKind[kind].onEnd(outcome instanceof Error ? status[toCallError(outcome).code] : status.OK, startMs),
     };
+  }
+
+  /** The transport does not know which of the methods with one request have a stream of responses. */
+  noteKinds(methods: readonly Method[]): void {
+    const streaming = methods.filter(({ kind }) => kind === 'response-stream').map(({ path }) => path);
+    for (const counters of this.#methods)
+      if (streaming.includes(`/${counters.service}/${counters.method}`)) counters.type = 'server_stream';
+  }
+
+  /** Writes that timed out or found no leader. */
+  get failedWrites(): number {
+    const writes = this.#methods.filter(({ method }) => writing.test(method));
+    return sum(
+      writes.map(({ ended }) => (ended[status.UNAVAILABLE] ?? 0) + (ended[status.DEADLINE_EXCEEDED] ?? 0)),
+    );
   }
 
   totals(): OperationTotals {

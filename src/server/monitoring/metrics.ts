@@ -1,21 +1,20 @@
 import { getHeapStatistics } from 'node:v8';
 import { AggregatorRegistry } from 'prom-client';
-import type { ServiceBackend, Space } from '../../replica/service-backend.js';
+import type { Space } from '../../replica/service-backend.js';
 import type { PeerStatus, ReplicaStatus } from '../../replica/status.js';
 import { expiriesOf } from '../../tls/credentials.js';
+import type { Backups } from '../backups.js';
 import { version } from '../defaults.js';
 import type { ReplicaTls } from '../tls.js';
 import type { CallCounters, MethodCounters } from './call-counters.js';
+import { etcdMetrics, type EtcdMetricSources } from './etcd-metrics.js';
 import { counter, gauge, histogram, type Family } from './families.js';
 import type { LogTimes } from './log-times.js';
 import { hasAlarm, usedBytes } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
 
-export interface MetricSources {
-  readonly replica: Pick<ServiceBackend, 'status' | 'view' | 'space'>;
-  readonly calls: CallCounters;
-  readonly times: LogTimes;
-  readonly watches: number | undefined;
+export interface MetricSources extends EtcdMetricSources {
+  readonly backups: Backups | undefined;
   readonly tls: Pick<ReplicaTls, 'clients' | 'peers'>;
   readonly disk: { readonly freeBytes: number; readonly sizeBytes: number } | undefined;
 }
@@ -34,7 +33,9 @@ export async function metricsPage(
     ...quotaMetrics(sources.replica.space, view),
     ...diskMetrics(status, sources),
     certificateMetric(sources),
+    ...backupMetrics(sources),
     ...processMetrics(status),
+    ...etcdMetrics(status, sources),
   ];
   // The only way to pass buckets that are already counted to prom-client.
   const registry = AggregatorRegistry.aggregate([
@@ -54,7 +55,11 @@ const usualCodes = ['OK', 'DeadlineExceeded', 'ResourceExhausted', 'Internal', '
 
 function callMetrics({ methods }: CallCounters): Family[] {
   const used = methods.filter(({ started }) => started > 0);
-  const labels = ({ service, method }: MethodCounters) => ({ grpc_service: service, grpc_method: method });
+  const labels = ({ service, method, type }: MethodCounters) => ({
+    grpc_service: service,
+    grpc_method: method,
+    grpc_type: type,
+  });
   const ended = used.flatMap((method) =>
     codeNames
       .map((name, code) => [{ ...labels(method), grpc_code: name }, method.ended[code]] as const)
@@ -195,6 +200,20 @@ const diskMetrics = ({ storage }: ReplicaStatus, { times, disk }: MetricSources)
   ),
   gauge('synod_disk_free_bytes', 'Available space for the data directory.', disk?.freeBytes),
   gauge('synod_disk_size_bytes', 'Size of the file system of the data directory.', disk?.sizeBytes),
+];
+
+const backupMetrics = ({ backups }: MetricSources): Family[] => [
+  gauge(
+    'synod_backup_timestamp_seconds',
+    'Time of the newest verified backup, in seconds since the Unix epoch, or 0 if none.',
+    backups && backups.lastMs / 1000,
+  ),
+  gauge(
+    'synod_backup_interval_seconds',
+    'Interval between scheduled backups.',
+    backups && backups.options.intervalMs / 1000,
+  ),
+  counter('synod_backup_failures_total', 'Total number of scheduled backups that failed.', backups?.failures),
 ];
 
 function certificateMetric({ tls }: MetricSources): Family {

@@ -30,6 +30,7 @@ const diskTimeoutMs = 1000;
 export class Monitoring {
   readonly calls = new CallCounters();
   readonly times = new LogTimes();
+  backups: MetricSources['backups'];
   #tracing: Tracing | undefined;
   /** One request at a time: each would block a thread while the disk hangs. */
   #diskSpace: Promise<MetricSources['disk']> | undefined;
@@ -54,12 +55,19 @@ export class Monitoring {
 
   readonly observerFor = (path: string, request: 'single' | 'stream'): CallObserver => {
     const counters = this.calls.add(path);
+    if (request === 'stream') counters.type = 'bidi_stream';
     return (request === 'single' ? this.#tracing?.observe(path, counters) : undefined) ?? counters;
   };
 
-  async metricsPage(sources: Pick<MetricSources, 'replica' | 'watches' | 'tls'>) {
+  async metricsPage(sources: Pick<MetricSources, 'replica' | 'watches' | 'tls' | 'peers' | 'bytes'>) {
     const { metricsPage } = await import('./metrics.js');
-    return metricsPage({ ...sources, calls: this.calls, times: this.times, disk: await this.#measureDisk() });
+    return metricsPage({
+      ...sources,
+      calls: this.calls,
+      times: this.times,
+      backups: this.backups,
+      disk: await this.#measureDisk(),
+    });
   }
 
   async close(): Promise<void> {

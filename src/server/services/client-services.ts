@@ -15,6 +15,7 @@ import type { Server } from '../../rpc/server.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { ListenerTls } from '../../tls/listener.js';
 import type { Monitoring } from '../monitoring/monitoring.js';
+import { PeerCounters } from '../monitoring/peer-counters.js';
 import type { ReplicaTls } from '../tls.js';
 import { mount } from './mount.js';
 import { loadDescriptors, serveHealthAndReflection } from './operator-services.js';
@@ -72,11 +73,12 @@ export async function serveClientServices(
     logger,
     watches: watchSettings = {},
     maxRequestBytes,
-  }: { readonly logger: Logger } & Pick<EtcdSettings, 'watches' | 'maxRequestBytes'>,
+    listings,
+  }: { readonly logger: Logger } & Pick<EtcdSettings, 'watches' | 'maxRequestBytes' | 'listings'>,
   monitoring: Monitoring,
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
-  pageSetting: PageSetting,
+  pageSetting: PageSetting & { readonly metricsServer?: Server },
 ): Promise<Health> {
   const { engine, peerAddress } = replica.status();
   const { calls } = monitoring;
@@ -88,7 +90,14 @@ export async function serveClientServices(
     etcd:
       engine === 'primary-backup'
         ? undefined
-        : { clock: realClock, random: realRandom, schemes, watches: watchSettings, maxRequestBytes },
+        : {
+            clock: realClock,
+            random: realRandom,
+            schemes,
+            listings,
+            watches: watchSettings,
+            maxRequestBytes,
+          },
   });
   const table = mount(server, methods, {
     ...handlerHooks(logger),
@@ -106,13 +115,18 @@ export async function serveClientServices(
     clock: realClock,
     onFailure: (error) => handlerHooks(logger).onFailure?.(error),
   });
-  serveWebPages(
+  const peers = new PeerCounters(replica);
+  const bytes = { clients: server.bytes, peers: pageSetting.peerServer.bytes };
+  const pageAt = serveWebPages(
     server,
     replica,
     page,
-    () => monitoring.metricsPage({ replica, tls, watches: watches?.count }),
+    () => monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count }),
     gateway,
   );
-  access?.file.watch();
-  return serveHealthAndReflection(server, access);
+  pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);
+  access?.file?.watch();
+  const health = await serveHealthAndReflection(server, access);
+  calls.noteKinds([...methods, ...health.methods]);
+  return health;
 }

@@ -1,7 +1,7 @@
 import type { RequestListener } from 'node:http';
 import { apiVersion } from '../../api/etcd/maintenance.js';
 import type { HttpApi } from '../../grpc-server/http-exchange.js';
-import { textPage, type Page } from '../../grpc-server/plain-response.js';
+import { textPage, type Page, type PageAt } from '../../grpc-server/plain-response.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
 
@@ -11,14 +11,22 @@ const json = (value: object, status = 200): Page => ({
   text: `${JSON.stringify(value)}\n`,
 });
 
-/** Serves the live page, the JSON gateway, and the pages that etcd has for probes and scrapers, on the port for clients. */
+/** The paths of etcd's single checks, and the page that answers each. A corrupt replica exits. */
+const singleChecks = new Map([
+  ['/livez/serializable_read', '/livez'],
+  ['/readyz/serializable_read', '/livez'],
+  ['/readyz/data_corruption', '/livez'],
+  ['/readyz/linearizable_read', '/readyz'],
+]);
+
+/** Serves the live page, the JSON gateway, and the pages that etcd has for probes and scrapers, on the port for clients. Returns the latter. */
 export function serveWebPages(
   server: Server,
   replica: ServiceBackend,
   livePage: RequestListener,
   metricsPage: () => Promise<Page>,
   gateway?: HttpApi,
-): void {
+): PageAt {
   // One connection can send a thousand requests at once, and needs no token for them.
   let metrics: Promise<Page> | undefined;
   const pages = new Map<string, (query: URLSearchParams) => Page | Promise<Page>>([
@@ -32,13 +40,17 @@ export function serveWebPages(
   const notFound = textPage(404, `Page not found. Available pages: /, ${[...pages.keys()].join(', ')}.`);
   const load = async (target: string): Promise<Page> => {
     const [path = ''] = target.split('?');
-    return (await pages.get(path)?.(new URLSearchParams(target.slice(path.length)))) ?? notFound;
+    return (
+      (await pages.get(singleChecks.get(path) ?? path)?.(new URLSearchParams(target.slice(path.length)))) ??
+      notFound
+    );
   };
   server.serveHttp(
     livePage,
     (target) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target)),
     gateway,
   );
+  return load;
 }
 
 /** A serializable read needs no majority. */
@@ -51,6 +63,7 @@ const healthOf = (replica: ServiceBackend, query: URLSearchParams): Page =>
 function readinessOf(replica: ServiceBackend, query: URLSearchParams): Page {
   const check = 'linearizable_read';
   if (query.getAll('exclude').includes(check)) return textPage(200, 'ok');
-  if (!replica.serving) return textPage(503, `[-]${check} failed: ${replica.status().trouble}`);
+  if (!replica.serving || replica.view().administration.isImporting)
+    return textPage(503, `[-]${check} failed: ${replica.status().trouble}`);
   return textPage(200, query.has('verbose') ? `[+]${check} ok\nok` : 'ok');
 }

@@ -1,5 +1,5 @@
 import { AccessControl } from '../../api/access/access-control.js';
-import { KeySet } from '../../api/access/key-set.js';
+import { KeySet } from '../../state/auth/key-set.js';
 import { hashToken, Policy, type User } from '../../api/access/policy.js';
 import { storeMethods } from '../../api/store-methods.js';
 import { MethodTable } from '../../api/table.js';

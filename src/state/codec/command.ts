@@ -1,10 +1,11 @@
 import { Command as CommandMessage, type Command as Message } from '../../../gen/synod/kv/v1/command.js';
 import type { Session as SessionMessage } from '../../../gen/synod/kv/v1/kv.js';
 import type { Random } from '../../runtime/random.js';
+import { importStepFromWire, importStepToWire, loginFromWire, loginToWire } from './administration-wire.js';
 import { encodeWrite, encodeWriteCommand } from './encoded-write.js';
 import { memberCommandFromWire, memberCommandToWire } from './member-wire.js';
 import { clientId, type Command, type Session, type WriteOperation } from '../operation.js';
-import { encodeStoreOperation, storeCommandFromWire } from './store-wire.js';
+import { encodeKind, encodeStoreOperation, storeCommandFromWire } from './store-wire.js';
 import { decodeTransaction } from './transaction-codec.js';
 
 /** Encodes the known fields only. A later version could otherwise apply fields that this one ignores. */
@@ -28,6 +29,10 @@ function kindToWire(command: Exclude<Command, { readonly kind: 'write' | 'store-
     }
     case 'set-alarm':
       return { $case: 'setAlarm', value: { member: command.member, isActive: command.isActive } };
+    case 'log-in':
+      return { $case: 'logIn', value: loginToWire(command) };
+    case 'import':
+      return { $case: 'importStep', value: importStepToWire(command) };
     default:
       return memberCommandToWire(command);
   }
@@ -51,7 +56,7 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'store-write':
       return encodeWriteCommand(named(encodeStoreOperation(command.operation), command), command.session);
     default:
-      return CommandMessage.encode({ session: undefined, requestId: '', kind: kindToWire(command) }).finish();
+      return encodeKind(kindToWire(command));
   }
 }
 
@@ -103,6 +108,10 @@ export function decodeGenerically(bytes: Uint8Array): Command {
       return { kind: 'set-limits', ...kind.value };
     case 'setAlarm':
       return { kind: 'set-alarm', ...kind.value };
+    case 'logIn':
+      return loginFromWire(kind.value);
+    case 'importStep':
+      return importStepFromWire(kind.value);
     default: {
       const command = storeCommandFromWire(kind, () => sessionOf(session)) ?? memberCommandFromWire(kind);
       if (command === undefined) throw new UnknownCommand();

@@ -1,7 +1,6 @@
-import type { StoreOperation } from '../mvcc/operation.js';
 import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
 import { keyLimitBytes, valueLimitBytes } from '../limits.js';
-import { clientId, type Session, type WriteOperation } from '../operation.js';
+import { clientId, type Session, type SessionOperation, type WriteOperation } from '../operation.js';
 
 /** The arguments of a write, valid and encoded. Requests and log entries have the same bytes for them. */
 export interface EncodedWrite {
@@ -9,13 +8,17 @@ export interface EncodedWrite {
   /** The fields `key` and `value`, in this order. */
   readonly fields: Uint8Array;
   readonly requestId?: string;
+  /** The result of `encodeIssuer`. */
+  readonly issuer?: Uint8Array;
 }
 
 /** The arguments of an operation on the versioned store, encoded for the log. */
 export interface EncodedStoreOperation {
-  readonly kind: StoreOperation['kind'];
+  readonly kind: SessionOperation['kind'];
   readonly fields: Uint8Array;
   readonly requestId?: string;
+  /** The result of `encodeIssuer`. */
+  readonly issuer?: Uint8Array;
 }
 
 /** The arguments have the same tags in the requests of both APIs and in log entries. */
@@ -89,13 +92,16 @@ export function readWrite(reader: Reader, kind: WriteKind): EncodedWrite {
 export const encodeWriteCommand: (
   write: EncodedWrite | EncodedStoreOperation,
   session: Session,
-) => Uint8Array = Writer.encoder((writer, { kind, fields, requestId = '' }, session) =>
+) => Uint8Array = Writer.encoder((writer, { kind, fields, requestId = '', issuer }, session) => {
+  if (issuer !== undefined) writer.fields(issuer);
   writer
     .begin(commandTags.session)
     .number(sessionTags.clientId, session.clientId)
     .number(sessionTags.sequence, session.sequence)
     .number(sessionTags.acknowledgedThrough, session.acknowledgedThrough)
-    .end()
-    .bytes(commandTags[kind], fields)
-    .text(commandTags.requestId, requestId),
-);
+    .end();
+  // The writer has no tags above 15, so this kind brings its own.
+  if (kind === 'change-auth') writer.fields(fields);
+  else writer.bytes(commandTags[kind], fields);
+  writer.text(commandTags.requestId, requestId);
+});

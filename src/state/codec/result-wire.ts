@@ -12,6 +12,7 @@ const coversAllCopies: Readonly<Record<Refusal, boolean>> = {
   'sequence-reused': true,
   'replies-full': true,
   'never-issued': false,
+  'rights-changed': false,
   expired: false,
   'already-acknowledged': false,
 };
@@ -39,6 +40,7 @@ const kindToWire = (result: Result): CommandResult['kind'] => {
     case 'leases-renewed':
     case 'lease-expired':
     case 'limits-set':
+    case 'administered':
     case 'registered':
     case 'members-changed':
     case 'members-refused':

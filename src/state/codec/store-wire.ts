@@ -3,17 +3,17 @@ import {
   GrantLeaseOperation,
   RevokeLeaseOperation,
   type Transaction as TransactionMessage,
-  type Command as CommandMessage,
+  Command as CommandMessage,
   type Compare as CompareMessage,
   type KeyRange as KeyRangeMessage,
   type TransactionOperation as OperationMessage,
 } from '../../../gen/synod/kv/v1/command.js';
 import type { KeyRange } from '../mvcc/key-range.js';
-import type { StoreOperation } from '../mvcc/operation.js';
+import { authChangeFromWire, authChangeToWire } from './administration-wire.js';
 import type { Compare, Relation, Transaction, TransactionOperation } from '../mvcc/transaction.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { EncodedStoreOperation } from './encoded-write.js';
-import type { Session, StoreCommand } from '../operation.js';
+import type { Session, SessionOperation, StoreCommand } from '../operation.js';
 import { encodeTransaction, relations } from './transaction-codec.js';
 
 type Kind = CommandMessage['kind'];
@@ -76,8 +76,12 @@ const transactionFromWire = ({ compares, success, failure }: TransactionMessage)
   failure: failure.map(operationFromWire),
 });
 
+/** Encodes a command that has no other field. */
+export const encodeKind = (kind: Kind): Uint8Array =>
+  CommandMessage.encode({ session: undefined, requestId: '', issuer: undefined, kind }).finish();
+
 /** Encodes the arguments of an operation, which `encodeWriteCommand` completes with a session. */
-export function encodeStoreOperation(operation: StoreOperation): EncodedStoreOperation {
+export function encodeStoreOperation(operation: SessionOperation): EncodedStoreOperation {
   const { kind } = operation;
   switch (kind) {
     case 'transaction':
@@ -88,12 +92,14 @@ export function encodeStoreOperation(operation: StoreOperation): EncodedStoreOpe
       return { kind, fields: GrantLeaseOperation.encode(operation).finish() };
     case 'revoke-lease':
       return { kind, fields: RevokeLeaseOperation.encode(operation).finish() };
+    case 'change-auth':
+      return { kind, fields: encodeKind({ $case: 'changeAuth', value: authChangeToWire(operation.change) }) };
   }
 }
 
 /** Returns undefined for the commands of earlier state versions. */
 export function storeCommandFromWire(kind: Kind, session: () => Session): StoreCommand | undefined {
-  const write = (operation: StoreOperation): StoreCommand => ({
+  const write = (operation: SessionOperation): StoreCommand => ({
     kind: 'store-write',
     session: session(),
     operation,
@@ -107,6 +113,8 @@ export function storeCommandFromWire(kind: Kind, session: () => Session): StoreC
       return write({ kind: 'grant-lease', ...kind.value });
     case 'revokeLease':
       return write({ kind: 'revoke-lease', id: kind.value.id });
+    case 'changeAuth':
+      return write({ kind: 'change-auth', change: authChangeFromWire(kind.value) });
     case 'renewLeases':
       return { kind: 'renew-leases', ids: kind.value.ids };
     case 'expireLease':

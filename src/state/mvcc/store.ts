@@ -300,6 +300,30 @@ export class VersionedStore implements StoreCounters {
     this.#keyCount -= 1;
   }
 
+  /** For an import, before the first change: sets a key without history, or removes it if the version is a tombstone. */
+  adopt(version: Version): void {
+    const { key, lease } = version;
+    const before = this.#newest.get(key);
+    const added = Number(!isTombstone(version)) - Number(before !== undefined);
+    this.#keyCount += added;
+    this.#versionCount += added;
+    this.#liveBytes += liveBytesOf(version) - liveBytesOf(before);
+    if (before !== undefined) {
+      this.#sum.subtract(before);
+      this.#newest.delete(key);
+      if (before.lease !== undefined) this.leases.detach(before.lease, key);
+    }
+    if (isTombstone(version)) return;
+    this.#sum.add(version);
+    this.#newest.set(key, version);
+    if (lease !== undefined) this.leases.attach(lease, key);
+  }
+
+  /** For an import whose source has no change in the revision at which it was compacted. */
+  skipToCompaction(): void {
+    this.#revision = Math.max(this.#revision, this.#compactRevision);
+  }
+
   /**
    * Hides the following puts and deletions until `commit`, so that others can read between them: keys, counters, history and the keys
    * of leases stay as they are now. Only reads at `latest` see the changes.

@@ -46,6 +46,21 @@ const storeRefusals = [
   'no-space',
   /** The state version has no such operation. */
   'not-available',
+  /** The following concern users and roles. */
+  'permission-denied',
+  'root-missing',
+  'root-role-missing',
+  'user-empty',
+  'user-exists',
+  'user-not-found',
+  'role-empty',
+  'role-exists',
+  'role-not-found',
+  'role-not-granted',
+  'permission-missing',
+  'permission-not-granted',
+  'invalid-auth-change',
+  'auth-full',
 ] as const;
 
 /** Reasons to refuse an operation of the store. It has changed nothing then. */

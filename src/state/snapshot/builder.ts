@@ -4,6 +4,7 @@ import type { Slot } from '../../replicated-log/ids.js';
 import { membershipProblem } from '../../replicated-log/membership-check.js';
 import type { Membership } from '../../replicated-log/membership.js';
 import type { SnapshotBuilder } from '../../replicated-log/state-machine.js';
+import type { Administration } from '../administration.js';
 import { digestOf } from '../digest.js';
 import { Hasher } from '../../runtime/hash.js';
 import { describeSessionParameters, type SessionParameters } from '../limits.js';
@@ -35,6 +36,7 @@ export interface BuiltState {
   readonly through: Slot | undefined;
   readonly membership: Membership;
   readonly limits: ClusterLimits | undefined;
+  readonly administration: Administration;
 }
 
 type Phase =
@@ -125,7 +127,15 @@ export class StateBuilder implements SnapshotBuilder {
       if (completed === undefined) throw new InvalidSnapshot('it has no footer');
       const { stateVersion, through, membership, limits } = completed.header;
       const version = stateVersionOf(stateVersion);
-      const rest = { sessions: this.#sessions, requests: this.#requests, version, membership, limits };
+      const administration = this.#reader.administration();
+      const rest = {
+        administration,
+        sessions: this.#sessions,
+        requests: this.#requests,
+        version,
+        membership,
+        limits,
+      };
       const isConverted = hasVersionsOfThree(completed.header);
       const digest = digestOf({
         ...rest,

@@ -1,3 +1,5 @@
+import type { Administration } from '../administration.js';
+import { encodeAdministration } from '../codec/administration-wire.js';
 import { requestIdLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
 import type { RequestsView } from '../recent-requests.js';
@@ -14,6 +16,7 @@ import { contentLimitBytes, pack, slices, type Sized } from './packing.js';
 
 /** The parts of a state that can exceed a chunk. */
 export interface StateContent {
+  readonly administration: Administration;
   readonly store: StoreSnapshot;
   readonly sessions: SessionsView;
   readonly requests: RequestsView;
@@ -82,9 +85,12 @@ function* requestFragments({ requests }: RequestsView): Generator<Sized<RequestF
 
 /** Divides everything between header and footer into chunks. */
 export function* contentChunks(
-  { sessions, requests, store }: StateContent,
+  { administration, sessions, requests, store }: StateContent,
   limit = fragmentsLimit,
 ): Generator<ChunkContent> {
+  const bytes = encodeAdministration(administration);
+  for (let start = 0; start < bytes.length; start += contentLimitBytes)
+    yield { kind: 'administration', bytes: bytes.subarray(start, start + contentLimitBytes) };
   for (const items of pack(sessionFragments(sessions), limit)) yield { kind: 'sessions', sessions: items };
   for (const items of pack(requestFragments(requests), limit)) yield { kind: 'requests', requests: items };
   yield* store.chunks(limit);

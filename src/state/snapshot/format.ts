@@ -1,5 +1,5 @@
 import type { Lease, LeasesView } from '../mvcc/leases.js';
-import type { StoreCounters, StoreRevisions } from '../mvcc/store.js';
+import type { StoreCounters, StoreRevisions, StoreView } from '../mvcc/store.js';
 import type { HashedBytes, Version } from '../mvcc/version.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Membership } from '../../replicated-log/membership.js';
@@ -77,6 +77,8 @@ export interface VersionsContent {
 
 export type ChunkContent =
   | { readonly kind: 'header'; readonly header: SnapshotHeader }
+  /** Consecutive bytes of the encoded `Administration`. */
+  | { readonly kind: 'administration'; readonly bytes: Uint8Array }
   | { readonly kind: 'sessions'; readonly sessions: readonly SessionFragment[] }
   | { readonly kind: 'requests'; readonly requests: readonly RequestFragment[] }
   | { readonly kind: 'entries'; readonly entries: readonly EntryFragment[] }
@@ -89,6 +91,8 @@ export type ChunkContent =
 /** The content of a store at one point in the log. */
 export interface StoreSnapshot {
   readonly counters: StoreCounters;
+  /** Absent before state version 4. */
+  readonly versions?: StoreView;
   /** Returns the content in chunks of at most `limit` fragments. */
   chunks(limit: number): Iterable<ChunkContent>;
 }

@@ -1,3 +1,5 @@
+import type { Administration } from '../administration.js';
+import { decodeAdministration } from '../codec/administration-wire.js';
 import type { Lease } from '../mvcc/leases.js';
 import { appendBytes, hashBytes, versionOf, type Version } from '../mvcc/version.js';
 import { appendText, hashText, type HashedText } from '../hashed-text.js';
@@ -6,6 +8,7 @@ import type { WriteResult } from '../operation.js';
 import { recordedReply, resultText } from '../session-entry.js';
 import type { RecordedRequest } from '../recent-requests.js';
 import type { RestoredSession } from '../sessions.js';
+import { stateVersionOf } from '../versions.js';
 import {
   InvalidSnapshot,
   type EntryFragment,
@@ -30,7 +33,15 @@ export interface SnapshotSink {
 }
 
 /** Content between header and footer, in order. */
-const sections = ['sessions', 'requests', 'entries', 'leases', 'newest', 'superseded'] as const;
+const sections = [
+  'administration',
+  'sessions',
+  'requests',
+  'entries',
+  'leases',
+  'newest',
+  'superseded',
+] as const;
 type Section = (typeof sections)[number];
 
 interface PartialReply extends ReplyFragment {
@@ -61,6 +72,7 @@ function check(holds: boolean, problem: () => string): void {
  */
 export class SnapshotReader {
   #phase: Phase = { kind: 'before' };
+  readonly #administration: Uint8Array[] = [];
   #session: PartialSession | undefined;
   #request: PartialRequest | undefined;
   #entry: EntryFragment | undefined;
@@ -77,6 +89,11 @@ export class SnapshotReader {
   /** Header and checksum after the footer was read. */
   get completed(): { readonly header: SnapshotHeader; readonly checksum: Uint8Array } | undefined {
     return this.#phase.kind === 'completed' ? this.#phase : undefined;
+  }
+
+  /** To be called after the footer was read. */
+  administration(): Administration {
+    return decodeAdministration(Buffer.concat(this.#administration));
   }
 
   /** @throws InvalidSnapshot if the chunk is invalid at this position */
@@ -96,7 +113,7 @@ export class SnapshotReader {
 
   #takeHeader(header: SnapshotHeader): void {
     this.sink.header(header);
-    this.#phase = { kind: 'sessions', header };
+    this.#phase = { kind: 'administration', header };
   }
 
   #takeContent(header: SnapshotHeader, section: Section, chunk: ChunkContent): void {
@@ -136,6 +153,13 @@ export class SnapshotReader {
   #takeSection(header: SnapshotHeader, chunk: Extract<ChunkContent, { readonly kind: Section }>): void {
     const isVersioned = header.revisions !== undefined;
     switch (chunk.kind) {
+      case 'administration':
+        check(
+          chunk.bytes.length > 0 && stateVersionOf(header.stateVersion).hasAdministration,
+          () => 'a chunk is empty or of another format',
+        );
+        this.#administration.push(chunk.bytes);
+        return;
       case 'sessions':
         check(chunk.sessions.length > 0, () => 'a chunk is empty');
         for (const [index, session] of chunk.sessions.entries())

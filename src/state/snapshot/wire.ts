@@ -156,6 +156,8 @@ function contentToWire(content: ChunkContent): ChunkMessage['kind'] {
   switch (content.kind) {
     case 'header':
       return { $case: 'opening', value: headerToWire(content.header) };
+    case 'administration':
+      return { $case: 'administration', value: Buffer.from(content.bytes) };
     case 'sessions':
       return { $case: 'sessions', value: { sessions: content.sessions.map(sessionToWire) } };
     case 'requests':
@@ -206,6 +208,8 @@ function contentFromWire(kind: ChunkMessage['kind']): ChunkContent {
     case 'newest':
     case 'superseded':
       return { kind: kind.$case, versions: kind.value.versions.map(versionFromWire) };
+    case 'administration':
+      return { kind: 'administration', bytes: kind.value };
     case 'keyStart':
       return { kind: 'key-start', text: kind.value.toString('latin1') };
     case 'closing':

@@ -4,6 +4,7 @@ import type { Version } from '../mvcc/version.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Membership } from '../../replicated-log/membership.js';
 import type { StateSnapshot } from '../../replicated-log/state-machine.js';
+import type { Administration } from '../administration.js';
 import { digestOf } from '../digest.js';
 import { hash64Bytes, Hasher, HashSum } from '../../runtime/hash.js';
 import type { SessionParameters } from '../limits.js';
@@ -102,7 +103,7 @@ class DigestRecomputation implements SnapshotSink {
     this.#entries.add(version);
   }
 
-  digest(): Uint8Array {
+  digest(administration: Administration): Uint8Array {
     const { revisions, firstClientId, nextClientId, sessionUses, stateVersion, membership } = this.#header;
     const leases = { size: this.#leaseCount, sum: this.#leases, lastRenewal: revisions?.lastRenewal ?? 0 };
     return digestOf({
@@ -121,6 +122,7 @@ class DigestRecomputation implements SnapshotSink {
       version: stateVersionOf(stateVersion),
       membership,
       limits: this.#header.limits,
+      administration,
     });
   }
 }
@@ -147,7 +149,7 @@ function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array
   yield encode({ kind: 'header', header });
   for (const content of contentChunks(view, view.chunkLimitFragments)) yield encode(content);
   const footer = encode({ kind: 'footer', checksum: snapshotChecksum(digest, hash) });
-  const recomputed = recomputation.digest();
+  const recomputed = recomputation.digest(reader.administration());
   if (Buffer.compare(recomputed, digest) !== 0) {
     throw new Error(
       `the digest of the encoded state is ${toHex(recomputed)}, but the running digest is ${toHex(digest)}. ` +
@@ -159,7 +161,12 @@ function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array
 
 export const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
-export function createSnapshot(view: StateView): StateSnapshot {
+/** A snapshot whose content can also be written in another format. */
+export interface ViewSnapshot extends StateSnapshot {
+  readonly view: StateView;
+}
+
+export function createSnapshot(view: StateView): ViewSnapshot {
   const digest = digestOf({ ...view, store: view.store.counters });
-  return { through: view.through, digest, chunks: () => encodeState(view, digest) };
+  return { view, through: view.through, digest, chunks: () => encodeState(view, digest) };
 }

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { KeySet } from '../../../src/api/access/key-set.js';
+import { KeySet } from '../../../src/state/auth/key-set.js';
 import { Rights } from '../../../src/api/access/rights.js';
 import { withPrefix } from '../../../src/state/mvcc/key-range.js';
 

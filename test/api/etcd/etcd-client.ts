@@ -65,30 +65,30 @@ export class EtcdClient {
   ) {
     const options = { 'grpc.max_receive_message_length': -1, 'grpc.max_send_message_length': -1 };
     this.#channel = new Client(address, credentials.createInsecure(), options);
-    this.range = this.#unary(KVService.range);
-    this.put = this.#unary(KVService.put);
-    this.deleteRange = this.#unary(KVService.deleteRange);
-    this.txn = this.#unary(KVService.txn);
-    this.compact = this.#unary(KVService.compact);
-    this.leaseGrant = this.#unary(LeaseService.leaseGrant);
-    this.leaseRevoke = this.#unary(LeaseService.leaseRevoke);
-    this.leaseTimeToLive = this.#unary(LeaseService.leaseTimeToLive);
-    this.leaseLeases = this.#unary(LeaseService.leaseLeases);
-    this.status = this.#unary(MaintenanceService.status);
-    this.alarm = this.#unary(MaintenanceService.alarm);
-    this.defragment = this.#unary(MaintenanceService.defragment);
-    this.hash = this.#unary(MaintenanceService.hash);
-    this.hashKv = this.#unary(MaintenanceService.hashKv);
-    this.moveLeader = this.#unary(MaintenanceService.moveLeader);
-    this.downgrade = this.#unary(MaintenanceService.downgrade);
-    this.memberList = this.#unary(ClusterService.memberList);
-    this.memberAdd = this.#unary(ClusterService.memberAdd);
-    this.memberRemove = this.#unary(ClusterService.memberRemove);
-    this.memberUpdate = this.#unary(ClusterService.memberUpdate);
-    this.memberPromote = this.#unary(ClusterService.memberPromote);
-    this.authStatus = this.#unary(AuthService.authStatus);
-    this.authenticate = this.#unary(AuthService.authenticate);
-    this.userList = this.#unary(AuthService.userList);
+    this.range = this.unary(KVService.range);
+    this.put = this.unary(KVService.put);
+    this.deleteRange = this.unary(KVService.deleteRange);
+    this.txn = this.unary(KVService.txn);
+    this.compact = this.unary(KVService.compact);
+    this.leaseGrant = this.unary(LeaseService.leaseGrant);
+    this.leaseRevoke = this.unary(LeaseService.leaseRevoke);
+    this.leaseTimeToLive = this.unary(LeaseService.leaseTimeToLive);
+    this.leaseLeases = this.unary(LeaseService.leaseLeases);
+    this.status = this.unary(MaintenanceService.status);
+    this.alarm = this.unary(MaintenanceService.alarm);
+    this.defragment = this.unary(MaintenanceService.defragment);
+    this.hash = this.unary(MaintenanceService.hash);
+    this.hashKv = this.unary(MaintenanceService.hashKv);
+    this.moveLeader = this.unary(MaintenanceService.moveLeader);
+    this.downgrade = this.unary(MaintenanceService.downgrade);
+    this.memberList = this.unary(ClusterService.memberList);
+    this.memberAdd = this.unary(ClusterService.memberAdd);
+    this.memberRemove = this.unary(ClusterService.memberRemove);
+    this.memberUpdate = this.unary(ClusterService.memberUpdate);
+    this.memberPromote = this.unary(ClusterService.memberPromote);
+    this.authStatus = this.unary(AuthService.authStatus);
+    this.authenticate = this.unary(AuthService.authenticate);
+    this.userList = this.unary(AuthService.userList);
   }
 
   /** Calls a method that streams its replies. */
@@ -144,7 +144,7 @@ export class EtcdClient {
     return metadata;
   }
 
-  #unary<Request, Reply>({
+  unary<Request, Reply>({
     path,
     requestSerialize,
     responseDeserialize,

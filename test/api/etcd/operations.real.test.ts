@@ -123,9 +123,10 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
           'FAILED_PRECONDITION etcdserver: Peer URLs already exists',
         ],
         [client.moveLeader({ targetID: 1n }), 'FAILED_PRECONDITION etcdserver: bad leader transferee'],
-        [client.moveLeader({ targetID: other.ID }), /^UNIMPLEMENTED .* elects its leader/],
+        ...(engine === 'paxos'
+          ? ([[client.moveLeader({ targetID: other.ID }), /^UNIMPLEMENTED .* no leader to move/]] as const)
+          : []),
         [client.downgrade({ action: DowngradeAction.ENABLE, version: '3.6.0' }), /^UNIMPLEMENTED /],
-        [client.userList({}), /^UNIMPLEMENTED .* access file/],
         [
           client.authenticate({ name: 'a', password: 'b' }),
           'FAILED_PRECONDITION etcdserver: authentication is not enabled',

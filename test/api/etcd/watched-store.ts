@@ -99,6 +99,9 @@ export class WatchingClient {
   constructor(api: WatchApi) {
     this.#stream = api.open((reply, onSent) => this.#untaken.push({ reply, onSent }), {
       run: () => Promise.reject(new Error('not expected')),
+      checkWatching(range) {
+        this.checkRead([range]);
+      },
       checkRead: ([range]) => {
         const error = this.denial?.(range!);
         if (error !== undefined) throw error;

@@ -30,14 +30,18 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/tutorial.md': tutorial,
   'docs/moving-from-etcd.md': [
     {
-      command: 'make-mirror',
+      command: 'new.synod',
       // A replica of Synod stands in for etcd.
-      before: `synod serve --id 1 --peers 1=127.0.0.1:2479 & serving 2379 && etcdctl put app/a b`,
-      ready: /^/,
-      after: `eventually 'etcdctl --endpoints 127.0.0.1:7101 get app/a | grep -x b'`,
+      before: `synod serve --id 1 --peers 1=127.0.0.1:2479 & old=$!; serving 2379 && etcdctl put app/a b`,
+      ready: listening,
     },
-    { command: '2379 get', append: '> etcd.sum' },
-    { command: '7101 get', append: '| cmp etcd.sum' },
+    { command: /migrate .*3379$/, append: '<<< ""', prints: /^keys +1$/m },
+    { command: 'save etcd.db', after: 'kill $(pid_at 2379); wait $old; true' },
+    {
+      command: 'etcd --data-dir restored',
+      ready: listening,
+      after: 'serving 2379 && etcdctl get app/a | grep -x b',
+    },
   ],
   'docs/upgrade.md': [
     {
@@ -79,10 +83,8 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/etcd-api.md': [
     { command: '--prefix gree', prints: /^hello$/m },
     {
-      command: '--user shop',
-      before: `hash=$(printf TOKEN | sha256sum | head -c 64)
-        echo '{"users": {"shop": {"roles": ["root"], "tokenHashes": ["'$hash'"]}}, "roles": {}}' > access.json
-        synod serve --id 1 --peers 1=127.0.0.1:2479 --access access.json & serving 2379`,
+      command: 'user add root',
+      before: 'synod serve --id 1 --peers 1=127.0.0.1:2479 & serving 2379',
     },
   ],
   'docs/operations.md': failures,

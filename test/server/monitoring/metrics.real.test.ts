@@ -13,7 +13,7 @@ import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 
 const namesIn = (text: string): string[] => [
-  ...new Set(text.match(/\b(synod|grpc_server|process|nodejs)_\w+/g)),
+  ...new Set(text.match(/\b(synod|etcd|grpc_server|process|nodejs)_\w+/g)),
 ];
 
 const valueIn = (page: string, series: string): number =>
@@ -46,10 +46,11 @@ describe('the metrics of a replica', () => {
       id: index + 1,
       address: `127.0.0.1:${port}`,
     }));
+    const backups = { directory: join(authority.directory, 'backups') };
     const peerTls = { ...identity, ca };
     replicas = await Promise.all(
       peers.map(({ id }) =>
-        startReplica({ id, peers, peerTls, dataDirectory: join(authority.directory, String(id)) }),
+        startReplica({ id, peers, peerTls, backups, dataDirectory: join(authority.directory, String(id)) }),
       ),
     );
     await untilAllServe(replicas);
@@ -83,8 +84,8 @@ describe('the metrics of a replica', () => {
 
   it('count calls by method and code, and the stages of writes', async () => {
     const calls = 'grpc_server_handled_total{grpc_service="synod.kv.v1.KVService"';
-    await reaches(`${calls},grpc_method="Put",grpc_code="OK"}`, 1);
-    await reaches(`${calls},grpc_method="Get",grpc_code="InvalidArgument"}`, 1);
+    await reaches(`${calls},grpc_method="Put",grpc_type="unary",grpc_code="OK"}`, 1);
+    await reaches(`${calls},grpc_method="Get",grpc_type="unary",grpc_code="InvalidArgument"}`, 1);
     const page = await scrape();
     for (const name of ['queue', 'agree', 'sync', 'apply'].map((stage) => `synod_${stage}_seconds`)) {
       expect(valueIn(page, `${name}_sum`), name).to.be.above(0);

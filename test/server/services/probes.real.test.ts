@@ -28,7 +28,11 @@ describe('the pages for probes and scrapers, with TLS', () => {
   const anonymous: Keys = { ca: readFileSync(authority.ca) };
   const known: Keys = { ...anonymous, cert: readFileSync(identity.cert), key: readFileSync(identity.key) };
   const server = new Server();
-  const replica = { serving: true, status: () => ({ trouble: 'no majority' }) };
+  const replica = {
+    serving: true,
+    view: () => ({ administration: { isImporting: false } }),
+    status: () => ({ trouble: 'no majority' }),
+  };
   // Larger than the windows of flow control.
   const metrics = 'synod_keys 1\n'.repeat(10_000);
   let renderings = 0;

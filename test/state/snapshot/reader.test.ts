@@ -248,11 +248,11 @@ describe('InvalidSnapshot describes', () => {
   });
 
   it('an unsupported format or state version, with the supported ones', () => {
-    expect(problemOf(withHeader({ formatVersion: 5 }))).to.include(
-      'format version is 5; this release supports up to 4',
+    expect(problemOf(withHeader({ formatVersion: 6 }))).to.include(
+      'format version is 6; this release supports up to 5',
     );
-    expect(problemOf(withHeader({ stateVersion: 7 }))).to.include(
-      'state version is 7; this release supports 1 to 6',
+    expect(problemOf(withHeader({ stateVersion: 8 }))).to.include(
+      'state version is 8; this release supports 1 to 7',
     );
     expect(problemOf(withHeader({ stateVersion: 4 }))).to.include(
       'format version is 1, which does not match state version 4',

@@ -6,6 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { AuthChange, ImportStep, Issuer, Login } from "../../admin/v1/admin.js";
 import { RequestLimits } from "../../peer/v1/peer.js";
 import { AppendOperation, GetOperation, PutHashOperation, PutOperation, Session } from "./kv.js";
 
@@ -48,12 +49,19 @@ export interface Command {
     /** The following exist from state version 6 on. */
     { $case: "setLimits"; value: SetLimitsOperation }
     | { $case: "setAlarm"; value: SetAlarmOperation }
+    | //
+    /** The following exist from state version 7 on. */
+    { $case: "changeAuth"; value: AuthChange }
+    | { $case: "logIn"; value: Login }
+    | { $case: "importStep"; value: ImportStep }
     | undefined;
   /**
    * Id with which a client without a session identifies a write, so that retries do
    * not execute it again. Only on writes, from state version 4 on.
    */
   requestId: string;
+  /** Only on writes, from state version 7 on. It counts only if it is encoded first. */
+  issuer: Issuer | undefined;
 }
 
 export interface OpenSessionOperation {
@@ -253,7 +261,7 @@ export interface SetAlarmOperation {
 }
 
 function createBaseCommand(): Command {
-  return { session: undefined, kind: undefined, requestId: "" };
+  return { session: undefined, kind: undefined, requestId: "", issuer: undefined };
 }
 
 export const Command: MessageFns<Command> = {
@@ -322,9 +330,21 @@ export const Command: MessageFns<Command> = {
       case "setAlarm":
         SetAlarmOperation.encode(message.kind.value, writer.uint32(178).fork()).join();
         break;
+      case "changeAuth":
+        AuthChange.encode(message.kind.value, writer.uint32(186).fork()).join();
+        break;
+      case "logIn":
+        Login.encode(message.kind.value, writer.uint32(194).fork()).join();
+        break;
+      case "importStep":
+        ImportStep.encode(message.kind.value, writer.uint32(202).fork()).join();
+        break;
     }
     if (message.requestId !== "") {
       writer.uint32(122).string(message.requestId);
+    }
+    if (message.issuer !== undefined) {
+      Issuer.encode(message.issuer, writer.uint32(210).fork()).join();
     }
     return writer;
   },
@@ -513,12 +533,44 @@ export const Command: MessageFns<Command> = {
             message.kind = { $case: "setAlarm", value: SetAlarmOperation.decode(reader, reader.uint32()) };
             continue;
           }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.kind = { $case: "changeAuth", value: AuthChange.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.kind = { $case: "logIn", value: Login.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 25: {
+            if (tag !== 202) {
+              break;
+            }
+
+            message.kind = { $case: "importStep", value: ImportStep.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 15: {
             if (tag !== 122) {
               break;
             }
 
             message.requestId = reader.string();
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.issuer = Issuer.decode(reader, reader.uint32());
             continue;
           }
         }

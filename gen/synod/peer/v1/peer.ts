@@ -140,7 +140,15 @@ export interface Hello {
   /** Quota that the sender proposes: 0 for the default, negative for none. */
   quotaBytes: number;
   /** Largest requests that the sender agrees to; absent for the defaults. */
-  requests: RequestLimits | undefined;
+  requests:
+    | RequestLimits
+    | undefined;
+  /** Name and client URLs of the sender in the etcd API; empty for the defaults. */
+  name: string;
+  clientUrls: string[];
+  /** The sender leads in this round, and asks the successor to take over; 0 otherwise. */
+  handoverRound: number;
+  successor: number;
 }
 
 /** RequestLimits contains the limits of a request of the etcd API. */
@@ -767,6 +775,10 @@ function createBaseHello(): Hello {
     heapBytes: 0,
     quotaBytes: 0,
     requests: undefined,
+    name: "",
+    clientUrls: [],
+    handoverRound: 0,
+    successor: 0,
   };
 }
 
@@ -832,6 +844,18 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.requests !== undefined) {
       RequestLimits.encode(message.requests, writer.uint32(154).fork()).join();
+    }
+    if (message.name !== "") {
+      writer.uint32(162).string(message.name);
+    }
+    for (const v of message.clientUrls) {
+      writer.uint32(170).string(v!);
+    }
+    if (message.handoverRound !== 0) {
+      writer.uint32(176).uint64(message.handoverRound);
+    }
+    if (message.successor !== 0) {
+      writer.uint32(184).uint64(message.successor);
     }
     return writer;
   },
@@ -1009,6 +1033,38 @@ export const Hello: MessageFns<Hello> = {
             }
 
             message.requests = RequestLimits.decode(reader, reader.uint32());
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.clientUrls.push(reader.string());
+            continue;
+          }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.handoverRound = longToNumber(reader.uint64());
+            continue;
+          }
+          case 23: {
+            if (tag !== 184) {
+              break;
+            }
+
+            message.successor = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -55,12 +55,18 @@ export interface Part {
      * in each chunk. The version and its continuations have only the rest of the key.
      */
     { $case: "keyStart"; value: Buffer }
+    | //
+    /**
+     * Consecutive bytes of a synod.admin.v1.Administration, directly after the opening. From
+     * format 5 on, and absent while nothing in it has changed.
+     */
+    { $case: "administration"; value: Buffer }
     | undefined;
 }
 
 /** Opening is the snapshot header. */
 export interface Opening {
-  /** Version of the snapshot format: 1 up to state version 3, 2 in version 4, 3 in 5, later 4. */
+  /** Version of the snapshot format: 1 up to state version 3, 2 in version 4, 3 in 5, 4 in 6, later 5. */
   formatVersion: number;
   /** Active state version at the slot of the snapshot. */
   stateVersion: number;
@@ -305,7 +311,7 @@ export interface Version {
 /** Closing is the snapshot footer. */
 export interface Closing {
   /**
-   * State digest (48 bytes in state version 1, 56 bytes in 2 and 3, 124 bytes in 4, 132 bytes later), then a hash of all
+   * State digest (48 bytes in state version 1, 56 bytes in 2 and 3, 124 in 4, 8 more in each later one), then a hash of all
    * previous chunks (8 bytes). The restored state must have the same digest.
    */
   digest: Buffer;
@@ -437,6 +443,9 @@ export const Part: MessageFns<Part> = {
       case "keyStart":
         writer.uint32(74).bytes(message.kind.value);
         break;
+      case "administration":
+        writer.uint32(82).bytes(message.kind.value);
+        break;
     }
     return writer;
   },
@@ -524,6 +533,14 @@ export const Part: MessageFns<Part> = {
             }
 
             message.kind = { $case: "keyStart", value: Buffer.from(reader.bytes()) };
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.kind = { $case: "administration", value: Buffer.from(reader.bytes()) };
             continue;
           }
         }

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { KeySet } from '../../../src/api/access/key-set.js';
+import { KeySet } from '../../../src/state/auth/key-set.js';
 import { endOf, oneKey, unlimited, withPrefix, type KeyRange } from '../../../src/state/mvcc/key-range.js';
 
 /** Few short keys, so that ranges often meet. */

@@ -1,4 +1,4 @@
-import { endOf, unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
+import { endOf, unlimited, type KeyRange } from '../mvcc/key-range.js';
 
 interface Interval {
   readonly start: string;

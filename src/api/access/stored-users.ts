@@ -1,0 +1,51 @@
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import { grantsOf, type Auth } from '../../state/auth/auth.js';
+import type { Passwords } from './passwords.js';
+import type { User } from './policy.js';
+import type { Tokens } from './tokens.js';
+
+/** The state holds names as their UTF-8, in which etcd sorts them. */
+export const storedName = (name: string): string => toBinaryString(Buffer.from(name));
+export const shownName = (stored: string): string => fromBinaryString(stored).toString();
+
+/** The users in the replicated state, as far as this replica has applied the log. */
+export class StoredUsers {
+  constructor(
+    readonly replica: Pick<ServiceBackend, 'view' | 'frontend' | 'hasLeader'>,
+    readonly tokens: Tokens,
+    readonly passwords: Passwords,
+  ) {}
+
+  get auth(): Auth {
+    return this.replica.view().administration.auth;
+  }
+
+  /** As in etcd, a name that does not exist is a user without permissions. @param name as it is stored */
+  userNamed(name: string, isOutdated = false): User {
+    const { read, write, isAdmin } = grantsOf(this.auth, name);
+    return {
+      name: shownName(name),
+      read,
+      write,
+      isAdmin,
+      needsAdminToCompact: true,
+      tokenHashes: [],
+      stored: { name, isOutdated },
+    };
+  }
+
+  /** Returns a function that finds the user of a token; undefined if the token is not valid at that time. */
+  finderOf(token: string): () => User | undefined {
+    const verify = this.tokens.verifier(token);
+    return () => {
+      const claim = verify();
+      const { users, revision } = this.auth;
+      if (claim === undefined || claim.revision < (users.get(claim.user)?.tokensFrom ?? Infinity))
+        return undefined;
+      // A token from the future was issued before a restore, or this replica is behind.
+      if (claim.revision > revision) return undefined;
+      return this.userNamed(claim.user, this.tokens.areBoundToRevision && claim.revision < revision);
+    };
+  }
+}

@@ -1,0 +1,90 @@
+import { execFile } from 'node:child_process';
+import { apiVersion } from '../../api/etcd/maintenance.js';
+import { formatAddress, isLoopback } from '../../rpc/address.js';
+import type { Logger } from '../../runtime/logger.js';
+import type { ReplicaConfig } from '../../server/config.js';
+import { version } from '../../server/defaults.js';
+import type { RunningReplica } from '../../server/services/client-services.js';
+import { runReplica } from '../../server/start-replica.js';
+import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
+import { logLevels, pinoLogger } from '../logger.js';
+import { startFailure } from '../serve/failure.js';
+import { runServer, type ServerDefinition } from '../serve/run-server.js';
+import { replicaLine } from '../serve/startup-lines.js';
+import type { Terminal } from '../terminal.js';
+import { configOf, oneOf } from './config.js';
+import { nameOf } from './members.js';
+import { readSettings, type Settings } from './settings.js';
+import { restrictTls, trustOf } from './tls.js';
+
+const pollMs = 100;
+
+function logDifferences(settings: Settings, config: ReplicaConfig, logger: Logger): void {
+  const { ignored, unknown } = settings;
+  if (ignored.length > 0)
+    logger.info('etcd-flags-ignored', 'ignoring settings that do not apply to Synod', {
+      flags: ignored.join(),
+    });
+  if (unknown.length > 0)
+    logger.warn('etcd-settings-unknown', 'ignoring unknown settings', { names: unknown.join() });
+  if (settings.isOn('enable-v2'))
+    logger.warn('etcd-v2-unavailable', 'the v2 API is not served; clients must use v3');
+  const { commonNames, hosts } = trustOf(settings).peers;
+  if (config.peerTls !== undefined && commonNames.length + hosts.length === 0)
+    logger.warn(
+      'peer-trust-wide',
+      'every certificate of the peer CA is accepted as a member; restrict this with --peer-cert-allowed-cn',
+    );
+  const { listeners, furtherListeners = [] } = config;
+  const all = [
+    { address: listeners.clients, hasTls: config.isFirstListenerPlain !== true },
+    { address: listeners.peers, hasTls: config.peerTls !== undefined },
+    ...furtherListeners.filter(({ use }) => use !== 'metrics'),
+  ];
+  for (const { address, hasTls } of all)
+    if (address !== undefined && !hasTls && !isLoopback(address))
+      logger.warn('listener-insecure', 'other machines can connect without TLS', {
+        address: formatAddress(address),
+      });
+}
+
+/** Node.js has no datagram Unix sockets, so systemd's own program sends the notification. */
+function notifyWhenServing(replica: RunningReplica, logger: Logger): void {
+  if (!replica.serving) {
+    setTimeout(notifyWhenServing, pollMs, replica, logger).unref();
+    return;
+  }
+  execFile('systemd-notify', ['--ready', `--pid=${process.pid}`], (error) => {
+    if (error !== null) logger.warn('notify-failed', 'cannot notify systemd', { error: error.message });
+  });
+}
+
+/** Runs one replica from the flags, variables or configuration file of etcd. @throws CommandFailure */
+export async function etcdCommand(
+  commandLine: readonly string[],
+  _flags: object,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const settings = await readSettings(commandLine, process.env);
+  if (settings.isOn('version')) {
+    terminal.out(`etcd Version: ${apiVersion}\nSynod Version: ${version}\n`);
+    return exitCodes.done;
+  }
+  const level =
+    settings.parsed('log-level', oneOf('debug', 'info', 'warn', 'error', 'dpanic', 'panic', 'fatal')) ??
+    'info';
+  restrictTls(settings);
+  const config = await configOf(settings).catch((error: unknown) => {
+    throw error instanceof RangeError ? wrongUsage(error.message) : startFailure(error);
+  });
+  const name = nameOf(settings);
+  const logger = pinoLogger(logLevels.find((known) => known === level) ?? 'error', { replica: name });
+  logDifferences(settings, config, logger);
+  const start: ServerDefinition['start'] = async (onFailure) => {
+    const server = await runReplica({ ...config, logger, onFailure });
+    if (process.env['NOTIFY_SOCKET']) notifyWhenServing(server, logger);
+    const notice = `member ${name} is replica ${server.id}, and stores its state in ${config.dataDirectory}`;
+    return { server, notice, line: replicaLine(server.id, process.pid, server.address) };
+  };
+  return runServer({ name: `member ${name}`, start }, terminal);
+}

@@ -1,0 +1,184 @@
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { CompactionPolicy } from '../../api/etcd/auto-compaction.js';
+import { readOnlyDisk } from '../../nodejs/disk.js';
+import { identityFile, storedIdentity } from '../../replica/directory/identity.js';
+import { checkedListing } from '../../replica/membership/handshake-wire.js';
+import type { MemberListing } from '../../replica/membership/handshake.js';
+import { formatAddress, parseAddress } from '../../rpc/address.js';
+import { parseGoDuration } from '../../runtime/go-duration.js';
+import type { BackupOptions } from '../../server/backups.js';
+import { replicaConfig, type FurtherListener, type ReplicaConfig } from '../../server/config.js';
+import { defaultBackups, highestRequestLimits, lowestRequestLimits } from '../../server/defaults.js';
+import type { Given } from '../../server/members.js';
+import type { JoinClusterOptions, StartReplicaOptions } from '../../server/options.js';
+import { directoryRefused, wrongUsage } from '../errors.js';
+import { integer } from '../flags.js';
+import { parseBackupInterval } from '../serve/flags.js';
+import {
+  advertisedAddress,
+  clusterTokenOf,
+  dataDirectoryOf,
+  defaultUrls,
+  initialMembers,
+  nameOf,
+  ownMember,
+  parseUrl,
+  type NamedMember,
+  type Url,
+} from './members.js';
+import type { Settings } from './settings.js';
+import { clientTlsOf, peerTlsOf, trustOf } from './tls.js';
+
+const hourMs = 3_600_000;
+/** As in etcd. */
+const electionTimeoutLimitMs = 50_000;
+
+export const oneOf =
+  (...choices: string[]) =>
+  (text: string): string => {
+    if (choices.includes(text)) return text;
+    throw new RangeError(`Expected one of ${choices.join(', ')}`);
+  };
+
+function compactionOf(settings: Settings): CompactionPolicy | undefined {
+  const isByRevision = settings.parsed('auto-compaction-mode', oneOf('periodic', 'revision')) === 'revision';
+  const parsePeriod = (text: string): number =>
+    /^\d+$/.test(text) ? Number(text) * hourMs : parseGoDuration(text);
+  const retention =
+    settings.parsed('auto-compaction-retention', isByRevision ? integer(0) : parsePeriod) ?? 0;
+  if (retention === 0) return undefined;
+  return isByRevision ? { revisions: retention } : { retentionMs: retention };
+}
+
+function backupsOf(settings: Settings): BackupOptions | undefined {
+  const directory = settings.text('backup-dir');
+  const intervalMs = settings.parsed('backup-interval', parseBackupInterval);
+  const keep = settings.parsed('backup-keep', integer(1));
+  if (directory !== undefined)
+    return {
+      directory,
+      intervalMs: intervalMs ?? defaultBackups.intervalMs,
+      keep: keep ?? defaultBackups.keep,
+    };
+  if ((intervalMs ?? keep) !== undefined)
+    throw wrongUsage('--backup-interval and --backup-keep require --backup-dir');
+  return undefined;
+}
+
+function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | 'peerAddress'>> {
+  const limit = (name: string, unit: 'bytes' | 'operations'): number | undefined =>
+    settings.parsed(name, integer(lowestRequestLimits[unit], highestRequestLimits[unit]));
+  const interval = (name: string): number | undefined =>
+    settings.parsed(name, (text) => Math.min(parseGoDuration(text), 24 * hourMs) || undefined);
+  return {
+    electionTimeoutMs: settings.parsed('election-timeout', integer(1, electionTimeoutLimitMs)),
+    watchProgressIntervalMs:
+      interval('watch-progress-notify-interval') ?? interval('experimental-watch-progress-notify-interval'),
+    quotaBytes: settings.parsed('quota-backend-bytes', (text) =>
+      /^-\d+$/.test(text) ? -1 : integer(0)(text),
+    ),
+    maxRequestBytes: limit('max-request-bytes', 'bytes'),
+    maxTxnOps: limit('max-txn-ops', 'operations'),
+    authToken: settings.text('auth-token'),
+    authTokenTtlMs: settings.parsed('auth-token-ttl', (text) => 1000 * integer(0)(text) || undefined),
+    bcryptCost: settings.parsed('bcrypt-cost', integer(0)),
+    holdStateVersion: settings.isOn('hold-state-version'),
+    rebuild: settings.isOn('rebuild'),
+    backups: backupsOf(settings),
+  };
+}
+
+type Place =
+  Pick<StartReplicaOptions, 'id' | 'peers' | 'clusterId'> | Pick<JoinClusterOptions, 'join' | 'peerAddress'>;
+
+/** As in etcd, an existing data directory decides to which cluster the member belongs. */
+async function placeOf(settings: Settings, members: readonly NamedMember[], listening: Url): Promise<Place> {
+  const directory = dataDirectoryOf(settings);
+  if (existsSync(join(directory, 'member')))
+    throw directoryRefused(
+      `${directory} holds the data of etcd, which must be imported. Move it aside, and run \`synod etcdutl snapshot restore\` ` +
+        'with a snapshot or its member/snap/db; or start with another --data-dir, and run `synod migrate`',
+    );
+  const isJoining = settings.parsed('initial-cluster-state', oneOf('new', 'existing')) === 'existing';
+  const found = existsSync(join(directory, identityFile))
+    ? await storedIdentity(readOnlyDisk(directory))
+    : undefined;
+  const listed = settings.text('initial-cluster') === undefined ? [] : members;
+  const others = listed.filter(({ name }) => name !== nameOf(settings)).map(({ address }) => address);
+  if (found !== undefined) {
+    const { replica: id, clusterId } = found;
+    const given =
+      advertisedAddress(settings) ?? listed.find(({ name }) => name === nameOf(settings))?.address;
+    if (found.members.some((member) => member.id === id))
+      return {
+        id,
+        clusterId,
+        peers: found.members.map((member) =>
+          member.id === id ? { id, address: given ?? member.address } : member,
+        ),
+      };
+    if (given === undefined)
+      throw wrongUsage(
+        `a member that was added later needs --initial-advertise-peer-urls, such as ${listening.text}`,
+      );
+    return {
+      peerAddress: given,
+      join: [...new Set([...others, ...found.members.map(({ address }) => address)])].filter(
+        (other) => other !== given,
+      ),
+    };
+  }
+  const own = ownMember(settings, members);
+  if (members.some(({ hasTls }) => hasTls !== listening.hasTls))
+    throw wrongUsage('--initial-cluster and --listen-peer-urls must all use http, or all use https');
+  if (isJoining && others.length === 0)
+    throw wrongUsage('--initial-cluster-state existing requires the other members in --initial-cluster');
+  if (isJoining) return { join: others, peerAddress: own.address };
+  const identity = JSON.stringify([clusterTokenOf(settings), members.map(({ address }) => address)]);
+  return {
+    id: own.id,
+    peers: members,
+    clusterId: createHash('sha256').update(identity).digest('hex').slice(0, 32),
+  };
+}
+
+/** Translates the settings of etcd. @throws CommandFailure, OptionsError, StorageDamage */
+export async function configOf(settings: Settings): Promise<ReplicaConfig> {
+  const urls = (name: string): Url[] => settings.list(name, parseUrl) ?? [];
+  const [client = defaultUrls.clients, ...clients] = urls('listen-client-urls');
+  const [peer = defaultUrls.peers, ...peers] = urls('listen-peer-urls');
+  if (peers.some(({ hasTls }) => hasTls !== peer.hasTls))
+    throw wrongUsage('--listen-peer-urls must all use http, or all use https');
+  const listeners = (use: FurtherListener['use'], list: readonly Url[]): FurtherListener[] =>
+    list.map(({ address, hasTls }) => ({ use, address: parseAddress(address), hasTls }));
+  const further = [
+    ...listeners('clients', [...clients, ...urls('listen-client-http-urls')]),
+    ...listeners('metrics', urls('listen-metrics-urls')),
+  ];
+  const members = initialMembers(settings);
+  const advertised = urls('advertise-client-urls');
+  const config = replicaConfig({
+    ...tuningOf(settings),
+    ...(await placeOf(settings, members, peer)),
+    dataDirectory: dataDirectoryOf(settings),
+    listen: client.address,
+    peerListen: peer.address,
+    advertise: advertised[0]?.address,
+    tls: [client, ...further].some(({ hasTls }) => hasTls) ? clientTlsOf(settings) : undefined,
+    peerTls: peer.hasTls ? peerTlsOf(settings) : undefined,
+  });
+  const listings = new Map<string, MemberListing>(
+    members.map(({ address, name }) => [address, { name, clientUrls: [] }]),
+  );
+  const own = checkedListing({ name: nameOf(settings), clientUrls: advertised.map(({ text }) => text) });
+  return {
+    ...config,
+    isFirstListenerPlain: !client.hasTls,
+    furtherListeners: [...further, ...listeners('peers', peers)],
+    etcdTrust: trustOf(settings),
+    listings: listings.set(formatAddress(config.peerAddress), own),
+    compaction: compactionOf(settings),
+  };
+}

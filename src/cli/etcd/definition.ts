@@ -1,0 +1,77 @@
+import { Argument, Option } from 'commander';
+import { integer, valueOption } from '../flags.js';
+import type { CommandDefinition, CommandGroup } from '../parser.js';
+
+export const etcdDefinition = (): CommandDefinition => ({
+  name: 'etcd',
+  description: "run one replica from etcd's flags, variables or configuration file",
+  arguments: [new Argument('[flags...]')],
+  options: [],
+  notes: `
+It takes the flags of etcd 3.4 to 3.7, their ETCD_* variables, or --config-file. Each setting is applied, ignored
+with a line in the log, or rejected with an alternative. A link named etcd to this program runs this command.`,
+  example: 'synod etcd --name one --data-dir one.synod --listen-client-urls http://127.0.0.1:2379',
+  load: async () => (await import('./command.js')).etcdCommand,
+});
+
+const restoreDefinition = (): CommandDefinition => ({
+  name: 'restore',
+  description: 'create the data directory of one member for `synod etcd`',
+  arguments: [new Argument('<file>')],
+  options: [
+    new Option('--name <name>', 'name of the member').default('default'),
+    new Option('--data-dir <directory>', 'directory to create').default(undefined, 'NAME.etcd'),
+    new Option('--initial-cluster <list>', 'all members, as NAME=URL,…').default(
+      'default=http://localhost:2380',
+    ),
+    new Option('--initial-cluster-token <token>', 'part of the cluster id').default('etcd-cluster'),
+    new Option('--initial-advertise-peer-urls <urls>', 'peer URLs of the member').default(
+      'http://localhost:2380',
+    ),
+    new Option('--skip-hash-check', 'accept a file without a hash, such as member/snap/db'),
+    valueOption('--bump-revision <count>', 'add this to the revision', integer(0, 1e14)).default(0),
+    new Option('--mark-compacted', 'compact the history; required with --bump-revision'),
+    new Option('--wal-dir <directory>', 'rejected unless it is empty'),
+    new Option('--initial-memory-map-size <bytes>', 'ignored'),
+  ],
+  example: 'synod etcdutl snapshot restore backup.db --data-dir restored',
+  load: async () => (await import('./etcdutl.js')).restoreCommand,
+});
+
+const statusDefinition = (): CommandDefinition => ({
+  name: 'status',
+  description: "verify a snapshot in etcd's format, and print its hash, revision, keys and size",
+  arguments: [new Argument('<file>')],
+  options: [],
+  example: 'synod etcdutl snapshot status backup.db --write-out table',
+  load: async () => (await import('./etcdutl.js')).statusCommand,
+});
+
+export const etcdutlDefinition = (): CommandGroup => ({
+  name: 'etcdutl',
+  description: "restore or inspect a snapshot with the flags of etcd's etcdutl",
+  options: [
+    new Option('-w, --write-out <format>', 'output format')
+      .default('simple')
+      .choices(['simple', 'json', 'table', 'fields']),
+  ],
+  commands: [
+    {
+      name: 'snapshot',
+      description: 'restore or inspect a snapshot',
+      commands: [restoreDefinition(), statusDefinition()],
+    },
+  ],
+});
+
+/** Adapts the command lines that are written for Go's parsers. All others stay as they are. */
+export function withGoSyntax(commandLine: readonly string[]): readonly string[] {
+  const [command, ...rest] = commandLine;
+  if (command === 'etcd')
+    return rest.some((word) => /^--?h(elp)?$/.test(word)) ? [command, '--help'] : [command, '--', ...rest];
+  if (command !== 'etcdutl') return commandLine;
+  return commandLine.flatMap((word) => {
+    const [, flag, value] = /^(--skip-hash-check|--mark-compacted)=(true|false)$/.exec(word) ?? [];
+    return value === 'false' ? [] : (flag ?? word.replace(/^-w=/, '--write-out='));
+  });
+}

@@ -1,0 +1,96 @@
+import type { Command } from 'commander';
+import { EtcdDatabase } from '../../etcd-data/database.js';
+import { withFile } from '../../etcd-data/file.js';
+import { statusOf, type DatabaseStatus } from '../../etcd-data/status.js';
+import { defaultEngine } from '../../server/defaults.js';
+import { restoreSnapshot } from '../../server/snapshot-save-restore.js';
+import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
+import { describeSystemError } from '../format.js';
+import { joinLines } from '../layout.js';
+import { fileFailure } from '../snapshot/commands.js';
+import { printResult, type Terminal } from '../terminal.js';
+import { clusterTokenOf, dataDirectoryOf, initialMembers, ownMember } from './members.js';
+import { Settings } from './settings.js';
+
+interface RestoreFlags {
+  readonly bumpRevision: number;
+}
+
+/** @throws CommandFailure */
+export async function restoreCommand(
+  path: string,
+  { bumpRevision }: RestoreFlags,
+  terminal: Terminal,
+  command: Command,
+): Promise<ExitCode> {
+  const settings = new Settings(
+    new Map(
+      command.options.map((option) => [
+        option.name(),
+        String(command.getOptionValue(option.attributeName()) ?? ''),
+      ]),
+    ),
+  );
+  if (bumpRevision > 0 !== settings.isOn('mark-compacted'))
+    throw wrongUsage('--bump-revision and --mark-compacted must be specified together');
+  const peers = initialMembers(settings);
+  const dataDirectory = dataDirectoryOf(settings);
+  const { keys, revision } = await restoreSnapshot({
+    ...{ path, dataDirectory, peers, bumpRevision },
+    id: ownMember(settings, peers).id,
+    engine: defaultEngine,
+    clusterToken: clusterTokenOf(settings),
+    hashCheck: settings.isOn('skip-hash-check') ? 'skipped' : 'required',
+  }).catch((error: unknown) => {
+    throw fileFailure(error, path);
+  });
+  terminal.note(`restored ${keys} keys at revision ${revision} to ${dataDirectory}`);
+  return exitCodes.done;
+}
+
+/** In powers of 1,000, as etcdutl prints it. */
+function decimalSize(bytes: number): string {
+  const power = Math.floor(Math.log10(bytes) / 3);
+  const count = Math.round((10 * bytes) / 1000 ** power) / 10;
+  return `${count.toFixed(count < 10 ? 1 : 0)} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
+}
+
+function linesOf(
+  { hash, revision, totalKey, totalSize, version = '' }: DatabaseStatus,
+  format: string,
+): string[] {
+  if (format === 'fields')
+    return Object.entries({
+      Hash: hash,
+      Revision: revision,
+      Keys: totalKey,
+      Size: totalSize,
+      Version: version,
+    }).map(([name, value]) => `"${name}" : ${value}`);
+  const cells = [hash.toString(16), String(revision), String(totalKey), decimalSize(totalSize), version];
+  if (format !== 'table') return [cells.join(', ')];
+  const titles = ['HASH', 'REVISION', 'TOTAL KEYS', 'TOTAL SIZE', 'VERSION'];
+  const widths = titles.map((title, column) => Math.max(title.length, cells[column]?.length ?? 0));
+  const rule = `+${widths.map((width) => '-'.repeat(width + 2)).join('+')}+`;
+  const row = (texts: readonly string[]): string =>
+    `| ${texts.map((text, column) => text.padStart(widths[column] ?? 0)).join(' | ')} |`;
+  return [rule, row(titles), rule, row(cells), rule];
+}
+
+/** @throws CommandFailure */
+export async function statusCommand(
+  path: string,
+  _flags: object,
+  terminal: Terminal,
+  command: Command,
+): Promise<ExitCode> {
+  const { writeOut } = command.optsWithGlobals<{ readonly writeOut: string }>();
+  const status = await withFile(path, async (file) => statusOf(await EtcdDatabase.open(file))).catch(
+    (error: unknown) => {
+      throw storageFailure(
+        `${path} is not an intact snapshot in etcd's format: ${describeSystemError(error)}`,
+      );
+    },
+  );
+  return printResult(terminal, { json: writeOut === 'json' }, status, joinLines(linesOf(status, writeOut)));
+}

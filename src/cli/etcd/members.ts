@@ -1,0 +1,78 @@
+import { resolve } from 'node:path';
+import { formatAddress, parseAddress } from '../../rpc/address.js';
+import type { MemberOption } from '../../server/members.js';
+import { wrongUsage } from '../errors.js';
+import type { Settings } from './settings.js';
+
+export interface Url {
+  readonly text: string;
+  readonly address: string;
+  readonly hasTls: boolean;
+}
+
+/** @throws RangeError */
+export function parseUrl(text: string): Url {
+  const [, scheme, rest] = /^(https?|unixs?):\/\/(.+?)\/?$/.exec(text) ?? [];
+  if (scheme === undefined || rest === undefined)
+    throw new RangeError('Expected URLs such as http://10.0.0.1:2379');
+  const address = scheme.startsWith('unix') ? `unix:${resolve(rest)}` : rest.replace(/^:/, '0.0.0.0:');
+  return { text, address: formatAddress(parseAddress(address)), hasTls: scheme.endsWith('s') };
+}
+
+export const defaultUrls = {
+  clients: parseUrl('http://localhost:2379'),
+  peers: parseUrl('http://localhost:2380'),
+};
+
+export const nameOf = (settings: Settings): string => settings.text('name') ?? 'default';
+export const dataDirectoryOf = (settings: Settings): string =>
+  settings.text('data-dir') ?? `${nameOf(settings)}.etcd`;
+export const clusterTokenOf = (settings: Settings): string =>
+  settings.text('initial-cluster-token') ?? 'etcd-cluster';
+
+type NamedUrl = Url & { readonly name: string };
+export type NamedMember = MemberOption & NamedUrl;
+
+function parseEntry(text: string): NamedUrl {
+  const [, name, url] = /^([^=]*)=(.+)$/.exec(text) ?? [];
+  if (name === undefined || url === undefined) throw new RangeError('Expected NAME=URL,NAME=URL,…');
+  return { name, ...parseUrl(url) };
+}
+
+const advertised = (settings: Settings): Url[] | undefined =>
+  settings.list('initial-advertise-peer-urls', parseUrl);
+
+/** Ids follow from the sorted names. A member with several URLs is reached at the first in sorted order. @throws CommandFailure */
+export function initialMembers(settings: Settings): NamedMember[] {
+  const alone = (advertised(settings) ?? [defaultUrls.peers]).map((url) => ({
+    name: nameOf(settings),
+    ...url,
+  }));
+  const sortKey = ({ name, address }: NamedUrl): string => `${name}\0${address}`;
+  return (settings.list('initial-cluster', parseEntry) ?? alone)
+    .sort((one, other) => (sortKey(one) < sortKey(other) ? -1 : 1))
+    .filter(({ name }, index, all) => all[index - 1]?.name !== name)
+    .map((entry, index) => ({ ...entry, id: index + 1 }));
+}
+
+/** The address in --initial-advertise-peer-urls that other members use; undefined without the flag. */
+export const advertisedAddress = (settings: Settings): string | undefined =>
+  advertised(settings)
+    ?.map(({ address }) => address)
+    .sort()[0];
+
+/** @throws CommandFailure unless --initial-cluster lists this member as it advertises itself */
+export function ownMember(settings: Settings, members: readonly NamedMember[]): NamedMember {
+  const own = members.find(({ name }) => name === nameOf(settings));
+  if (own === undefined)
+    throw wrongUsage(
+      `--initial-cluster has no member named "${nameOf(settings)}"; set --name to one of its names`,
+    );
+  // etcd also accepts different host names that resolve to the same address.
+  const portOf = (address: string): string | undefined => address.split(':').at(-1);
+  if (advertised(settings)?.some(({ address }) => portOf(address) === portOf(own.address)) === false)
+    throw wrongUsage(
+      `--initial-cluster lists this member at ${own.text}, but --initial-advertise-peer-urls does not`,
+    );
+  return own;
+}

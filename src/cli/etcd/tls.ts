@@ -1,0 +1,64 @@
+import tls, { type SecureVersion } from 'node:tls';
+import type { EtcdTrust, PeerTls, ServerTls } from '../../server/tls.js';
+import { wrongUsage } from '../errors.js';
+import type { Settings } from './settings.js';
+
+/** @throws CommandFailure */
+export function clientTlsOf(settings: Settings): ServerTls {
+  const [cert, key, ca] = ['cert-file', 'key-file', 'trusted-ca-file'].map((name) => settings.text(name));
+  if (cert === undefined || key === undefined)
+    throw wrongUsage('a URL with https requires --cert-file and --key-file');
+  if (ca === undefined && (settings.isOn('client-cert-auth') || trustOf(settings).clients.hosts.length > 0))
+    throw wrongUsage('checking client certificates requires --trusted-ca-file');
+  return { cert, key, ...(ca !== undefined && { ca }) };
+}
+
+/** @throws CommandFailure */
+export function peerTlsOf(settings: Settings): PeerTls {
+  const [cert, key, ca] = ['cert-file', 'key-file', 'trusted-ca-file'].map((name) =>
+    settings.text(`peer-${name}`),
+  );
+  if (cert !== undefined && key !== undefined && ca !== undefined) return { cert, key, ca };
+  throw wrongUsage(
+    'a peer URL with https requires --peer-cert-file, --peer-key-file and --peer-trusted-ca-file',
+  );
+}
+
+export function trustOf(settings: Settings): EtcdTrust {
+  const names = (flag: string): string[] => settings.list(flag, String) ?? [];
+  return {
+    clients: { commonNames: [], hosts: names('client-cert-allowed-hostname') },
+    peers: { commonNames: names('peer-cert-allowed-cn'), hosts: names('peer-cert-allowed-hostname') },
+    namesUsers: settings.isOn('client-cert-auth'),
+  };
+}
+
+function parseVersion(text: string): SecureVersion {
+  if (text === 'TLS1.2') return 'TLSv1.2';
+  if (text === 'TLS1.3') return 'TLSv1.3';
+  throw new RangeError('Expected TLS1.2 or TLS1.3');
+}
+
+/** Translates Go's name of a cipher suite into that of OpenSSL. */
+function parseCipher(text: string): string {
+  const name = text.includes('_WITH_')
+    ? text
+        .replace(/^TLS_(RSA_)?|WITH_|CBC_|(?<=POLY1305)_SHA256/g, '')
+        .replace('AES_', 'AES')
+        .replaceAll('_', '-')
+    : text;
+  if (tls.getCiphers().includes(name.toLowerCase())) return name;
+  throw new RangeError(`The cipher suite ${text} is not available`);
+}
+
+/** Applies versions and cipher suites to all connections of this process. @throws CommandFailure */
+export function restrictTls(settings: Settings): void {
+  tls.DEFAULT_MIN_VERSION = settings.parsed('tls-min-version', parseVersion) ?? tls.DEFAULT_MIN_VERSION;
+  tls.DEFAULT_MAX_VERSION = settings.parsed('tls-max-version', parseVersion) ?? tls.DEFAULT_MAX_VERSION;
+  if (tls.DEFAULT_MIN_VERSION > tls.DEFAULT_MAX_VERSION)
+    throw wrongUsage('--tls-min-version is above --tls-max-version');
+  const ciphers = settings.list('cipher-suites', parseCipher);
+  // As in Go, the list does not restrict TLS 1.3.
+  const ofLatest = tls.DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_'));
+  if (ciphers !== undefined) tls.DEFAULT_CIPHERS = [...new Set([...ofLatest, ...ciphers])].join(':');
+}

@@ -1,0 +1,192 @@
+import { createHash } from 'node:crypto';
+import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
+import sortedBTree from 'sorted-btree';
+import { Role, User } from '../../gen/authpb/auth.js';
+import { fromBinaryString } from '../runtime/bytes.js';
+import type { Clock } from '../runtime/clock.js';
+import { tagsOf, Writer } from '../runtime/protobuf.js';
+import { TimeSlices } from '../runtime/time-slices.js';
+import { initialAdministration } from '../state/administration.js';
+import { byName, type Auth } from '../state/auth/auth.js';
+import { compareKeys, emptyStore, type StoreView } from '../state/mvcc/store.js';
+import { isTombstone, type Version } from '../state/mvcc/version.js';
+import { Sessions } from '../state/sessions.js';
+import { createSnapshot, type StateView } from '../state/snapshot/writer.js';
+import { VersionedTexts } from '../state/versioned-texts.js';
+import type { Entry } from './bolt-format.js';
+import { encodeMetaPages, encodePage, pageBytes, pagesOf, type Page } from './bolt-writer.js';
+import { compactionMarks, ownBucket, permissionToEtcd, revisionKeyBytes } from './messages.js';
+
+/** Other work runs after each part. */
+const partBytes = 256 * 1024;
+
+function bigEndian(value: number | string): Buffer {
+  const bytes = Buffer.alloc(8);
+  bytes.writeBigInt64BE(BigInt(value));
+  return bytes;
+}
+
+function revisionKey(revision: number, index = 0, isDeletion = false): Buffer {
+  const key = Buffer.alloc(revisionKeyBytes + Number(isDeletion), 't');
+  key.writeBigUInt64BE(BigInt(revision));
+  key.write('_', 8);
+  key.writeBigUInt64BE(BigInt(index), 9);
+  return key;
+}
+
+const tags = tagsOf('mvccpb.KeyValue', {
+  key: 1,
+  createRevision: 2,
+  modRevision: 3,
+  version: 4,
+  value: 5,
+  lease: 6,
+});
+
+/** Of a deletion, etcd stores only the key. */
+const encodeVersion = Writer.encoder((writer, version: Version) => {
+  writer.binaryString(tags.key, version.key);
+  if (isTombstone(version)) return;
+  writer.number(tags.createRevision, version.createRevision).number(tags.modRevision, version.modRevision);
+  writer
+    .number(tags.version, version.version)
+    .binaryString(tags.value, version.value)
+    .optionalNumber(tags.lease, version.lease);
+});
+
+/** Keys that were upgraded or imported can share a revision and an index. */
+const inOrderOfChange = (one: Version, other: Version): number =>
+  one.modRevision - other.modRevision || one.index - other.index || compareKeys(one.key, other.key);
+
+/** The versions that etcd would keep after the same compaction. Synod keeps more, because it drops history in chunks. */
+async function keptVersions(
+  store: StoreView,
+  slices: TimeSlices,
+): Promise<sortedBTree.default<Version, undefined>> {
+  const kept = new sortedBTree.default<Version, undefined>(undefined, inOrderOfChange);
+  const atCompaction = new Map<string, Version>();
+  const add = (version: Version, isSuperseded: boolean): void => {
+    const { key, modRevision } = version;
+    if (modRevision >= store.compactRevision || !isTombstone(version)) kept.set(version, undefined);
+    if (modRevision > store.compactRevision) return;
+    const earlier = atCompaction.get(key);
+    if (earlier !== undefined) kept.delete(earlier);
+    if (isSuperseded) atCompaction.set(key, version);
+  };
+  await slices.forEach(store.superseded(), (version) => add(version, true));
+  await slices.forEach(store.newest(), (version) => add(version, false));
+  return kept;
+}
+
+function* keyEntries(versions: Iterable<Version>): Generator<Entry> {
+  let [revision, index] = [0, 0];
+  for (const version of versions) {
+    index = version.modRevision === revision ? index + 1 : 0;
+    revision = version.modRevision;
+    yield { key: revisionKey(revision, index, isTombstone(version)), value: encodeVersion(version) };
+  }
+}
+
+async function leaseEntries({ leases }: StoreView, slices: TimeSlices): Promise<Entry[]> {
+  const entries = new sortedBTree.default<Buffer, Entry>(undefined, (one, other) => one.compare(other));
+  await slices.forEach(leases.entries(), ({ id, ttlSeconds }) => {
+    const value = new BinaryWriter()
+      .tag(1, WireType.Varint)
+      .int64(id)
+      .tag(2, WireType.Varint)
+      .int64(ttlSeconds)
+      .finish();
+    const key = bigEndian(id);
+    entries.set(key, { key, value });
+  });
+  return entries.valuesArray();
+}
+
+const named = (name: string, value: Uint8Array): Entry => ({ key: fromBinaryString(name), value });
+
+const authBuckets = ({ isEnabled, revision, users, roles }: Auth): Record<string, Entry[]> => ({
+  auth: [named('authEnabled', Uint8Array.of(Number(isEnabled))), named('authRevision', bigEndian(revision))],
+  authUsers: byName(users).map(([name, { passwordHash, roles: held }]) => {
+    const user = {
+      name: fromBinaryString(name),
+      password: fromBinaryString(passwordHash ?? ''),
+      roles: held.map((role) => fromBinaryString(role).toString()),
+      options: { noPassword: passwordHash === undefined },
+    };
+    return named(name, User.encode(user).finish());
+  }),
+  authRoles: byName(roles).map(([name, granted]) =>
+    named(
+      name,
+      Role.encode({ name: fromBinaryString(name), keyPermission: granted.map(permissionToEtcd) }).finish(),
+    ),
+  ),
+});
+
+/** A snapshot in Synod's format without what the other buckets hold, and without sessions, which no restore keeps. */
+function* ownEntries(state: StateView, { limits }: StoreView): Generator<Entry> {
+  const rest = createSnapshot({
+    ...state,
+    store: new VersionedTexts(emptyStore(limits)).snapshot(),
+    sessions: new Sessions(state.sessionParameters).view(),
+    administration: initialAdministration,
+  });
+  let number = 0;
+  for (const value of rest.chunks()) yield { key: bigEndian((number += 1)), value };
+}
+
+async function* inParts(pages: Iterable<Page>, slices: TimeSlices): AsyncGenerator<Page[]> {
+  let part: Page[] = [];
+  for (const page of pages) {
+    part.push(page);
+    if ((page.id + page.span - (part[0] ?? page).id) * pageBytes < partBytes) continue;
+    yield part;
+    part = [];
+    await slices.pause();
+  }
+  if (part.length > 0) yield part;
+}
+
+export interface FilePart {
+  readonly bytes: Uint8Array;
+  /** Without the hash, which is the last part. */
+  readonly remainingBytes: number;
+}
+
+/** Encodes a state as the snapshot file of etcd 3.4 and later. */
+export async function* etcdFile(state: StateView, clock: Clock): AsyncGenerator<FilePart> {
+  const store = state.store.versions;
+  if (store === undefined || state.administration.isImporting)
+    throw new RangeError('the state has no complete store with revisions');
+  const slices = new TimeSlices(clock);
+  const versions = await keptVersions(store, slices);
+  const { compactRevision } = store;
+  const small = {
+    ...authBuckets(state.administration.auth),
+    ...{ alarm: [], cluster: [], members: [], members_removed: [] },
+    lease: await leaseEntries(store, slices),
+    meta:
+      compactRevision === 0 ? [] : compactionMarks.map((mark) => named(mark, revisionKey(compactRevision))),
+  };
+  const parts = (): AsyncGenerator<Page[]> =>
+    inParts(
+      pagesOf({ ...small, key: keyEntries(versions.keys()), [ownBucket]: ownEntries(state, store) }),
+      slices,
+    );
+  // The file begins with the position of its last page, so a first pass only measures.
+  let root: Page = { id: 0, span: 0, elements: [] };
+  for await (const pages of parts()) root = pages.at(-1) ?? root;
+  const hash = createHash('sha256');
+  let remainingBytes = (root.id + root.span) * pageBytes;
+  function* hashed(pages: readonly Buffer[]): Generator<FilePart> {
+    const joined = Buffer.concat(pages);
+    hash.update(joined);
+    for (let start = 0; start < joined.length; start += 2 * partBytes) {
+      const bytes = joined.subarray(start, start + 2 * partBytes);
+      yield { bytes, remainingBytes: (remainingBytes -= bytes.length) };
+    }
+  }
+  yield* hashed(encodeMetaPages(root));
+  for await (const pages of parts()) yield* hashed(pages.map(encodePage));
+  yield { bytes: hash.digest(), remainingBytes };
+}

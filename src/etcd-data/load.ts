@@ -1,0 +1,43 @@
+import { encodeCommand } from '../state/codec/command.js';
+import { importStepProblem, type ImportAction, type ImportStep } from '../state/import-steps.js';
+import type { KeyValueStateMachine } from '../state/machine.js';
+import { inSteps, type EtcdDatabase } from './database.js';
+import { ownBucket } from './messages.js';
+
+/**
+ * Fills a new state with the content of a database, by the commands that `synod migrate` sends to a cluster.
+ * @param onStep called with the bytes of keys and values so far; throws to stop
+ * @throws Error if the database is damaged
+ */
+export async function loadDatabase(
+  state: KeyValueStateMachine,
+  database: EtcdDatabase,
+  onStep?: (bytes: number) => void,
+): Promise<void> {
+  if (await database.isOwn()) {
+    const builder = state.builder();
+    for await (const { value } of database.bolt.entries(ownBucket)) builder.take(value);
+    builder.finish();
+    builder.install();
+    state.beginCluster();
+  }
+  let bytes = 0;
+  const apply = (action: ImportAction): void => {
+    const step: ImportStep = {
+      kind: 'import',
+      run: 'restore',
+      number: state.administration.importStep + 1,
+      action,
+    };
+    const invalid = importStepProblem(step);
+    if (invalid !== undefined) throw new RangeError(invalid);
+    const command = encodeCommand(step);
+    const [result] = state.apply((state.applied ?? -1) + 1, [command]);
+    if (result?.kind === 'administered' && result.problem !== undefined) throw new RangeError(result.problem);
+    onStep?.((bytes += command.length));
+  };
+  apply({ kind: 'begin', compactRevision: await database.compactRevision() });
+  for await (const action of inSteps(database.changes())) apply(action);
+  apply({ kind: 'leases', leases: await database.leases() });
+  apply({ kind: 'finish', auth: await database.auth() });
+}

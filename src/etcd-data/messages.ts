@@ -1,0 +1,45 @@
+import { Permission_Type as Type, type Permission as EtcdPermission } from '../../gen/authpb/auth.js';
+import type { KeyValue } from '../../gen/mvccpb/kv.js';
+import { fromBinaryString, toBinaryString } from '../runtime/bytes.js';
+import type { Permission } from '../state/auth/auth.js';
+import type { ImportedChange } from '../state/mvcc/import.js';
+
+export const permissionFromEtcd = ({
+  permType,
+  key,
+  rangeEnd,
+}: Omit<EtcdPermission, 'permType'> & { readonly permType: number }): Permission => ({
+  type: permType >>> 0,
+  key: toBinaryString(key),
+  end: rangeEnd.length === 0 ? undefined : toBinaryString(rangeEnd),
+});
+
+export const permissionToEtcd = ({ type, key, end = '' }: Permission): EtcdPermission => ({
+  permType: [Type.READ, Type.WRITE, Type.READWRITE][type] ?? Type.UNRECOGNIZED,
+  key: fromBinaryString(key),
+  rangeEnd: fromBinaryString(end),
+});
+
+/** @throws RangeError unless it is a count that JavaScript holds exactly */
+export function countOf(value: bigint): number {
+  if (value >= 0n && value <= Number.MAX_SAFE_INTEGER) return Number(value);
+  throw new RangeError(`the number ${value} is out of range`);
+}
+
+export const changeFromEtcd = (kv: KeyValue): ImportedChange => ({
+  key: toBinaryString(kv.key),
+  value: toBinaryString(kv.value),
+  createRevision: countOf(kv.createRevision),
+  modRevision: countOf(kv.modRevision),
+  version: countOf(kv.version),
+  lease: kv.lease === 0n ? undefined : String(kv.lease),
+});
+
+/** The bucket in which a backup of Synod holds what etcd has no place for. */
+export const ownBucket = 'synod';
+
+/** Either can be the higher one, because etcd compacts in the background. */
+export const compactionMarks = ['finishedCompactRev', 'scheduledCompactRev'] as const;
+
+/** A revision as a key: its number, an underscore, and the position of the change in it. A deletion adds a `t`. */
+export const revisionKeyBytes = 17;

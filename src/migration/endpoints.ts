@@ -1,0 +1,69 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Client, MethodDefinition } from '@grpc/grpc-js';
+import { CallError, type CallCode } from '../rpc/call-error.js';
+import { unaryCall } from '../rpc/channel.js';
+import { describeCallError } from '../rpc/describe-error.js';
+import { needsLogin } from '../rpc/login.js';
+
+/** The migration cannot continue. */
+export class MigrationError extends Error {
+  /** @param code of the call that failed, if one did */
+  constructor(
+    message: string,
+    readonly code?: CallCode,
+  ) {
+    super(message);
+    this.name = 'MigrationError';
+  }
+}
+
+const retryMs = 100;
+const passingCodes: readonly CallCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED', 'INTERNAL'];
+
+/** The members of one cluster. Every call of a migration is safe to retry, and fails over between them. */
+export class Endpoints {
+  #index = 0;
+
+  /** @param timeoutMs for each attempt, and for the retries after the first failure */
+  constructor(
+    private readonly name: string,
+    private readonly channels: readonly Client[],
+    readonly timeoutMs: number,
+    readonly signal: AbortSignal,
+  ) {}
+
+  call<Request, Response>(method: MethodDefinition<Request, Response>, request: Request): Promise<Response> {
+    const { timeoutMs, signal } = this;
+    return this.retry((channel) => unaryCall(channel, method)(request, { timeoutMs, signal }));
+  }
+
+  /** @param attempt calls `onProgress` to restart the time limit @throws MigrationError */
+  async retry<Value>(attempt: (channel: Client, onProgress: () => void) => Promise<Value>): Promise<Value> {
+    let endMs: number | undefined;
+    for (;;) {
+      const index = this.#index;
+      const channel = this.channels[index % this.channels.length];
+      if (channel === undefined) throw new MigrationError(`${this.name} has no endpoint`);
+      try {
+        return await attempt(channel, () => (endMs = undefined));
+      } catch (error) {
+        this.signal.throwIfAborted();
+        if (!(error instanceof CallError)) throw error;
+        const { code, message, retryAfterMs } = error;
+        endMs ??= performance.now() + this.timeoutMs;
+        const passes =
+          passingCodes.includes(code) ||
+          retryAfterMs !== undefined ||
+          (needsLogin(message) && !message.includes('empty'));
+        if (!passes || performance.now() > endMs)
+          throw new MigrationError(`${this.name}: ${describeCallError(message)}`, code);
+      }
+      this.#index = index + 1;
+      await sleep(retryMs, undefined, { signal: this.signal });
+    }
+  }
+
+  close(): void {
+    for (const channel of this.channels) channel.close();
+  }
+}

@@ -1,0 +1,75 @@
+import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
+import { ImportServiceService as importService } from '../../gen/synod/admin/v1/admin.js';
+import type { EtcdDatabase } from '../etcd-data/database.js';
+import { loadDatabase } from '../etcd-data/load.js';
+import { usableHeapBytes } from '../nodejs/memory.js';
+import { errorMessage } from '../runtime/errors.js';
+import { defaultSessionParameters } from '../state/limits.js';
+import { KeyValueStateMachine } from '../state/machine.js';
+import { usedBytes } from '../state/quota.js';
+import { MigrationError } from './endpoints.js';
+import { notEmpty, type MigrationOptions } from './migration.js';
+import { compareKeys, leasesOf, revisionOf } from './reads.js';
+import { withSnapshot } from './source.js';
+
+export interface Rehearsal {
+  readonly figures: Readonly<Record<string, number>>;
+  /** What would make the migration fail. */
+  readonly obstacles: string[];
+  /** What would be left behind, or could not be checked. */
+  readonly notes: string[];
+}
+
+async function convert(database: EtcdDatabase, signal: AbortSignal): Promise<Rehearsal> {
+  const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
+  const obstacles: string[] = [];
+  const notes = [
+    'member ids, alarms and login tokens are not copied, and each lease starts with its full time to live',
+  ];
+  const onStep = (): void => {
+    signal.throwIfAborted();
+    if (usedBytes(state.versions) + state.historyBytes > usableHeapBytes() / 2)
+      throw new RangeError('the data does not fit into memory; raise --max-old-space-size in NODE_OPTIONS');
+  };
+  await loadDatabase(state, database, onStep).catch((error: unknown) => obstacles.push(errorMessage(error)));
+  const { revision = 0, compactRevision = 0, leases } = state.versions ?? {};
+  if (compactRevision > (await database.compactRevision()))
+    notes.push(`the history before revision ${compactRevision} exceeds its limit, and would be compacted`);
+  const { users, roles } = state.administration.auth;
+  const figures = {
+    ...{ revision, keys: state.store.size, leases: leases?.size ?? 0, users: users.size, roles: roles.size },
+    ...{
+      snapshotBytes: database.bolt.usedBytes,
+      quotaUsedBytes: usedBytes(state.versions),
+      historyBytes: state.historyBytes,
+    },
+  };
+  return { figures, obstacles, notes };
+}
+
+/** Converts the data in this process, and times the reads of a changeover. Changes neither cluster. */
+export async function rehearse({ etcd, synod, onProgress }: MigrationOptions): Promise<Rehearsal> {
+  const startMs = performance.now();
+  const { figures, obstacles, notes } = await withSnapshot(
+    etcd,
+    (bytes) => onProgress({ phase: 'downloading', bytes }),
+    (database) => convert(database, etcd.signal),
+  );
+  const importedMs = performance.now();
+  await compareKeys(etcd, etcd, await revisionOf(etcd));
+  await leasesOf(etcd);
+  const times = {
+    convertMs: Math.round(importedMs - startMs),
+    compareMs: Math.round(performance.now() - importedMs),
+  };
+  try {
+    if (!(await synod.call(importService.apply, { step: undefined })).canBegin) obstacles.push(notEmpty);
+    const { dbSizeQuota } = await synod.call(MaintenanceService.status, {});
+    if (dbSizeQuota > 0n && dbSizeQuota < (figures['quotaUsedBytes'] ?? 0))
+      obstacles.push(`the data exceeds Synod's quota of ${dbSizeQuota} bytes`);
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    notes.push(`the target was not checked (${error.message})`);
+  }
+  return { figures: { ...figures, ...times }, obstacles, notes };
+}

@@ -1,0 +1,131 @@
+import { mkdtemp, open, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Metadata } from '@grpc/grpc-js';
+import {
+  AuthService,
+  MaintenanceService,
+  WatchCreateRequest,
+  WatchService,
+  type WatchRequest,
+  type WatchResponse,
+} from '../../gen/etcdserverpb/rpc.js';
+import { EtcdDatabase } from '../etcd-data/database.js';
+import { readable } from '../etcd-data/file.js';
+import { changeFromEtcd } from '../etcd-data/messages.js';
+import { CallError } from '../rpc/call-error.js';
+import { duplexCall, streamCall } from '../rpc/channel.js';
+import type { Auth } from '../state/auth/auth.js';
+import type { ImportedChange } from '../state/mvcc/import.js';
+import { MigrationError, type Endpoints } from './endpoints.js';
+import { headerOf, zeroByte } from './reads.js';
+
+// All calls to etcd only read, here and in reads.ts.
+
+/** Downloads a snapshot. Its file has no name, so that no copy of the data remains if the process is killed. */
+export async function withSnapshot<Value>(
+  etcd: Endpoints,
+  onProgress: (bytes: number) => void,
+  use: (database: EtcdDatabase) => Promise<Value>,
+): Promise<Value> {
+  const directory = await mkdtemp(join(tmpdir(), 'synod-migrate-'));
+  const handle = await open(join(directory, 'snapshot'), 'ax+', 0o600).finally(() =>
+    rm(directory, { recursive: true }),
+  );
+  try {
+    await etcd.retry(async (channel) => {
+      // A member sends its local state, and reports an expired token for this call less clearly.
+      await headerOf(etcd);
+      await handle.truncate();
+      let bytes = 0;
+      for await (const { blob } of streamCall(channel, MaintenanceService.snapshot)(
+        {},
+        { signal: etcd.signal },
+      )) {
+        await handle.appendFile(blob);
+        onProgress((bytes += blob.length));
+      }
+    });
+    return await use(await EtcdDatabase.open(await readable(handle)));
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Only a snapshot has the hashes of passwords, so a change of the users costs another one. */
+export async function currentAuth(etcd: Endpoints, known: Auth): Promise<Auth> {
+  const isUnchanged = await etcd.call(AuthService.authStatus, {}).then(
+    ({ enabled, authRevision }) => enabled === known.isEnabled && authRevision === BigInt(known.revision),
+    async (error: unknown) => {
+      // etcd 3.4 lacks the method.
+      if (!(error instanceof MigrationError) || error.code !== 'UNIMPLEMENTED') throw error;
+      const [{ users }, { roles }] = [
+        await etcd.call(AuthService.userList, {}),
+        await etcd.call(AuthService.roleList, {}),
+      ];
+      return users.length + roles.length + known.users.size + known.roles.size === 0;
+    },
+  );
+  return isUnchanged
+    ? known
+    : withSnapshot(
+        etcd,
+        () => undefined,
+        (database) => database.auth(),
+      );
+}
+
+const watchFrom = (revision: number): WatchRequest => ({
+  requestUnion: {
+    $case: 'createRequest',
+    value: {
+      ...WatchCreateRequest.decode(Buffer.alloc(0)),
+      key: zeroByte,
+      rangeEnd: zeroByte,
+      startRevision: BigInt(revision),
+      fragment: true,
+    },
+  },
+});
+
+const ended = (message: string): CallError =>
+  new CallError({ code: 'UNAVAILABLE', reason: 'UNKNOWN', message });
+
+function changesOf({ events, canceled, cancelReason, compactRevision }: WatchResponse): ImportedChange[] {
+  if (compactRevision > 0n)
+    throw new MigrationError(`etcd has compacted revision ${compactRevision} before it was copied`);
+  if (canceled) throw ended(cancelReason);
+  return events.flatMap(({ kv }) => (kv === undefined ? [] : changeFromEtcd(kv)));
+}
+
+/** Passes on all changes after a revision, in whole revisions. Ends only by an error. */
+export function followChanges(
+  etcd: Endpoints,
+  after: number,
+  take: (changes: ImportedChange[]) => Promise<void>,
+): Promise<never> {
+  // A member without a leader would stay silent.
+  const metadata = new Metadata();
+  metadata.set('hasleader', 'true');
+  let revision = after;
+  return etcd.retry(async (channel, onProgress) => {
+    // A watch does not report an expired token in a way that causes a new login.
+    await headerOf(etcd);
+    const fragments: ImportedChange[][] = [];
+    for await (const response of duplexCall(
+      channel,
+      WatchService.watch,
+      [watchFrom(revision + 1)],
+      metadata,
+      etcd.signal,
+    )) {
+      fragments.push(changesOf(response));
+      onProgress();
+      if (response.fragment) continue;
+      const changes = fragments.splice(0).flat();
+      revision = changes.at(-1)?.modRevision ?? revision;
+      await take(changes);
+    }
+    throw ended('the watch has ended');
+  });
+}

@@ -1,0 +1,69 @@
+import {
+  credentials,
+  InterceptingCall,
+  Metadata,
+  status,
+  type Client,
+  type Interceptor,
+  type StatusObject,
+} from '@grpc/grpc-js';
+import { AuthService } from '../../gen/etcdserverpb/rpc.js';
+import { toCallError } from './call-error.js';
+import { unaryCall } from './channel.js';
+import { loginKey } from './metadata.js';
+
+/** A login outlasts the call that began it, so that the retry of a call with a short deadline finds the token. */
+const timeoutMs = 30_000;
+
+/** Whether the text of an error asks for a new login. */
+export const needsLogin = (text: string): boolean =>
+  /invalid auth token|user name is empty|auth store is old/.test(text);
+
+/** Returns undefined if authentication is not enabled. Rejects with an error whose `code` is a status of gRPC. */
+async function logIn(channel: Client, name: string, password: string): Promise<string | undefined> {
+  try {
+    return (await unaryCall(channel, AuthService.authenticate)({ name, password }, { timeoutMs })).token;
+  } catch (error) {
+    const { code, message } = toCallError(error);
+    if (code === 'FAILED_PRECONDITION') return undefined;
+    const isFinal = message.includes('authentication failed') || code === 'UNIMPLEMENTED';
+    throw Object.assign(new Error(message), { code: isFinal ? status.UNAUTHENTICATED : status.UNAVAILABLE });
+  }
+}
+
+/** Logs in before the first call of a channel, and again after a call has failed for its token. */
+export function passwordLogin(channel: () => Client, name: string, password: string): Interceptor {
+  let current: Promise<string | undefined> | undefined;
+  return (options, nextCall) => {
+    if (options.method_definition.path === AuthService.authenticate.path)
+      return new InterceptingCall(nextCall(options));
+    let used: typeof current;
+    const forget = (): void => {
+      if (current === used) current = undefined;
+    };
+    const withToken = credentials.createFromMetadataGenerator((_, done) => {
+      used = current ??= logIn(channel(), name, password);
+      used
+        .then((token) => {
+          const metadata = new Metadata();
+          metadata.set(loginKey, '1');
+          if (token !== undefined) metadata.set('token', token);
+          done(null, metadata);
+        })
+        .catch((error: unknown) => {
+          forget();
+          done(error instanceof Error ? error : new Error(String(error)));
+        });
+    });
+    const onReceiveStatus = (ended: StatusObject, next: (ended: StatusObject) => void): void => {
+      if (needsLogin(ended.details)) forget();
+      next({
+        ...ended,
+        details: ended.details.replace(/^Getting metadata from plugin failed with error: /, ''),
+      });
+    };
+    return new InterceptingCall(nextCall({ ...options, credentials: withToken }), {
+      start: (metadata, _listener, next) => next(metadata, { onReceiveStatus }),
+    });
+  };
+}

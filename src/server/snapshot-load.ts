@@ -1,0 +1,118 @@
+import { basename, dirname, resolve } from 'node:path';
+import { isBoltFile, type ReadableFile } from '../etcd-data/bolt-reader.js';
+import { EtcdDatabase } from '../etcd-data/database.js';
+import { withFile } from '../etcd-data/file.js';
+import { loadDatabase } from '../etcd-data/load.js';
+import { nodeDisk } from '../nodejs/disk.js';
+import { usableHeapBytes } from '../nodejs/memory.js';
+import { errorMessage } from '../runtime/errors.js';
+import { defaultSessionParameters } from '../state/limits.js';
+import { KeyValueStateMachine } from '../state/machine.js';
+import type { Member } from '../replicated-log/peer-registry.js';
+import { usedBytes } from '../state/quota.js';
+import { UnsupportedSnapshot } from '../state/snapshot/format.js';
+import { StorageDamage } from '../storage/errors.js';
+import { readSnapshot } from '../storage/snapshots/stream.js';
+
+/** A snapshot file that cannot be restored, or an unsuitable target directory. */
+export class SnapshotError extends Error {
+  constructor(message: string) {
+    super(message);
+    this.name = 'SnapshotProblem';
+  }
+}
+
+export interface LoadOptions {
+  /** A snapshot of Synod or of etcd, or the database of a stopped member of etcd. */
+  readonly path: string;
+  /** For the hash at the end of a file of etcd. Default: it is checked if the file has one. */
+  readonly hashCheck?: 'required' | 'skipped';
+  /** Called with the number of bytes read from the file so far, and then with those written to the directory. */
+  readonly onProgress?: (bytes: number, phase: 'reading' | 'writing') => void;
+}
+
+export interface LoadedSnapshot {
+  readonly state: KeyValueStateMachine;
+  /** Hexadecimal. */
+  readonly digest: string;
+  /** False if etcd wrote the file. */
+  readonly isOwn: boolean;
+}
+
+/** The share of the heap that a state may fill. The process would abort without a message when the heap is full. */
+const heapShare = 0.5;
+
+/** @throws SnapshotError if the file is damaged or incomplete */
+export async function loadSnapshot(
+  options: LoadOptions,
+  members: readonly Member[],
+): Promise<LoadedSnapshot> {
+  const { path } = options;
+  const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
+  try {
+    return await withFile(path, async (file) =>
+      (await isBoltFile(file)) ? loadOfEtcd(state, file, options) : loadOwn(state, options),
+    );
+  } catch (error) {
+    if (error instanceof SnapshotError) throw error;
+    throw error instanceof StorageDamage
+      ? damaged(path, error.problem)
+      : new SnapshotError(`${path} cannot be restored: ${errorMessage(error)}`);
+  }
+}
+
+const damaged = (path: string, problem: string): SnapshotError =>
+  new SnapshotError(`${path} is damaged or incomplete: ${problem}; use another copy`);
+
+async function loadOwn(
+  state: KeyValueStateMachine,
+  { path, onProgress }: LoadOptions,
+): Promise<LoadedSnapshot> {
+  const builder = state.builder();
+  const file = await nodeDisk(dirname(resolve(path))).open(basename(path));
+  try {
+    const { chunks } = await readSnapshot(file, path);
+    let bytes = 0;
+    for await (const chunk of chunks) {
+      builder.take(chunk);
+      bytes += chunk.length;
+      onProgress?.(bytes, 'reading');
+    }
+  } finally {
+    await file.close();
+  }
+  const { digest } = builder.finish();
+  builder.install();
+  return { state, digest: Buffer.from(digest).toString('hex'), isOwn: true };
+}
+
+async function loadOfEtcd(
+  state: KeyValueStateMachine,
+  file: ReadableFile,
+  { path, hashCheck, onProgress }: LoadOptions,
+): Promise<LoadedSnapshot> {
+  const limitBytes = Math.floor(heapShare * usableHeapBytes());
+  const onStep = (bytes: number): void => {
+    onProgress?.(bytes, 'reading');
+    if (usedBytes(state.versions) + state.historyBytes <= limitBytes) return;
+    throw new SnapshotError(
+      `${path} needs more than ${limitBytes} bytes of memory; raise --max-old-space-size in NODE_OPTIONS, also for the replicas`,
+    );
+  };
+  try {
+    const database = await EtcdDatabase.open(file, hashCheck !== 'skipped');
+    const isOwn = await database.isOwn();
+    if (!database.bolt.hasHash && hashCheck === 'required')
+      throw new SnapshotError(
+        `${path} has no hash; add --skip-hash-check if it was copied from a data directory`,
+      );
+    if (!database.bolt.hasHash && isOwn && hashCheck === undefined)
+      throw new RangeError('its hash is missing');
+    await loadDatabase(state, database, onStep);
+    return { state, digest: Buffer.from(state.digest()).toString('hex'), isOwn };
+  } catch (error) {
+    throw error instanceof SnapshotError || error instanceof UnsupportedSnapshot
+      ? error
+      : damaged(path, errorMessage(error));
+  }
+}

@@ -1,0 +1,77 @@
+import { grantsOf, initialAuth, type Auth } from './auth/auth.js';
+import { canWithdraw, changeAuth, type AuthChange } from './auth/changes.js';
+import type { ImportedChange } from './mvcc/import.js';
+import { oneKey } from './mvcc/key-range.js';
+import type { StoreOperation } from './mvcc/operation.js';
+import type { VersionedStore } from './mvcc/store.js';
+import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
+import type { LeaseId } from './mvcc/version.js';
+
+/** The part of the replicated state that decides who may use the store, from state version 7 on. Immutable. */
+export interface Administration {
+  /** Counts the changes that can withdraw a permission. A write that was checked before the last of them is rejected (R23). */
+  readonly fence: number;
+  readonly auth: Auth;
+  /** While true, the store is closed to clients and no lease expires. */
+  readonly isImporting: boolean;
+  readonly importRun: string;
+  readonly importStep: number;
+  /** The first changes of a revision that continues in the next step of the import. */
+  readonly pending: readonly ImportedChange[];
+}
+
+export const initialAdministration: Administration = {
+  fence: 0,
+  auth: initialAuth,
+  isImporting: false,
+  importRun: '',
+  importStep: 0,
+  pending: [],
+};
+
+/** How the permissions for a write were checked by the replica that received it. */
+export interface Issuer {
+  readonly fence: number;
+  /** Empty unless the client is a user of `Auth`. */
+  readonly user: string;
+}
+
+/** Announces a token to all replicas. It does not change the state. */
+export interface Login {
+  readonly kind: 'log-in';
+  readonly user: string;
+  readonly tokenHash: string;
+  /** The revision of `Auth` at which the password was checked. */
+  readonly revision: number;
+}
+
+export function withAuthChange(before: Administration, change: AuthChange): Administration | StoreRefusal {
+  const auth = changeAuth(before.auth, change);
+  if (typeof auth === 'string') return auth;
+  if (auth === before.auth) return before;
+  return { ...before, auth, fence: before.fence + Number(canWithdraw(before.auth, change)) };
+}
+
+function leasesOf(operation: StoreOperation | TransactionOperation): LeaseId[] {
+  if (operation.kind === 'revoke-lease') return [operation.id];
+  if (operation.kind === 'put') return operation.lease === undefined ? [] : [operation.lease];
+  if (operation.kind !== 'transaction') return [];
+  const { success, failure } = operation.transaction;
+  return [...success, ...failure].flatMap(leasesOf);
+}
+
+/** A lease can gain keys after a write was checked, which the fence does not show. Returns undefined if the write may run. */
+export function leaseDenial(
+  { auth }: Administration,
+  { user }: Issuer,
+  operation: StoreOperation,
+  { leases }: VersionedStore,
+): { readonly kind: 'stored'; readonly outcome: StoreRefusal } | undefined {
+  if (user === '') return undefined;
+  const { write, isAdmin } = grantsOf(auth, user);
+  if (isAdmin) return undefined;
+  for (const id of new Set(leasesOf(operation)))
+    for (const key of leases.keys(id))
+      if (!write.covers(oneKey(key))) return { kind: 'stored', outcome: 'permission-denied' };
+  return undefined;
+}

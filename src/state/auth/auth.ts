@@ -1,0 +1,83 @@
+import type { KeyRange } from '../mvcc/key-range.js';
+import { KeySet } from './key-set.js';
+
+// Names, hashes and keys are bytes, as strings with one code unit for each byte.
+
+/** The name of the built-in role, and of the user that must have it while authentication is enabled. */
+export const root = 'root';
+
+/** Numbered as in etcd. */
+export const permissionTypes = { read: 0, write: 1, both: 2 } as const;
+
+export interface Permission extends KeyRange {
+  readonly type: number;
+}
+
+export interface StoredUser {
+  /** A bcrypt hash; undefined for a user that can only use a certificate. */
+  readonly passwordHash: string | undefined;
+  /** Sorted. */
+  readonly roles: readonly string[];
+  /** Tokens from before this revision are invalid. */
+  readonly tokensFrom: number;
+}
+
+/** The users and roles of etcd's Auth API. Immutable. */
+export interface Auth {
+  readonly isEnabled: boolean;
+  /** Counts the changes as etcd does. */
+  readonly revision: number;
+  readonly users: ReadonlyMap<string, StoredUser>;
+  /** The permissions of each role, in the order of their first keys. */
+  readonly roles: ReadonlyMap<string, readonly Permission[]>;
+}
+
+export const initialAuth: Auth = { isEnabled: false, revision: 1, users: new Map(), roles: new Map() };
+
+/** Part of the state version. All users and roles fit into one command, and copying them takes milliseconds. */
+export const authLimitBytes = 4 * 1024 * 1024;
+const itemBytes = 32;
+
+export function authBytes({ users, roles }: Auth): number {
+  let bytes = 0;
+  for (const [name, user] of users) {
+    bytes += itemBytes + name.length + (user.passwordHash?.length ?? 0);
+    for (const role of user.roles) bytes += itemBytes + role.length;
+  }
+  for (const [name, permissions] of roles) {
+    bytes += itemBytes + name.length;
+    for (const { key, end = '' } of permissions) bytes += itemBytes + key.length + end.length;
+  }
+  return bytes;
+}
+
+/** What all roles of a user allow together. */
+export interface Grants {
+  readonly read: KeySet;
+  readonly write: KeySet;
+  readonly isAdmin: boolean;
+}
+
+export const rootPermission: Permission = { type: permissionTypes.both, key: '', end: '\0' };
+
+const knownGrants = new WeakMap<Auth, Map<StoredUser | undefined, Grants>>();
+
+/** A user that does not exist may use no key. */
+export function grantsOf(auth: Auth, name: string): Grants {
+  const user = auth.users.get(name);
+  const known = knownGrants.get(auth) ?? new Map<StoredUser | undefined, Grants>();
+  const found = known.get(user);
+  if (found !== undefined) return found;
+  const roles = user?.roles ?? [];
+  const isAdmin = roles.includes(root);
+  const permissions = isAdmin ? [rootPermission] : roles.flatMap((role) => auth.roles.get(role) ?? []);
+  const keysFor = (use: number): KeySet =>
+    new KeySet(permissions.filter(({ type }) => type === use || type === permissionTypes.both));
+  const grants = { read: keysFor(permissionTypes.read), write: keysFor(permissionTypes.write), isAdmin };
+  knownGrants.set(auth, known.set(user, grants));
+  return grants;
+}
+
+/** The entries of users or roles in the order of their names. */
+export const byName = <Value>(entries: ReadonlyMap<string, Value>): [string, Value][] =>
+  [...entries].sort(([one], [other]) => (one < other ? -1 : 1));

@@ -1,0 +1,178 @@
+import * as wire from '../../../gen/synod/admin/v1/admin.js';
+import { fromBinaryString as bytesOf, toBinaryString as textOf } from '../../runtime/bytes.js';
+import { initialAdministration, type Administration, type Login } from '../administration.js';
+import { byName, type Auth, type Permission } from '../auth/auth.js';
+import { isAuthAction, type AuthChange } from '../auth/changes.js';
+import type { ImportAction, ImportStep } from '../import-steps.js';
+import type { ImportedChange } from '../mvcc/import.js';
+
+const optionalBytes = (text: string | undefined): Buffer | undefined =>
+  text === undefined ? undefined : bytesOf(text);
+
+const permissionToWire = ({ type, key, end = '' }: Permission): wire.Permission => ({
+  type,
+  key: bytesOf(key),
+  end: bytesOf(end),
+});
+
+const permissionFromWire = ({ type, key, end }: wire.Permission): Permission => ({
+  type,
+  key: textOf(key),
+  end: end.length === 0 ? undefined : textOf(end),
+});
+
+export const authChangeToWire = ({
+  action,
+  user,
+  role,
+  passwordHash,
+  permission,
+}: AuthChange): wire.AuthChange => ({
+  action,
+  user: bytesOf(user),
+  role: bytesOf(role),
+  passwordHash: optionalBytes(passwordHash),
+  permission: permission && permissionToWire(permission),
+});
+
+export function authChangeFromWire({
+  action,
+  user,
+  role,
+  passwordHash,
+  permission,
+}: wire.AuthChange): AuthChange {
+  if (!isAuthAction(action)) throw new Error('the log holds a change of users of an unknown kind');
+  return {
+    action,
+    user: textOf(user),
+    role: textOf(role),
+    passwordHash: passwordHash && textOf(passwordHash),
+    permission: permission && permissionFromWire(permission),
+  };
+}
+
+export const loginToWire = ({ user, tokenHash, revision }: Login): wire.Login => ({
+  user: bytesOf(user),
+  tokenHash: bytesOf(tokenHash),
+  revision,
+});
+
+export const loginFromWire = ({ user, tokenHash, revision }: wire.Login): Login => ({
+  kind: 'log-in',
+  user: textOf(user),
+  tokenHash: textOf(tokenHash),
+  revision,
+});
+
+const authToWire = ({ isEnabled, revision, users, roles }: Auth): wire.Auth => ({
+  isEnabled,
+  revision,
+  users: byName(users).map(([name, user]) => ({
+    name: bytesOf(name),
+    passwordHash: optionalBytes(user.passwordHash),
+    roles: user.roles.map(bytesOf),
+    tokensFrom: user.tokensFrom,
+  })),
+  roles: byName(roles).map(([name, granted]) => ({
+    name: bytesOf(name),
+    permissions: granted.map(permissionToWire),
+  })),
+});
+
+const authFromWire = ({ isEnabled, revision, users, roles }: wire.Auth): Auth => ({
+  isEnabled,
+  revision,
+  users: new Map(
+    users.map(({ name, passwordHash, roles: held, tokensFrom }) => [
+      textOf(name),
+      { passwordHash: passwordHash && textOf(passwordHash), roles: held.map(textOf), tokensFrom },
+    ]),
+  ),
+  roles: new Map(roles.map(({ name, permissions }) => [textOf(name), permissions.map(permissionFromWire)])),
+});
+
+const changeToWire = (change: ImportedChange): wire.ImportedChange => ({
+  ...change,
+  key: bytesOf(change.key),
+  value: bytesOf(change.value),
+  lease: change.lease ?? '0',
+});
+
+const changeFromWire = (change: wire.ImportedChange): ImportedChange => ({
+  ...change,
+  key: textOf(change.key),
+  value: textOf(change.value),
+  lease: change.lease === '0' ? undefined : change.lease,
+});
+
+function actionToWire(action: ImportAction): wire.ImportStep['action'] {
+  switch (action.kind) {
+    case 'begin':
+      return { $case: 'begin', value: action.compactRevision };
+    case 'changes':
+      return {
+        $case: 'changes',
+        value: { changes: action.changes.map(changeToWire), isComplete: action.isComplete },
+      };
+    case 'leases':
+      return { $case: 'leases', value: { leases: [...action.leases] } };
+    case 'finish':
+      return { $case: 'finish', value: authToWire(action.auth) };
+  }
+}
+
+function actionFromWire(action: wire.ImportStep['action']): ImportAction {
+  switch (action?.$case) {
+    case 'begin':
+      return { kind: 'begin', compactRevision: action.value };
+    case 'changes':
+      return {
+        kind: 'changes',
+        changes: action.value.changes.map(changeFromWire),
+        isComplete: action.value.isComplete,
+      };
+    case 'leases':
+      return { kind: 'leases', leases: action.value.leases };
+    case 'finish':
+      return { kind: 'finish', auth: authFromWire(action.value) };
+    case undefined:
+      throw new RangeError('the step of the import is of an unknown kind');
+  }
+}
+
+export const importStepToWire = ({ run, number, action }: ImportStep): wire.ImportStep => ({
+  run,
+  number,
+  action: actionToWire(action),
+});
+
+export const importStepFromWire = ({ run, number, action }: wire.ImportStep): ImportStep => ({
+  kind: 'import',
+  run,
+  number,
+  action: actionFromWire(action),
+});
+
+/** Digests and snapshots need the same bytes many times. No change leads back to the initial value, which has no bytes. */
+const encodings = new WeakMap<Administration, Uint8Array>([[initialAdministration, new Uint8Array()]]);
+
+export function encodeAdministration(value: Administration): Uint8Array {
+  const bytes =
+    encodings.get(value) ??
+    wire.Administration.encode({
+      ...value,
+      auth: authToWire(value.auth),
+      pending: value.pending.map(changeToWire),
+    }).finish();
+  encodings.set(value, bytes);
+  return bytes;
+}
+
+/** @throws Error if the bytes are invalid */
+export function decodeAdministration(bytes: Uint8Array): Administration {
+  if (bytes.length === 0) return initialAdministration;
+  const { auth, pending, ...rest } = wire.Administration.decode(bytes);
+  if (auth === undefined) throw new Error('the users and roles are missing');
+  return { ...rest, auth: authFromWire(auth), pending: pending.map(changeFromWire) };
+}

@@ -1,0 +1,149 @@
+import type { Administration } from './administration.js';
+import { authBytes, authLimitBytes, type Auth } from './auth/auth.js';
+import { highestRequestLimits, restoredRevisionLimit } from './limits.js';
+import { importRevision, storeForImport, type ImportedChange } from './mvcc/import.js';
+import type { Lease } from './mvcc/leases.js';
+import { initialCounters, type VersionedStore } from './mvcc/store.js';
+import { exceedsQuota, usedBytes, type ClusterLimits } from './quota.js';
+
+/** A time to live of 0 removes the lease, but not its keys. */
+export type ImportedLease = Pick<Lease, 'id' | 'ttlSeconds'>;
+
+export type ImportAction =
+  /** Empties the store, and closes it to clients. */
+  | { readonly kind: 'begin'; readonly compactRevision: number }
+  /** `isComplete` is false if the last revision can continue in the next step. */
+  | { readonly kind: 'changes'; readonly changes: readonly ImportedChange[]; readonly isComplete: boolean }
+  | { readonly kind: 'leases'; readonly leases: readonly ImportedLease[] }
+  /** Replaces the users and roles, and opens the store. */
+  | { readonly kind: 'finish'; readonly auth: Auth };
+
+/** A command that copies data of etcd with its revisions. Its number makes it safe to repeat. */
+export interface ImportStep {
+  readonly kind: 'import';
+  /** Identifies the import, so that a new one ends the one before it. */
+  readonly run: string;
+  /** Counts the steps of all imports of a cluster, from 1. */
+  readonly number: number;
+  readonly action: ImportAction;
+}
+
+export interface ImportTarget {
+  readonly administration: Administration;
+  readonly store: VersionedStore;
+}
+
+const runLimitBytes = 64;
+
+function changeProblem({
+  key,
+  value,
+  version,
+  createRevision,
+  modRevision,
+  lease,
+}: ImportedChange): string | undefined {
+  if (Math.max(key.length, value.length) > highestRequestLimits.bytes)
+    return `revision ${modRevision} has a key or a value above the limit of ${highestRequestLimits.bytes} bytes`;
+  const isPossible =
+    version === 0
+      ? lease === undefined
+      : createRevision > 0 &&
+        createRevision <= modRevision - Math.min(version - 1, 1) &&
+        version <= restoredRevisionLimit;
+  return key !== '' && isPossible && modRevision > 0 && modRevision <= restoredRevisionLimit
+    ? undefined
+    : `revision ${modRevision} has an invalid change`;
+}
+
+/** Describes why a step must not enter the log; undefined if it may. */
+export function importStepProblem({ run, action }: ImportStep): string | undefined {
+  if (!/^\w+$/.test(run) || run.length > runLimitBytes) return 'the id of the import is invalid';
+  switch (action.kind) {
+    case 'begin':
+      return action.compactRevision <= restoredRevisionLimit ? undefined : 'the revision is too high';
+    case 'changes':
+      return action.changes.map(changeProblem).find((problem) => problem !== undefined);
+    case 'leases':
+      return action.leases.some(({ id }) => id === '0') ? 'a lease has the id 0' : undefined;
+    case 'finish':
+      if (action.auth.revision > restoredRevisionLimit) return 'the revision of the users is too high';
+      return authBytes(action.auth) <= authLimitBytes
+        ? undefined
+        : `the users and roles exceed ${authLimitBytes} bytes`;
+  }
+}
+
+/** Whether an import would destroy nothing but an unfinished one. */
+export const canBeginImport = (
+  { isImporting, auth }: Administration,
+  store: { readonly revision: number; readonly leases: { readonly size: number } },
+): boolean =>
+  isImporting ||
+  (store.revision === initialCounters.revision &&
+    store.leases.size + auth.users.size + auth.roles.size === 0);
+
+/** Returns the changes that are left for the next step, or a problem. */
+function importChanges(
+  store: VersionedStore,
+  changes: readonly ImportedChange[],
+  isComplete: boolean,
+): ImportedChange[] | string {
+  let start = 0;
+  for (let end = 1; end < changes.length + Number(isComplete); end += 1) {
+    if (changes[end]?.modRevision === changes[start]?.modRevision) continue;
+    const problem = importRevision(store, changes.slice(start, end));
+    if (problem !== undefined) return problem;
+    start = end;
+  }
+  if (isComplete) store.skipToCompaction();
+  return changes.slice(start);
+}
+
+function importLease({ leases }: VersionedStore, { id, ttlSeconds }: ImportedLease): void {
+  const present = leases.get(id);
+  if (ttlSeconds > 0) leases.renew(id, ttlSeconds);
+  else if (present !== undefined) leases.remove(present);
+}
+
+/** Returns a problem if the step is rejected. If it has changed the store before, its import cannot continue. */
+export function applyImportStep(
+  target: ImportTarget,
+  step: ImportStep,
+  limits: ClusterLimits | undefined,
+): ImportTarget | string {
+  const { administration: before, store } = target;
+  const { run, number, action } = step;
+  const isOwn = run === before.importRun;
+  if (isOwn && number <= before.importStep) return target;
+  if (number !== before.importStep + 1 || !(action.kind === 'begin' || (isOwn && before.isImporting)))
+    return 'another import has begun';
+  const administration = { ...before, importRun: run, importStep: number };
+  const fence = before.fence + 1;
+  if (action.kind === 'begin') {
+    if (!canBeginImport(before, store)) return 'the cluster is not empty';
+    return {
+      administration: { ...administration, fence, isImporting: true, pending: [] },
+      store: storeForImport(action.compactRevision, store.limits, store.leases.lastRenewal),
+    };
+  }
+  if (limits !== undefined && exceedsQuota(limits, usedBytes(store)))
+    return `the data exceeds the quota of ${limits.quotaBytes} bytes`;
+  switch (action.kind) {
+    case 'changes': {
+      const pending = importChanges(store, before.pending.concat(action.changes), action.isComplete);
+      return typeof pending === 'string'
+        ? pending
+        : { store, administration: { ...administration, pending } };
+    }
+    case 'leases':
+      for (const lease of action.leases) importLease(store, lease);
+      return { store, administration };
+    case 'finish':
+      if (before.pending.length > 0 || store.revision < store.compactRevision)
+        return 'the last revision is incomplete';
+      // Clients could not renew their leases during the import.
+      for (const lease of store.leases.view().entries()) importLease(store, lease);
+      return { store, administration: { ...administration, fence, isImporting: false, auth: action.auth } };
+  }
+}

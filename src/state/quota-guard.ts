@@ -1,0 +1,32 @@
+import type { VersionedStore } from './mvcc/store.js';
+import type { Admission } from './mvcc/transaction.js';
+import { afterFreeing, entryBytes, exceedsQuota, hasAlarm, usedBytes, type ClusterLimits } from './quota.js';
+
+/** Holds the limits of a state, and raises and clears the alarm of its quota while commands are applied. */
+export class QuotaGuard {
+  /** Undefined before state version 6. */
+  limits: ClusterLimits | undefined;
+
+  constructor(private readonly state: { readonly versions: VersionedStore | undefined }) {}
+
+  /** To be read before a command, and passed to `clearAlarm` after it. */
+  get usedWhileFull(): number {
+    return this.limits?.isFull === true ? usedBytes(this.state.versions) : 0;
+  }
+
+  clearAlarm(usedBefore: number): void {
+    if (this.limits?.isFull !== true) return;
+    const used = usedBytes(this.state.versions);
+    if (used < usedBefore) this.limits = afterFreeing(this.limits, used);
+  }
+
+  /** Raises the alarm if the quota is the cause of a refusal. */
+  readonly admits: Admission = (entries, bytes) => {
+    const { limits } = this;
+    if (limits === undefined) return true;
+    if (hasAlarm(limits)) return false;
+    if (!exceedsQuota(limits, usedBytes(this.state.versions) + entries * entryBytes + bytes)) return true;
+    this.limits = { ...limits, isFull: true };
+    return false;
+  };
+}

@@ -1,0 +1,62 @@
+import { decodeCommand } from './codec/command.js';
+import { withoutIssuer } from './codec/issuer.js';
+import { bytesWriteOf, type BytesWrite } from './codec/write-decoder.js';
+import { textHashOf } from './legacy/write-hash.js';
+import type { Result, Session, WriteResult } from './operation.js';
+import { RecentRequests } from './recent-requests.js';
+import type { Sessions } from './sessions.js';
+import type { StateVersion } from './versions.js';
+import { BytesWriteIdentity, identityOf, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
+
+/** Makes each write run once, by its session and by its request id (R8). */
+export class WriteLedger {
+  constructor(
+    private readonly state: { readonly version: StateVersion },
+    readonly sessions: Sessions,
+    readonly requests = new RecentRequests(),
+  ) {}
+
+  /** The result of an earlier copy of a command. Changes nothing. */
+  recordedResult(issued: Uint8Array): Result | undefined {
+    const command = withoutIssuer(issued);
+    const decoded = decodeCommand(command);
+    if (decoded.kind !== 'write' && decoded.kind !== 'store-write') return undefined;
+    const identity =
+      decoded.kind === 'store-write'
+        ? storeWriteIdentity(command)
+        : this.identityOf(bytesWriteOf(decoded.operation));
+    const decision = this.sessions.decideRepeated(decoded.session, identity);
+    return decision?.kind === 'duplicate' ? decision.result : decision;
+  }
+
+  /** Begins a write. Returns the recorded result of an earlier copy or a refusal, and undefined if the write is to run. */
+  repeated(session: Session, identity: WriteIdentity): Result | undefined {
+    const decision = this.sessions.beginWrite(session, identity);
+    switch (decision.kind) {
+      case 'run':
+        return undefined;
+      case 'refused':
+        return decision;
+      case 'duplicate':
+        return decision.result;
+    }
+  }
+
+  /** Runs a write that has begun, unless its request id is known, and records the result. */
+  runOnce(
+    session: Session,
+    requestId: string | undefined,
+    identity: WriteIdentity,
+    run: () => WriteResult,
+  ): WriteResult {
+    const result = requestId === undefined ? run() : this.requests.runOnce(requestId, identity, run);
+    this.sessions.record(session, result, this.state.version.recordsWriteHashes ? identity.hash : undefined);
+    return result;
+  }
+
+  identityOf(write: BytesWrite): WriteIdentity {
+    return this.state.version.hashesWritesAsBytes
+      ? new BytesWriteIdentity(write)
+      : identityOf(textHashOf(write));
+  }
+}

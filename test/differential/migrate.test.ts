@@ -1,0 +1,123 @@
+import { expect } from 'chai';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AuthService, KVService, LeaseService } from '../../gen/etcdserverpb/rpc.js';
+import { Endpoints, MigrationError } from '../../src/migration/endpoints.js';
+import { compareKeys } from '../../src/migration/reads.js';
+import { parseAddress } from '../../src/rpc/address.js';
+import { openChannel } from '../../src/rpc/channel.js';
+import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
+import { killCommands, RunningCommand } from '../processes/command.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { etcdMembers, stopDaemons, type EtcdMembers } from '../support/etcd-members.js';
+import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { callAt, loggedIn, newUser, passwordOf } from '../support/users.js';
+import { contentOf, fill } from './contents.js';
+
+describe('synod migrate', () => {
+  let directory: TemporaryDirectory;
+  let etcd: EtcdMembers;
+  let synod: EtcdMembers;
+
+  const migrate = (...flags: string[]) =>
+    new RunningCommand(
+      [
+        'migrate',
+        '--from',
+        `http://${etcd.address}`,
+        '--from-user',
+        'root',
+        '--endpoints',
+        synod.addresses.join(),
+        '--timeout',
+        '1m',
+        '--json',
+        ...flags,
+      ],
+      { SYNOD_FROM_PASSWORD: passwordOf('root') },
+    );
+  async function start(replicas: number) {
+    directory = await temporaryDirectory();
+    etcd = await etcdMembers('etcd', join(directory.path, 'etcd'), 1, ['--bcrypt-cost=4']);
+    synod = await etcdMembers('synod', join(directory.path, 'synod'), replicas, ['--election-timeout=1000']);
+    await Promise.all([etcd.start(), synod.start()]);
+  }
+
+  afterEach(async () => {
+    await Promise.all([killCommands(), stopDaemons()]);
+    await directory.remove();
+  });
+
+  it('runs again after a kill, follows through failures of both clusters, and opens when the writes have stopped', async () => {
+    await start(3);
+    await fill(etcd.address);
+    const before = await contentOf(etcd.address);
+    expect(JSON.parse((await migrate('--dry-run').exited).stdout)).to.deep.include({
+      revision: 40,
+      leases: 3,
+      users: 2,
+      obstacles: [],
+    });
+    const first = migrate();
+    await first.printed('stderr', /importing/);
+    first.kill('SIGKILL');
+    await first.exited;
+    expect(await contentOf(etcd.address)).to.deep.equal(before);
+    for (const call of synod.addresses.map((address) => callAt(address))) {
+      expect(await failure(call(KVService.range, range('k0/1')))).to.include('closed to clients');
+      expect(await failure(call(KVService.put, put('stray', '')))).to.include('closed to clients');
+    }
+
+    const second = migrate();
+    await second.printed('stderr', /ready for the changeover/);
+    const leader = await synod.leader();
+    await Promise.all([etcd.stop(), synod.daemons[leader]!.stop()]);
+    await etcd.start();
+    const call = await loggedIn(etcd.address, 'root');
+    await call(AuthService.userAdd, newUser('late'));
+    await call(LeaseService.leaseGrant, { ID: 5n, TTL: 7000n });
+    await call(LeaseService.leaseRevoke, { ID: 1n });
+    // The deletion of these keys is one revision, in several fragments and steps.
+    for (let index = 0; index < 8; index += 1)
+      await call(KVService.put, put(`long${index}`.padEnd(400_000), ''));
+    await call(KVService.deleteRange, remove('long', 'lonh'));
+    await synod.start([leader]);
+    second.write('\n');
+    for (let count = 0; count < 3000 && !/waiting for the writes|is open/.test(second.stderr); count += 1) {
+      await call(KVService.put, put('straggler', String(count)));
+      await sleep(20);
+    }
+    const { exit, stdout, stderr } = await second.exited;
+    expect(exit, stdout + stderr).to.equal(0);
+    const expected = await contentOf(etcd.address);
+    for (const address of synod.addresses) expect(await contentOf(address)).to.deep.equal(expected);
+    expect(await failure((await loggedIn(synod.address, 'shop'))(KVService.put, put('shop/a', '')))).to.equal(
+      'no error',
+    );
+  });
+
+  it('compares more keys than fit into a message, finds a difference, and leaves a used cluster alone', async () => {
+    await start(1);
+    for (const { address } of [etcd, synod]) {
+      for (let index = 0; index < 14; index += 1)
+        await callAt(address)(KVService.put, put(`k${index}`, 'v'.repeat(1e6)));
+      await callAt(address)(KVService.put, put('last', address));
+    }
+    const open = ({ address }: EtcdMembers) =>
+      new Endpoints(address, [openChannel(parseAddress(address))], hangLimitMs, new AbortController().signal);
+    const both = [open(etcd), open(synod)] as const;
+    try {
+      expect(await compareKeys(...both, 15)).to.equal(14);
+      expect((await rejection(compareKeys(...both, 16), MigrationError)).message).to.include(
+        'differ at the key "last"',
+      );
+    } finally {
+      for (const each of both) each.close();
+    }
+    for (const { exit, stdout } of await Promise.all([migrate().exited, migrate('--dry-run').exited])) {
+      expect(stdout).to.include('Synod is not empty');
+      expect(exit).to.equal(3);
+    }
+  });
+});

@@ -1,0 +1,116 @@
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { commandPath } from '../processes/command.js';
+import { freePorts } from './free-ports.js';
+import { hangLimitMs } from './run-settings.js';
+import { until } from './until.js';
+
+export type Product = 'etcd' | 'synod';
+
+/** The command line of one of etcd's programs, or of its replacement. */
+export const programOf = (product: Product, name: 'etcd' | 'etcdutl'): string[] =>
+  product === 'etcd' ? [resolve('build/interop/etcd', name)] : [process.execPath, commandPath, name];
+
+/** Returns the output. Rejects if the program fails. */
+export const runProgram = async (
+  [program, ...words]: readonly string[],
+  env = process.env,
+): Promise<string> => (await promisify(execFile)(program!, words, { env, maxBuffer: 2 ** 28 })).stdout;
+
+const running = new Set<Daemon>();
+
+/** A program that runs until it is stopped. */
+export class Daemon {
+  output = '';
+  readonly #child: ChildProcess;
+  readonly #closed: Promise<unknown>;
+
+  constructor([program, ...words]: readonly string[], environment: Record<string, string> = {}) {
+    this.#child = spawn(program!, words, { env: { PATH: process.env['PATH'], ...environment } });
+    for (const stream of [this.#child.stdout!, this.#child.stderr!])
+      stream.on('data', (chunk: Buffer) => (this.output += chunk.toString()));
+    this.#closed = once(this.#child, 'close').then(() => running.delete(this));
+    running.add(this);
+  }
+
+  /** Waits until `check` returns true without an error. */
+  async until(what: string, check: () => boolean | Promise<boolean>): Promise<void> {
+    await until(what, hangLimitMs, async () => {
+      if (!running.has(this)) throw new Error(`exited before ${what}: ${this.output.slice(-3000)}`);
+      return (await Promise.resolve(check()).catch(() => false)) || undefined;
+    });
+  }
+
+  async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.#child.kill(signal);
+    await this.#closed;
+  }
+}
+
+export const stopDaemons = () => Promise.all([...running].map((daemon) => daemon.stop()));
+
+/** A cluster of etcd or of Synod, from the same flags. */
+export async function etcdMembers(
+  product: Product,
+  parent: string,
+  count: number,
+  flags: readonly string[] = [],
+) {
+  const all = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
+  const [addresses, peers] = [all.slice(0, count), all.slice(count).map((address) => `http://${address}`)];
+  const indexes = [...addresses.keys()];
+  const daemons: Daemon[] = [];
+  const directoryOf = (index: number) => join(parent, `m${index}`);
+  const identity = (index: number) => [
+    ...[
+      '--name',
+      `m${index}`,
+      '--data-dir',
+      directoryOf(index),
+      '--initial-advertise-peer-urls',
+      peers[index]!,
+    ],
+    ...['--initial-cluster', peers.map((url, other) => `m${other}=${url}`).join()],
+  ];
+  const page = async (index: number, path: string) =>
+    (await fetch(`http://${addresses[index]}${path}`)).text();
+  const startOne = (index: number) => {
+    const urls = ['listen', 'advertise'].map((use) => `--${use}-client-urls=http://${addresses[index]}`);
+    const daemon = new Daemon([
+      ...programOf(product, 'etcd'),
+      ...identity(index),
+      ...urls,
+      `--listen-peer-urls=${peers[index]}`,
+      ...flags,
+    ]);
+    daemons[index] = daemon;
+    return daemon.until(`${product} serves`, async () => (await page(index, '/health')).includes('"true"'));
+  };
+  return {
+    ...{ addresses, peers, daemons, directoryOf, page, address: addresses[0]! },
+    start: (started = indexes) => Promise.all(started.map(startOne)),
+    stop: (signal?: NodeJS.Signals) => Promise.all(daemons.map((daemon) => daemon.stop(signal))),
+    restore: (file: string, ...more: string[]) =>
+      Promise.all(
+        indexes.map((index) =>
+          runProgram([
+            ...programOf(product, 'etcdutl'),
+            'snapshot',
+            'restore',
+            file,
+            ...identity(index),
+            ...more,
+          ]),
+        ),
+      ),
+    leader: () =>
+      until('a member leads', hangLimitMs, async () => {
+        const pages = await Promise.all(indexes.map((index) => page(index, '/metrics').catch(() => '')));
+        return indexes.find((index) => /^etcd_server_is_leader 1$/m.test(pages[index]!));
+      }),
+  };
+}
+
+export type EtcdMembers = Awaited<ReturnType<typeof etcdMembers>>;
