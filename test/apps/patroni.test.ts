@@ -4,11 +4,9 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { hashToken } from '../../src/api/access/policy.js';
-import { etcdctl, startEtcd } from '../differential/servers.js';
-import { RunningCommand, killCommands } from '../processes/command.js';
+import { etcdctl } from '../differential/servers.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { peerAddressOf } from '../../src/server/addresses.js';
+import { etcdMembers, type Product } from '../support/etcd-members.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -17,15 +15,9 @@ const run = async (program: string, ...words: string[]) =>
   (await promisify(execFile)(program, words)).stdout.trim();
 const password = 'secret';
 
-interface Store {
-  readonly hosts: readonly string[];
-  /** The control has one member, which stays. */
-  readonly killLeader?: () => Promise<void>;
-  readonly close: () => Promise<void>;
-}
-
-async function etcdStore(): Promise<Store> {
-  const etcd = await startEtcd();
+async function startStore(product: Product, directory: string) {
+  const cluster = await etcdMembers(product, directory, 3);
+  await cluster.start();
   for (const command of [
     `user add root:${password}`,
     `user add patroni:${password}`,
@@ -34,35 +26,12 @@ async function etcdStore(): Promise<Store> {
     'user grant-role patroni patroni',
     'auth enable',
   ])
-    await etcdctl(etcd.address, command);
-  return { hosts: [etcd.address], close: () => etcd.close() };
+    await etcdctl(cluster.address, command);
+  const killLeader = async () => cluster.daemons[await cluster.leader()]!.stop();
+  return { hosts: cluster.addresses, killLeader, close: () => cluster.stop().then(() => undefined) };
 }
 
-async function synodStore(directory: string): Promise<Store> {
-  const access = join(directory, 'access.json');
-  const users = {
-    patroni: { roles: ['patroni'], tokenHashes: [Buffer.from(hashToken(password)).toString('hex')] },
-  };
-  await writeFile(
-    access,
-    JSON.stringify({ users, roles: { patroni: { read: ['/service/'], write: ['/service/'] } } }),
-  );
-  const hosts = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
-  const peers = hosts.map((host, index) => `${index + 1}=${peerAddressOf(host)}`).join();
-  const replicas = ['1', '2', '3'].map(
-    (id) => new RunningCommand(['serve', '--id', id, '--peers', peers, '--access', access], {}, directory),
-  );
-  for (const replica of replicas) await replica.printed('stdout', /\n/);
-  const leader = () =>
-    until('a replica leads', hangLimitMs, async () => {
-      const pages = await Promise.all(
-        hosts.map(async (host) => (await fetch(`http://${host}/metrics`)).text()),
-      );
-      return replicas[pages.findIndex((page) => /^synod_leading 1$/m.test(page))];
-    });
-  await leader();
-  return { hosts, killLeader: async () => (await leader()).kill('SIGKILL'), close: killCommands };
-}
+type Store = Awaited<ReturnType<typeof startStore>>;
 
 async function startPatroni(name: string, directory: string, { hosts }: Store) {
   const [api, database] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`) as [string, string];
@@ -120,9 +89,9 @@ describe('Patroni with a user and a password', () => {
     await directory.remove();
   });
 
-  for (const [name, startStore] of Object.entries({ etcd: etcdStore, Synod: synodStore })) {
+  for (const name of ['etcd', 'synod'] as const) {
     it(`elects a primary, switches over and fails over with ${name}`, async () => {
-      const store = await startStore(directory.path);
+      const store = await startStore(name, directory.path);
       cleanups.push(store.close);
       const one = await startPatroni('one', directory.path, store);
       cleanups.push(one.kill);
@@ -133,7 +102,7 @@ describe('Patroni with a user and a password', () => {
       await two.becomes('replica');
       await two.hasRows(1);
 
-      await store.killLeader?.();
+      await store.killLeader();
       const body = JSON.stringify({ leader: 'one', candidate: 'two' });
       const switchover = await fetch(`http://${one.api}/switchover`, { method: 'POST', body });
       expect(await switchover.text()).to.include('Successfully switched over');
