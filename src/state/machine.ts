@@ -411,9 +411,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   #changeAuth(change: AuthChange, { revision }: VersionedStore): WriteResult {
-    const next = this.#version.hasAdministration
-      ? withAuthChange(this.#administration, change)
-      : 'not-available';
+    if (!this.#version.hasAdministration) return { kind: 'stored', outcome: 'not-available' };
+    const next = withAuthChange(this.#administration, change);
     if (typeof next === 'string') return { kind: 'stored', outcome: next };
     this.#administration = next;
     return { kind: 'stored', outcome: { revision, changes: 0, succeeded: [] } };
@@ -421,10 +420,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   #import(step: ImportStep): Result {
     const { administration, versions: store, version, limits } = this;
-    const next =
-      version.hasAdministration && store
-        ? applyImportStep({ administration, store }, step, limits)
-        : 'the state version is too low';
+    if (!version.hasAdministration || !store) return { kind: 'administered', problem: 'not available' };
+    const next = applyImportStep({ administration, store }, step, limits);
     if (typeof next === 'string') return { kind: 'administered', problem: next };
     this.#administration = next.administration;
     if (next.store !== store) this.#store = new VersionedTexts(next.store);
@@ -446,9 +443,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const identity = this.#ledger.identityOf(write);
     const repeated = this.#ledger.repeated(session, identity);
     if (repeated !== undefined) return repeated;
-    const result = this.#ledger.runOnce(session, requestId, identity, () =>
-      this.#quota.admits(1, write.key.text.length + write.value.text.length) ? store.apply(write) : noSpace,
-    );
+    const bytes = write.key.text.length + write.value.text.length;
+    const apply = (): WriteResult => (this.#quota.admits(1, bytes) ? store.apply(write) : noSpace);
+    const result = this.#ledger.runOnce(session, requestId, identity, apply);
     // A request id can have returned the result of an earlier copy.
     if (result.kind !== 'put' || requestId !== undefined || store.versions === undefined) return result;
     return { kind: 'put', revision: store.versions.revision };
