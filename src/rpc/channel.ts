@@ -60,6 +60,21 @@ export function openChannel(
   });
 }
 
+/** etcd closes the connection of a client that pings more often than every 5 s. */
+const etcdPingMs = 15_000;
+
+/** As `openChannel`, for a member of etcd. */
+export const openEtcdChannel = (
+  address: Address,
+  interceptors: readonly Interceptor[] = [],
+  tls?: ConnectionTls,
+): Client =>
+  new Client(channelTarget(address), new CredentialsWithinLimits(address, tls, undefined, false), {
+    ...channelOptions,
+    'grpc.keepalive_time_ms': etcdPingMs,
+    interceptors: [...interceptors],
+  });
+
 export function unaryCall<Request, Reply>(
   channel: Client,
   method: MethodDefinition<Request, Reply>,

@@ -62,6 +62,8 @@ export class CredentialsWithinLimits extends ChannelCredentials {
     private readonly address: Address,
     private readonly tls?: ConnectionTls,
     private readonly bytes?: ByteCounter,
+    /** Without frequent pings, a slow response cannot be distinguished from silence. */
+    private readonly detectsSilence = true,
   ) {
     super();
   }
@@ -83,7 +85,7 @@ export class CredentialsWithinLimits extends ChannelCredentials {
       waitForReady: () => probe(address, connectionLimits.connectMs),
       connect: async (socket) => {
         this.bytes?.add(socket);
-        endWhenSilent(socket, this.#patience);
+        if (this.detectsSilence) endWhenSilent(socket, this.#patience);
         if (tls === undefined) return connector.connect(socket);
         return { socket: await secureSocket(socket, host, tls), secure: true };
       },

@@ -1,11 +1,14 @@
+import { Metadata } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { AuthService, KVService, LeaseService } from '../../gen/etcdserverpb/rpc.js';
+import { AuthService, KVService, LeaseService, WatchService } from '../../gen/etcdserverpb/rpc.js';
+import { channelsToEtcd } from '../../src/cli/migrate/clusters.js';
 import { Endpoints, MigrationError } from '../../src/migration/endpoints.js';
 import { compareKeys } from '../../src/migration/reads.js';
 import { parseAddress } from '../../src/rpc/address.js';
-import { openChannel } from '../../src/rpc/channel.js';
+import { CallError } from '../../src/rpc/call-error.js';
+import { duplexCall, openEtcdChannel } from '../../src/rpc/channel.js';
 import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
 import { killCommands, RunningCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
@@ -97,6 +100,14 @@ describe('synod migrate', () => {
     );
   });
 
+  it('pings etcd so rarely that a call can wait without a response', async () => {
+    await start(1);
+    const [channel] = await channelsToEtcd({ from: etcd.address, endpoints: [] });
+    const silent = duplexCall(channel!, WatchService.watch, [], new Metadata(), AbortSignal.timeout(4000));
+    const { code } = await rejection(silent.next(), CallError).finally(() => channel!.close());
+    expect(code).to.equal('CANCELLED');
+  });
+
   it('compares more keys than fit into a message, finds a difference, and leaves a used cluster alone', async () => {
     await start(1);
     for (const { address } of [etcd, synod]) {
@@ -105,7 +116,12 @@ describe('synod migrate', () => {
       await callAt(address)(KVService.put, put('last', address));
     }
     const open = ({ address }: EtcdMembers) =>
-      new Endpoints(address, [openChannel(parseAddress(address))], hangLimitMs, new AbortController().signal);
+      new Endpoints(
+        address,
+        [openEtcdChannel(parseAddress(address))],
+        hangLimitMs,
+        new AbortController().signal,
+      );
     const both = [open(etcd), open(synod)] as const;
     try {
       expect(await compareKeys(...both, 15)).to.equal(14);

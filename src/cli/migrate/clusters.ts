@@ -1,6 +1,7 @@
 import { InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
 import { parseAddress } from '../../rpc/address.js';
-import { openClientChannel, type ClientTls } from '../../rpc/client-channel.js';
+import { openEtcdChannel } from '../../rpc/channel.js';
+import { clientFiles, openClientChannel, type ClientTls } from '../../rpc/client-channel.js';
 import { passwordLogin } from '../../rpc/login.js';
 import { importKey } from '../../rpc/metadata.js';
 import { errorMessage } from '../../runtime/errors.js';
@@ -41,7 +42,12 @@ export async function channelsToEtcd(flags: ClusterFlags): Promise<Client[]> {
   return from.split(',').map((text) => {
     const { address, hasTls } = urlOf(text.trim(), tls);
     const login = user === undefined ? [] : [passwordLogin(() => channel, user, password)];
-    const channel: Client = openClientChannel(parseAddress(address), hasTls && tls ? { tls } : {}, login);
+    const files = hasTls && tls ? clientFiles(tls) : undefined;
+    const channel: Client = openEtcdChannel(
+      parseAddress(address),
+      login,
+      files && { files, expects: 'host' },
+    );
     return channel;
   });
 }
