@@ -76,7 +76,8 @@ function draw(random: Random): { readonly user: string; readonly request: Step }
     step(auth.roleList, {}),
   ];
   const using = [
-    step(auth.userGet, { name }),
+    // etcd takes the empty name for that of an anonymous client; see docs/etcd-api.md.
+    step(auth.userGet, { name: name || 'absent' }),
     step(auth.roleGet, { role }),
     step(kv.range, range(key, pick(['', 'z', '\0']))),
     step(kv.range, range('a', 'e')),

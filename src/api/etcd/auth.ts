@@ -11,6 +11,7 @@ import { byName, root, rootPermission, type Auth } from '../../state/auth/auth.j
 import { noArguments, type AuthChange } from '../../state/auth/changes.js';
 import type { AccessControl } from '../access/access-control.js';
 import { shownName, storedName, type StoredUsers } from '../access/stored-users.js';
+import { Unidentified } from '../access/unidentified.js';
 import type { Caller } from '../caller.js';
 import { unary, type Method, type MethodContext, type Traits } from '../method.js';
 import { authErrors, notOffered, notUpgraded, refusalError } from './errors.js';
@@ -39,6 +40,9 @@ export class AuthApi {
 
   async status(context: MethodContext): Promise<Headed & { enabled: boolean; authRevision: bigint }> {
     if (this.backend.hasLeader) await this.callerOf(context).barrier();
+    // As in etcd, the call needs no token, but rejects an invalid one.
+    const user = this.access?.file === undefined ? this.access?.userOf(context) : undefined;
+    if (user instanceof Unidentified && user.problem === 'invalid-token') throw user;
     return {
       header: this.#headers.current,
       enabled: this.access?.isOn === true,
