@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
+import { isKnown } from '../../../src/cli/etcd/flag-table.js';
 import { synodProgram } from '../../../src/cli/program.js';
 import { splitWords } from '../../../src/cli/shell/words.js';
 import { FakeTerminal } from '../../cli/fake-terminal.js';
@@ -18,6 +19,8 @@ export function unknownNames(line: string): string[] {
 }
 
 function unknownToSynod(words: readonly string[]): string[] {
+  if (words[0] === 'etcd')
+    return words.filter((word) => word.startsWith('--') && !isKnown(word.slice(2).split('=')[0]!));
   let command = synod;
   for (const word of words) {
     if (word === '--') break;
