@@ -1,44 +1,17 @@
 import { expect } from 'chai';
+import { execFileSync } from 'node:child_process';
 import { setImmediate } from 'node:timers/promises';
-import { encodeCommand } from '../../src/state/codec/command.js';
-import { defaultSessionParameters } from '../../src/state/limits.js';
-import { KeyValueStateMachine } from '../../src/state/machine.js';
-import { session, writeCommand } from '../support/commands.js';
-
-const heapBytes = (): number => {
-  globalThis.gc?.();
-  return process.memoryUsage().heapUsed;
-};
-
-/** Puts random text, because V8 could share the memory of equal values. */
-class Writer {
-  readonly state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
-  #sequence = 0;
-
-  constructor() {
-    this.state.apply(0, [encodeCommand({ kind: 'open-session', idOffset: 0 })]);
-  }
-
-  put(count: number, keyOf: (index: number) => string): void {
-    for (let index = 0; index < count; index += 1) {
-      this.write('put', keyOf(index), String(Math.random()).padStart(100, 'v'));
-    }
-  }
-
-  write(kind: 'put' | 'append', key: string, value: string): void {
-    this.#sequence += 1;
-    const write = writeCommand(session(1, this.#sequence, this.#sequence - 1), kind, key, value);
-    this.state.apply(this.#sequence, [encodeCommand(write)]);
-  }
-}
+import { heapBytes, Writer, type measureKeys } from './heap-writer.js';
 
 describe('the memory of the store', () => {
   it('is at most 350 bytes for a key of 39 bytes with a value of 100', () => {
-    const before = heapBytes();
-    const writer = new Writer();
-    writer.put(200_000, (index) => `item/${String(index).padStart(34, '0')}`);
-    expect((heapBytes() - before) / 200_000).to.be.below(350);
-    expect(writer.state.store.size).to.equal(200_000);
+    // The result can depend on the tests that ran before in the same process, so this runs in a new one.
+    const helper = JSON.stringify(new URL('heap-writer.js', import.meta.url));
+    const script = `import(${helper}).then(({ measureKeys }) => console.log(JSON.stringify(measureKeys(200_000))))`;
+    const output = execFileSync(process.execPath, ['--expose-gc', '--eval', script], { encoding: 'utf8' });
+    const { bytesPerKey, keys } = JSON.parse(output) as ReturnType<typeof measureKeys>;
+    expect(bytesPerKey).to.be.below(350);
+    expect(keys).to.equal(200_000);
   });
 
   it('does not grow while keys are overwritten', () => {
