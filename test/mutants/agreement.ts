@@ -114,8 +114,7 @@ export const agreementMutants: readonly Mutant[] = [
     name: 'lost-early-promise-counted',
     rule: 'Paxos: a proposer that prepared before it had a value also counts only promises that it received',
     engine,
-    // Late messages make proposers meet.
-    setting: [{ file: 'sim/plan.js', find: 'random.below(3) === 0 ? 0.02 : 0', replace: '0.2' }],
+    detectedBy: 'engines/paxos/early-prepare',
     edits: [
       {
         file: 'engines/paxos/early-prepare.js',
