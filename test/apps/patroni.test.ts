@@ -27,7 +27,13 @@ async function startStore(product: Product, directory: string) {
     'auth enable',
   ])
     await etcdctl(cluster.address, command);
-  const killLeader = async () => cluster.daemons[await cluster.leader()]!.stop();
+  const killLeader = async () => {
+    const leader = await cluster.leader();
+    await cluster.daemons[leader]!.stop();
+    // Patroni does not retry the write that requests a switchover, so that must wait for the election.
+    const write = () => etcdctl(cluster.addresses[(leader + 1) % 3]!, `--user root:${password} put elected yes`);
+    await until('a new leader commits', hangLimitMs, () => write().catch(() => undefined));
+  };
   return { hosts: cluster.addresses, killLeader, close: () => cluster.stop().then(() => undefined) };
 }
 
@@ -65,7 +71,10 @@ async function startPatroni(name: string, directory: string, { hosts }: Store) {
       until(`${name} is the ${role}`, hangLimitMs, async () => {
         if (child.exitCode !== null) throw new Error(`Patroni exited with code ${child.exitCode}`);
         const response = await fetch(`http://${api}/${role}`, { method: 'HEAD' }).catch(() => undefined);
-        return response?.status === 200 || undefined;
+        if (response?.status !== 200) return undefined;
+        // Patroni reports the role before PostgreSQL has completed its promotion.
+        const isInRecovery = await sql('select pg_is_in_recovery()').catch(String);
+        return isInRecovery === (role === 'primary' ? 'f' : 't') || undefined;
       }),
     hasRows: (count: number) =>
       until(
