@@ -31,7 +31,8 @@ async function startStore(product: Product, directory: string) {
     const leader = await cluster.leader();
     await cluster.daemons[leader]!.stop();
     // Patroni does not retry the write that requests a switchover, so that must wait for the election.
-    const write = () => etcdctl(cluster.addresses[(leader + 1) % 3]!, `--user root:${password} put elected yes`);
+    const write = () =>
+      etcdctl(cluster.addresses[(leader + 1) % 3]!, `--user root:${password} put elected yes`);
     await until('a new leader commits', hangLimitMs, () => write().catch(() => undefined));
   };
   return { hosts: cluster.addresses, killLeader, close: () => cluster.stop().then(() => undefined) };
