@@ -32,6 +32,18 @@ function checked(key: string, stored: Buffer): Buffer {
   throw new RangeError('a record has a wrong checksum');
 }
 
+function mappedBytes(database: Database): number {
+  const { lastPageNumber, pageSize } = database.getStats() as { lastPageNumber: number; pageSize: number };
+  return (lastPageNumber + 1) * pageSize;
+}
+
+/** LMDB does not write free pages at the end. If a used one was cut off, reading it must fail without SIGBUS. Returns the size. */
+async function extend(path: string, database: Database): Promise<number> {
+  const [{ size }, bytes] = [await stat(path), mappedBytes(database)];
+  if (size < bytes) await truncate(path, bytes);
+  return Math.max(size, bytes);
+}
+
 /** Reads through the memory map on this thread, and commits on another. */
 class LmdbTable implements Table {
   fileBytes: number;
@@ -139,7 +151,7 @@ class LmdbTable implements Table {
     );
     const [failure] = (await once(this.#writer, 'message')) as [WriterResponse];
     this.database.resetReadTxn();
-    this.fileBytes = (await stat(this.path)).size;
+    this.fileBytes = await extend(this.path, this.database);
     if (failure === null) return;
     const { code, message } = failure;
     if (damageCodes.includes(code)) throw this.damaged(message);
@@ -178,9 +190,10 @@ export async function openLmdbTable(
   if (!create) await checkFile(path, readOnly);
   else if (await isNearlyFull(path)) throw new NoSpaceError(path);
   const database = openDatabase(path, readOnly);
-  const { lastPageNumber, pageSize } = database.getStats() as { lastPageNumber: number; pageSize: number };
-  const mappedBytes = (lastPageNumber + 1) * pageSize;
-  // Free pages at the end need not exist. If a used one was cut off, reading it must fail without SIGBUS.
-  if (!readOnly && (await stat(path)).size < mappedBytes) await truncate(path, mappedBytes);
+  if (!readOnly) await extend(path, database);
+  else if ((await stat(path)).size < mappedBytes(database)) {
+    await database.close();
+    throw new TableDamage('its end is missing');
+  }
   return new LmdbTable(path, database, options);
 }

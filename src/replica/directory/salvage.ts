@@ -6,6 +6,7 @@ import { decodeBatch } from '../../replicated-log/wire.js';
 import type { Logger } from '../../runtime/logger.js';
 import { readChecksummedFile } from '../../storage/checksummed-file.js';
 import type { Disk } from '../../storage/disk.js';
+import { StorageDamage } from '../../storage/errors.js';
 import { SnapshotFiles } from '../../storage/snapshots/files.js';
 import { StateFiles } from '../../storage/state-files.js';
 import { salvageLog } from '../../storage/wal/salvage.js';
@@ -50,6 +51,14 @@ export async function salvageState(
     directory: { snapshots, stateFiles },
     state,
     logger,
+  });
+  // Most of the file is read later, possibly together with other directories.
+  stateFiles.damaged.add((name, { message }) => {
+    throw new StorageDamage(
+      `${name} of replica ${identity.replica}`,
+      message,
+      'Use the directory of another replica, or a backup',
+    );
   });
   const { problem, ...log } = await salvageLog(disk, identity.directoryId);
   const values = engineOf(identity.engine).storedValues(log, loadedThrough);

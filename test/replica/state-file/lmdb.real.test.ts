@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { openDirectory } from '../../../src/nodejs/directory.js';
-import { nodeDisk } from '../../../src/nodejs/disk.js';
+import { nodeDisk, readOnlyDisk } from '../../../src/nodejs/disk.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { ReadExpired, rowsOf, TableBatch, TableDamage } from '../../../src/runtime/table.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
@@ -82,12 +82,14 @@ describe('a table', () => {
       await table.close();
       const path = join(directory.path, 'table');
       await writeFile(path, damage(await readFile(path)));
-      const read = open(disk).then((damaged) =>
-        Promise.resolve()
-          .then(() => damaged.get('key 1500'))
-          .finally(() => damaged.close()),
-      );
-      expect(await read.catch((error: unknown) => error)).to.be.instanceOf(TableDamage);
+      const read = (from: Disk) =>
+        open(from).then((damaged) =>
+          Promise.resolve()
+            .then(() => damaged.get('key 1500'))
+            .finally(() => damaged.close()),
+        );
+      for (const from of [readOnlyDisk(directory.path), disk])
+        expect(await read(from).catch((error: unknown) => error)).to.be.instanceOf(TableDamage);
       expect(await open(disk).catch((error: unknown) => error)).to.be.instanceOf(TableDamage);
     });
   }
