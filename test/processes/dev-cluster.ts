@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { freePorts } from '../support/free-ports.js';
 import { RunningCommand } from './command.js';
 
@@ -53,9 +53,9 @@ export const freeDevCluster = async (replicaCount = 3): Promise<DevCluster> =>
 export function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0);
+    // The process can also exit between the signal and the read.
+    return process.platform !== 'linux' || !/\) [ZX] /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
   } catch {
     return false;
   }
-  const stat = `/proc/${pid}/stat`;
-  return !existsSync(stat) || !/\) [ZX] /.test(readFileSync(stat, 'utf8'));
 }
