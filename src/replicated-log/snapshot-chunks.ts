@@ -1,5 +1,4 @@
 import { crc32 } from 'node:zlib';
-import { resultsOf } from '../runtime/time-slices.js';
 import type { StateSnapshot } from './state-machine.js';
 
 /** A part of a snapshot in transfer to another process. */
@@ -12,11 +11,8 @@ export interface SnapshotChunk {
   readonly last: boolean;
 }
 
-export const numberedChunks = (snapshot: StateSnapshot): Iterable<SnapshotChunk> =>
-  resultsOf(numberedSteps(snapshot));
-
-/** Numbers the chunks of a snapshot; see `Steps`. Reads one chunk ahead to mark the last one. */
-export function* numberedSteps(snapshot: StateSnapshot): Generator<SnapshotChunk | undefined, void> {
+/** Numbers the chunks of a snapshot and returns those from `first` on. Reads one chunk ahead to mark the last one. */
+export function* numberedChunks(snapshot: StateSnapshot, first: number): Iterable<SnapshotChunk> {
   let number = 0;
   let previous: Uint8Array | undefined;
   const chunk = (content: Uint8Array, last: boolean): SnapshotChunk => ({
@@ -25,16 +21,12 @@ export function* numberedSteps(snapshot: StateSnapshot): Generator<SnapshotChunk
     crc: crc32(content),
     last,
   });
-  for (const content of snapshot.steps?.() ?? snapshot.chunks()) {
-    if (content === undefined) {
-      yield undefined;
-      continue;
-    }
-    if (previous !== undefined) yield chunk(previous, false);
+  for (const content of snapshot.chunks()) {
+    if (previous !== undefined && number > first) yield chunk(previous, false);
     previous = content;
     number += 1;
   }
-  if (previous !== undefined) yield chunk(previous, true);
+  if (previous !== undefined && number > first) yield chunk(previous, true);
 }
 
 /** @throws Error unless the chunk is the next one and its checksum matches */

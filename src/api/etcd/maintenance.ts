@@ -44,7 +44,7 @@ export function leaderOf({ id, leader, peers, serving }: ReplicaStatus): number 
   return peers.find((peer) => peer.id === id || (peer.lastHeardMsAgo ?? Infinity) <= contactLimitMs)?.id;
 }
 
-/** Data on disk, or of a replica in memory, its log, keys and history. */
+/** Data on disk, or of a replica in memory, its log, keys and history. All of it is in use: nothing waits for `Defragment`. */
 function dataBytes({ storage, log }: ReplicaStatus, view: ReadView): number {
   if (storage !== undefined) return storage.logBytes + storage.snapshotBytes;
   return log.heldBytes + (view.isAvailable ? view.liveBytes + view.historyBytes : 0);
@@ -66,7 +66,7 @@ export class MaintenanceApi {
   constructor(
     private readonly backend: Pick<
       ServiceBackend,
-      'identity' | 'view' | 'status' | 'space' | 'serving' | 'handover' | 'stateFile'
+      'identity' | 'view' | 'status' | 'space' | 'serving' | 'handover'
     >,
   ) {
     this.#headers = new Headers(backend);
@@ -124,9 +124,8 @@ export class MaintenanceApi {
     return respond([{ memberID, alarm }]);
   }
 
-  /** Only a state file can hold unused space. */
-  async defragment(): Promise<DefragmentResponse> {
-    await this.backend.stateFile?.defragment();
+  /** Synod frees space by itself. */
+  defragment(): DefragmentResponse {
     return { header: undefined };
   }
 

@@ -5,7 +5,6 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { RangeIndex } from './range-index.js';
-import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { WatchHistory } from './watch-history.js';
 import type { WatchSettings } from './watch-settings.js';
@@ -45,16 +44,6 @@ function watchedEvent(history: WatchHistory, event: StoreEvent): StoreEvent {
   const { change, before } = event;
   if (before?.modRevision !== change.modRevision) return event;
   return { change, before: history.beforeRevisionOf(change) };
-}
-
-/** Returns undefined if the state file is closed or damaged. The replica is stopping then, and ends the streams. */
-function unlessStopping(read: () => boolean): boolean | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof ReadExpired || error instanceof TableDamage) return undefined;
-    throw error;
-  }
 }
 
 /** Reads the history once for all of its watchers. */
@@ -104,7 +93,7 @@ class HistoryReader {
       const event = watchedEvent(history, stored);
       const { key, modRevision, index } = event.change;
       [this.#revision, this.#skipped] = [modRevision, index + 1];
-      let isOver = slices.isOver(event.change.valueBytes);
+      let isOver = slices.isOver();
       this.#index.forEach(key, (watcher) => {
         this.#collect(watcher, event);
         isOver ||= slices.isOver();
@@ -243,10 +232,7 @@ export class WatchFeed {
   progressOf(watchers: Iterable<Watcher>): number | undefined {
     const view = this.backend.view();
     if (this.#live.watchers.size === 0) return undefined;
-    if (
-      unlessStopping(() => this.#live.advance(view, this.#follow(view), new TimeSlices(this.clock))) !== true
-    )
-      return undefined;
+    if (!this.#live.advance(view, this.#follow(view), new TimeSlices(this.clock))) return undefined;
     for (const watcher of watchers) if (!this.#live.watchers.has(watcher)) return undefined;
     return view.revision;
   }
@@ -254,7 +240,7 @@ export class WatchFeed {
   #schedule(): void {
     this.#timer ??= this.clock.timer(0, () => {
       this.#timer = undefined;
-      if (unlessStopping(() => this.#advance(this.backend.view())) === false) this.#schedule();
+      if (!this.#advance(this.backend.view())) this.#schedule();
       this.#release();
     });
   }

@@ -8,7 +8,6 @@ import type { Disk } from '../../storage/disk.js';
 import { StorageDamage, type StorageFailure } from '../../storage/errors.js';
 import { temporarySuffix } from '../../storage/file-operations.js';
 import { SnapshotFiles } from '../../storage/snapshots/files.js';
-import { StateFiles } from '../../storage/state-files.js';
 import { initialHardState } from '../../storage/wal/hard-state.js';
 import { logRecord } from '../../storage/wal/record.js';
 import { WriteAheadLog, type LogOptions, type RecoveredLog } from '../../storage/wal/write-ahead-log.js';
@@ -52,7 +51,6 @@ export interface DataDirectory extends Pick<
   readonly log: WriteAheadLog;
   readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotFiles;
-  readonly stateFiles: StateFiles;
   readonly quarantine: QuarantineMarker;
 }
 
@@ -139,11 +137,9 @@ async function openedDirectory(
   log: WriteAheadLog,
   recovered: RecoveredLog,
 ): Promise<DataDirectory> {
-  const names = await disk.list();
-  const snapshots = await SnapshotFiles.open(disk, trace, names);
-  const stateFiles = new StateFiles(disk, names, trace);
+  const snapshots = await SnapshotFiles.open(disk, trace);
   const quarantine = await QuarantineMarker.read(disk);
-  return { clusterId, directoryId, initialStateVersion, log, recovered, snapshots, stateFiles, quarantine };
+  return { clusterId, directoryId, initialStateVersion, log, recovered, snapshots, quarantine };
 }
 
 const logOptions = (
