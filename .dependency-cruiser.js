@@ -17,7 +17,7 @@ const layers = {
   'engines/primary-backup': ['replicated-log', 'rpc', 'runtime'],
   replica: ['engines', 'state', 'storage', 'replicated-log', 'rpc', 'runtime'],
   'etcd-data': ['state', 'runtime'],
-  migration: ['etcd-data', 'state', 'rpc', 'nodejs', 'runtime'],
+  migration: ['etcd-data', 'replica', 'state', 'rpc', 'nodejs', 'runtime'],
   api: ['etcd-data', 'replica', 'state', 'storage', 'replicated-log', 'rpc', 'grpc-server', 'runtime'],
   status: ['rpc', 'runtime'],
   page: ['status', 'api', 'replica', 'state', 'rpc', 'runtime'],
@@ -94,7 +94,7 @@ const codecs = [
 
 /** Programs and workers, which nothing imports. */
 const programs =
-  '^src/(index|cli/(main|viewd|pbd|pbc)|cli/check/checker-worker|cli/sim/worker|(page|diagram)/browser/main)\\.tsx?$';
+  '^src/(index|cli/(main|viewd|pbd|pbc)|cli/check/checker-worker|cli/sim/worker|nodejs/lmdb/writer|(page|diagram)/browser/main)\\.tsx?$';
 const testPrograms = [
   '\\.test\\.ts$',
   '^bench/[^/]+\\.ts$',

@@ -121,7 +121,7 @@ spec:
             exec: { command: [synod-probe, --alive] }
             timeoutSeconds: 5
             failureThreshold: 6
-          # The whole state is in memory. A CPU limit would delay heartbeats.
+          # A CPU limit would delay heartbeats.
           resources:
             requests: { cpu: 500m, memory: 2Gi }
             limits: { memory: 2Gi }

@@ -107,7 +107,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has used most of its quota, above which writes are rejected.'
-          description: Delete keys, or raise the heap limit or --quota-backend-bytes on all members.
+          description: Delete keys and compact, or raise --quota-backend-bytes on all members.
       - alert: SynodBackupTooOld
         expr: time() - synod_backup_timestamp_seconds > 2 * synod_backup_interval_seconds
         for: 5m

@@ -160,9 +160,13 @@ export class Caller {
       const detail = `the operation has ${length} bytes; the limit is ${this.limits.bytes}`;
       throw logCallError(new LogError({ kind: 'refused', reason: 'command-too-large', detail }));
     }
-    const result = await this.#write(write, undefined, (rights) =>
-      rights.checkOperation(operation, reveals, this.#keysOfLease()),
-    );
+    const check: Check = (rights) => rights.checkOperation(operation, reveals, this.#keysOfLease());
+    const view = this.replica.view();
+    if (operation.kind === 'grant-lease' && !view.hasRoomForLease) throw new StoreRefused('no-space');
+    const checkMemory =
+      operation.kind === 'transaction' ? view.memoryCheck(operation.transaction) : undefined;
+    if (checkMemory !== undefined) await this.#ifPermitted(check, checkMemory);
+    const result = await this.#write(write, undefined, check);
     if (result.kind !== 'stored') throw new Error(`an operation returned ${result.kind}`);
     if (typeof result.outcome === 'string') throw new StoreRefused(result.outcome);
     return result.outcome;

@@ -49,16 +49,23 @@ function* grouped(elements: Iterable<Element>): Generator<Element[]> {
 
 /** Yields the pages of a tree from its leaves up, and returns the last one, which is its root. */
 function* treePages(elements: Iterable<Element>, firstId: number): Generator<Page, Page> {
-  const parents: Element[] = [];
+  // There can be millions of pages, and a string needs a quarter of the memory of a buffer.
+  const firstKeys: string[] = [];
+  const ids: number[] = [];
   const none = Buffer.alloc(0);
   let page: Page = { id: firstId, span: 0, elements: [] };
   for (const group of grouped(elements)) {
     const bytes = group.reduce((sum, element) => sum + sizeOf(element), pageHeadBytes);
     page = { id: page.id + page.span, span: Math.ceil(bytes / pageBytes), elements: group };
-    parents.push({ key: group[0]?.key ?? none, value: none, child: page.id });
+    firstKeys.push((group[0]?.key ?? none).toString('latin1'));
+    ids.push(page.id);
     yield page;
   }
-  return parents.length === 1 ? page : yield* treePages(parents, page.id + page.span);
+  function* parents(): Generator<Element> {
+    for (const [position, child] of ids.entries())
+      yield { key: Buffer.from(firstKeys[position] ?? '', 'latin1'), value: none, child };
+  }
+  return ids.length === 1 ? page : yield* treePages(parents(), page.id + page.span);
 }
 
 /** Yields all pages after the meta pages. The last one is the root. @param buckets each with its entries in the order of their keys */

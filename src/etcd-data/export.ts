@@ -8,13 +8,14 @@ import { tagsOf, Writer } from '../runtime/protobuf.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration } from '../state/administration.js';
 import { byName, type Auth } from '../state/auth/auth.js';
-import { compareKeys, emptyStore, type StoreView } from '../state/mvcc/store.js';
+import { emptyStore, type StoreView } from '../state/mvcc/store.js';
 import { isTombstone, type Version } from '../state/mvcc/version.js';
 import { Sessions } from '../state/sessions.js';
 import { createSnapshot, type StateView } from '../state/snapshot/writer.js';
 import { VersionedTexts } from '../state/versioned-texts.js';
 import type { Entry } from './bolt-format.js';
 import { encodeMetaPages, encodePage, pageBytes, pagesOf, type Page } from './bolt-writer.js';
+import { keptVersions } from './kept-versions.js';
 import { compactionMarks, ownBucket, permissionToEtcd, revisionKeyBytes } from './messages.js';
 
 /** Other work runs after each part. */
@@ -53,30 +54,6 @@ const encodeVersion = Writer.encoder((writer, version: Version) => {
     .binaryString(tags.value, version.value)
     .optionalNumber(tags.lease, version.lease);
 });
-
-/** Keys that were upgraded or imported can share a revision and an index. */
-const inOrderOfChange = (one: Version, other: Version): number =>
-  one.modRevision - other.modRevision || one.index - other.index || compareKeys(one.key, other.key);
-
-/** The versions that etcd would keep after the same compaction. Synod keeps more, because it drops history in chunks. */
-async function keptVersions(
-  store: StoreView,
-  slices: TimeSlices,
-): Promise<sortedBTree.default<Version, undefined>> {
-  const kept = new sortedBTree.default<Version, undefined>(undefined, inOrderOfChange);
-  const atCompaction = new Map<string, Version>();
-  const add = (version: Version, isSuperseded: boolean): void => {
-    const { key, modRevision } = version;
-    if (modRevision >= store.compactRevision || !isTombstone(version)) kept.set(version, undefined);
-    if (modRevision > store.compactRevision) return;
-    const earlier = atCompaction.get(key);
-    if (earlier !== undefined) kept.delete(earlier);
-    if (isSuperseded) atCompaction.set(key, version);
-  };
-  await slices.forEach(store.superseded(), (version) => add(version, true));
-  await slices.forEach(store.newest(), (version) => add(version, false));
-  return kept;
-}
 
 function* keyEntries(versions: Iterable<Version>): Generator<Entry> {
   let [revision, index] = [0, 0];
@@ -170,7 +147,7 @@ export async function* etcdFile(state: StateView, clock: Clock): AsyncGenerator<
   };
   const parts = (): AsyncGenerator<Page[]> =>
     inParts(
-      pagesOf({ ...small, key: keyEntries(versions.keys()), [ownBucket]: ownEntries(state, store) }),
+      pagesOf({ ...small, key: keyEntries(versions()), [ownBucket]: ownEntries(state, store) }),
       slices,
     );
   // The file begins with the position of its last page, so a first pass only measures.

@@ -12,7 +12,7 @@ import { ownBucket } from './messages.js';
 export async function loadDatabase(
   state: KeyValueStateMachine,
   database: EtcdDatabase,
-  onStep?: (bytes: number) => void,
+  onStep?: (bytes: number) => Promise<void> | void,
 ): Promise<void> {
   if (await database.isOwn()) {
     const builder = state.builder();
@@ -22,7 +22,7 @@ export async function loadDatabase(
     state.beginCluster();
   }
   let bytes = 0;
-  const apply = (action: ImportAction): void => {
+  const apply = async (action: ImportAction): Promise<void> => {
     const step: ImportStep = {
       kind: 'import',
       run: 'restore',
@@ -34,10 +34,10 @@ export async function loadDatabase(
     const command = encodeCommand(step);
     const [result] = state.apply((state.applied ?? -1) + 1, [command]);
     if (result?.kind === 'administered' && result.problem !== undefined) throw new RangeError(result.problem);
-    onStep?.((bytes += command.length));
+    await onStep?.((bytes += command.length));
   };
-  apply({ kind: 'begin', compactRevision: await database.compactRevision() });
-  for await (const action of inSteps(database.changes())) apply(action);
-  apply({ kind: 'leases', leases: await database.leases() });
-  apply({ kind: 'finish', auth: await database.auth() });
+  await apply({ kind: 'begin', compactRevision: await database.compactRevision() });
+  for await (const action of inSteps(database.changes())) await apply(action);
+  await apply({ kind: 'leases', leases: await database.leases() });
+  await apply({ kind: 'finish', auth: await database.auth() });
 }

@@ -3,6 +3,8 @@ import { ImportServiceService as importService } from '../../gen/synod/admin/v1/
 import type { EtcdDatabase } from '../etcd-data/database.js';
 import { loadDatabase } from '../etcd-data/load.js';
 import { usableHeapBytes } from '../nodejs/memory.js';
+import type { StateFileOptions } from '../replica/state-file/incoming.js';
+import { StateKeeper } from '../replica/state-file/keeper.js';
 import { errorMessage } from '../runtime/errors.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
@@ -20,15 +22,21 @@ export interface Rehearsal {
   readonly notes: string[];
 }
 
-async function convert(database: EtcdDatabase, signal: AbortSignal): Promise<Rehearsal> {
+async function convert(
+  database: EtcdDatabase,
+  scratch: StateFileOptions,
+  signal: AbortSignal,
+): Promise<Rehearsal> {
   const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
   const obstacles: string[] = [];
   const notes = [
     'member ids, alarms and login tokens are not copied, and each lease starts with its full time to live',
   ];
-  const onStep = (): void => {
+  const keeper = new StateKeeper({ ...scratch, state });
+  const onStep = async (): Promise<void> => {
     signal.throwIfAborted();
-    if (usedBytes(state.versions) + state.historyBytes > usableHeapBytes() / 2)
+    if (keeper.isDue) await keeper.commit();
+    if (!keeper.isInCharge && usedBytes(state.versions) + state.historyBytes > usableHeapBytes() / 2)
       throw new RangeError('the data does not fit into memory; raise --max-old-space-size in NODE_OPTIONS');
   };
   await loadDatabase(state, database, onStep).catch((error: unknown) => obstacles.push(errorMessage(error)));
@@ -48,12 +56,15 @@ async function convert(database: EtcdDatabase, signal: AbortSignal): Promise<Reh
 }
 
 /** Converts the data in this process, and times the reads of a changeover. Changes neither cluster. */
-export async function rehearse({ etcd, synod, onProgress }: MigrationOptions): Promise<Rehearsal> {
+export async function rehearse(
+  { etcd, synod, onProgress }: MigrationOptions,
+  scratch: StateFileOptions,
+): Promise<Rehearsal> {
   const startMs = performance.now();
   const { figures, obstacles, notes } = await withSnapshot(
     etcd,
     (bytes) => onProgress({ phase: 'downloading', bytes }),
-    (database) => convert(database, etcd.signal),
+    (database) => convert(database, scratch, etcd.signal),
   );
   const importedMs = performance.now();
   await compareKeys(etcd, etcd, await revisionOf(etcd));

@@ -3,6 +3,8 @@ import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { NoSpaceError, type Disk, type DiskFile } from '../storage/disk.js';
 import { whenDescriptorsAllow } from './descriptors.js';
+import { hasBinary } from './lmdb/database.js';
+import { openLmdbTable } from './lmdb/table.js';
 
 /** The code of a system error, such as `ENOENT`. */
 export const codeOf = (error: unknown): unknown =>
@@ -97,6 +99,10 @@ export function nodeDisk(directory: string, access = constants.O_RDWR): Disk {
         .sort();
     },
     syncDirectory: () => syncNodeDirectory(directory),
+    ...(hasBinary() && {
+      openTable: (name, options) =>
+        openLmdbTable(join(directory, name), { ...options, readOnly: access === constants.O_RDONLY }),
+    }),
   };
 }
 

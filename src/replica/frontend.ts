@@ -38,6 +38,8 @@ export interface KeyValueFrontendOptions {
   readonly reads: () => ReadPath;
   /** Reads a text from the local state. */
   readonly read: (operation: GetOperation) => Result;
+  /** See `VersionedStore.prefetch`. */
+  readonly prefetch?: (operation: GetOperation) => Promise<void> | undefined;
   readonly view: () => ReadView;
   /** Whether requests that wait for a leader can be tried again. Default: always. */
   readonly hasLeader?: () => boolean;
@@ -181,6 +183,8 @@ export class KeyValueFrontend implements Frontend {
     const problem = operationProblem(operation);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     if (this.#options.reads() === 'log') return this.#log.propose(encodeCommand(operation), signal);
+    const prefetched = this.#options.prefetch?.(operation);
+    if (prefetched !== undefined) await prefetched;
     await this.#log.readBarrier(signal);
     return this.#options.read(operation);
   }

@@ -8,6 +8,7 @@ import {
   type RequestLimits,
 } from '../state/limits.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
+import { untilCompacted } from '../state/mvcc/history.js';
 import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../state/quota.js';
 import type { ProposableLog } from './frontend.js';
 import type { HelloProtocol, LimitsProposal } from './membership/handshake.js';
@@ -18,6 +19,10 @@ const reservedBytes = 48 * 2 ** 20;
 const leastSpareBytes = 8 * 2 ** 20;
 /** A replica that installs a snapshot holds two states, and the garbage collector needs the rest. */
 const stateShare = 0.4;
+
+const defaultQuotaLimitBytes = 32 * 2 ** 30;
+/** A file can have twice the size of its data, and a transfer or a defragmentation writes a second one. */
+const diskShare = 0.2;
 
 const warningIntervalMs = 60_000;
 
@@ -42,6 +47,30 @@ export function limitsFor(proposals: readonly LimitsProposal[]): SetLimits {
   const limited = chosen.filter((bytes) => bytes > 0);
   const quotaBytes = limited.length === 0 ? 0 : Math.min(...limited);
   return { ...common, quotaBytes, isDefault: false };
+}
+
+/** As `limitsFor`, from state version 8 on. */
+export function largeLimitsFor(
+  proposals: readonly LimitsProposal[],
+  now: { readonly usedBytes: number; readonly quotaBytes: number },
+): SetLimits {
+  const inMemory = limitsFor(proposals);
+  const historyBytes = proposals.some(({ keepsHistory }) => keepsHistory)
+    ? untilCompacted
+    : inMemory.historyBytes;
+  if (!inMemory.isDefault) return { ...inMemory, historyBytes };
+  const fitting = Math.min(
+    defaultQuotaLimitBytes,
+    ...proposals.map((one) =>
+      one.diskBytes === undefined ? limitsFor([one]).quotaBytes : Math.ceil(diskShare * one.diskBytes),
+    ),
+  );
+  // A default must not reject data that an earlier quota has admitted.
+  return {
+    ...inMemory,
+    historyBytes,
+    quotaBytes: now.usedBytes > fitting ? Math.max(fitting, now.quotaBytes) : fitting,
+  };
 }
 
 export interface LimitsOptions {
@@ -75,8 +104,11 @@ function dueCommand(options: LimitsOptions, own: LimitsProposal): SetLimits | un
     .flatMap((peer) => helloProtocol.lastHello(peer)?.proposedLimits ?? []);
   // An absent member can be the smallest, or the one with the flag. Only the first limits do not wait for it.
   if (others.length < registry.peers.length && !isUnset(state)) return undefined;
-  const command = limitsFor([own, ...others]);
-  const next = applyLimitsCommand(limits, command, usedBytes(state.versions));
+  const now = { usedBytes: usedBytes(state.versions), quotaBytes: limits.quotaBytes };
+  const command = state.version.hasLargeStores
+    ? largeLimitsFor([own, ...others], now)
+    : limitsFor([own, ...others]);
+  const next = applyLimitsCommand(limits, command, now.usedBytes);
   const fields = ['origin', 'quotaBytes', 'historyBytes'] as const;
   const isSame =
     fields.every((field) => next[field] === limits[field]) &&
@@ -112,7 +144,7 @@ function warn({ state, settings: { logger } }: LimitsOptions): boolean {
   const fields = { usedBytes: usedBytes(versions), quotaBytes: limits.quotaBytes };
   if (hasAlarm(limits)) {
     const message =
-      'alarm NOSPACE: writes are rejected; delete keys, raise --quota-backend-bytes or disarm the alarm';
+      'alarm NOSPACE: writes are rejected; delete keys, compact, raise --quota-backend-bytes or disarm the alarm';
     logger.warn('no-space-alarm', message, fields);
   } else if (limits.origin === 'waived') {
     const message =

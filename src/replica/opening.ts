@@ -33,3 +33,9 @@ export const registryOf = (options: ReplicaSettings, state: KeyValueStateMachine
       logger.warn('peer-message-refused', 'rejected a message from a peer', { why: message }),
   });
 };
+
+/** The share of the heap that one request, or a snapshot at the start, may fill. */
+const heapShare = 0.25;
+
+export const spareHeapBytes = ({ proposedLimits }: ReplicaSettings): number =>
+  heapShare * (proposedLimits?.heapBytes ?? Infinity);

@@ -1,6 +1,7 @@
 import type { Login } from '../state/administration.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import { encodeCommand } from '../state/codec/command.js';
+import { utf8Of } from '../state/codec/write-decoder.js';
 import type { RequestLimits } from '../state/limits.js';
 import type { LeaseCommand } from '../state/operation.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
@@ -28,7 +29,7 @@ import { MembershipManager } from './membership/manager.js';
 import type { MemberOperations } from './membership/operations.js';
 import { initialStateVersionOf, maximumStateVersionOf, ownHello } from './membership/own-hello.js';
 import { raiseStateVersion } from './membership/state-version.js';
-import { newState, registryOf } from './opening.js';
+import { newState, registryOf, spareHeapBytes } from './opening.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { BackendIdentity, Space } from './service-backend.js';
 import { SnapshotManager } from './snapshots/manager.js';
@@ -79,7 +80,7 @@ export class Replica<Opened extends Engine = Engine> {
   static async open<Link extends object, Recovered extends RecoveredEngine, Opened extends Engine>(
     options: ReplicaOptions<Link, Recovered, Opened>,
   ): Promise<Replica<Opened>> {
-    const { engine, directory, rebuild, knownMembers = options.members, logger } = options;
+    const { engine, directory, rebuild, knownMembers = options.members, clock } = options;
     const divergenceDetector = new DivergenceDetector({
       me: options.me,
       epochs: {
@@ -90,7 +91,8 @@ export class Replica<Opened extends Engine = Engine> {
       onMismatch: (mismatch) => replica.#onMismatch(mismatch),
     });
     const state = newState(options, divergenceDetector);
-    const recoveryOptions = { state, rebuild, memberCount: knownMembers.length, logger };
+    const largeSnapshots = { limitBytes: spareHeapBytes(options), clock };
+    const recoveryOptions = { ...options, state, memberCount: knownMembers.length, largeSnapshots };
     const recovery = directory && (await recoverReplica(engine, { ...recoveryOptions, directory }));
     const registry = registryOf(options, state);
     const links = linksToMembers(registry, (peer) => options.link(peer, registry));
@@ -151,6 +153,7 @@ export class Replica<Opened extends Engine = Engine> {
       hasLeader: () => this.hasLeader,
       isLeaving: () => this.#membership.isLeaving,
       read: (operation) => state.store.get(operation),
+      prefetch: ({ key }) => state.versions?.stored && state.versions.prefetch(utf8Of(key).text),
       clusterId: () => registry.clusterId,
       ...{ clock, random: settings.random, closing: this.#closing.signal },
     });
@@ -280,7 +283,7 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   view(): ReadView {
-    return new ReadView(this.#state, this.#settings.clock);
+    return new ReadView(this.#state, this.#settings.clock, spareHeapBytes(this.#settings));
   }
 
   leaseRemainingMs(id: LeaseId): number | undefined {
@@ -296,6 +299,10 @@ export class Replica<Opened extends Engine = Engine> {
   async stateToSave(signal: CancelSignal): Promise<StateView> {
     await readyToSave(this.engine.log, this.#state, signal);
     return this.#state.snapshot().view;
+  }
+
+  get stateFile(): SnapshotManager['keeper'] {
+    return this.#snapshots.keeper;
   }
 
   /** Serves snapshots to peers and to clients that save them. */
@@ -364,6 +371,7 @@ export class Replica<Opened extends Engine = Engine> {
     await this.engine.log.close();
     await this.#settings.directory?.log.close();
     await snapshotsClosed;
+    await this.#settings.directory?.stateFiles.close();
   }
 
   /** Why this replica does not fully participate; empty if it does. */

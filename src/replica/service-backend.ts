@@ -72,8 +72,9 @@ export interface ServiceBackend {
   readonly frontend: Frontend;
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   save(signal: CancelSignal): AsyncIterable<TransferChunk>;
-  /** As `save`, for other formats. This and the next three are absent if the engine has no etcd API. */
+  /** As `save`, for other formats. This and the next four are absent if the engine has no etcd API. */
   stateToSave?(signal: CancelSignal): Promise<StateView>;
+  readonly stateFile?: { defragment(): Promise<void> } | undefined;
   readonly loggedIn?: Listeners<[Login]>;
   readonly handover?: Pick<Handover, 'moveTo'>;
   readonly helloProtocol?: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;

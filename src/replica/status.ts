@@ -51,7 +51,7 @@ export interface StorageStatus {
   readonly durableLsn: number;
   /** Size of the log's segments on disk. */
   readonly logBytes: number;
-  /** The last slot of the newest durable snapshot. */
+  /** The last slot of the newest durable snapshot, or of the state file. */
   readonly snapshotThrough: Slot | undefined;
   readonly snapshotBytes: number;
   /** False while the disk is full. */
@@ -171,8 +171,10 @@ function votersStatus(membership: Membership): VotersStatus {
   };
 }
 
-function storageStatus({ log, snapshots }: DataDirectory): StorageStatus {
-  const [newest] = snapshots.list();
+function storageStatus({ log, snapshots, stateFiles: { current } }: DataDirectory): StorageStatus {
+  const [snapshot] = snapshots.list();
+  const isInFile = current !== undefined && current.through >= (snapshot?.through ?? -1);
+  const newest = isInFile ? { through: current.through, bytes: current.table.fileBytes } : snapshot;
   return {
     bootCounter: log.bootCounter,
     durableLsn: log.durableLsn,

@@ -66,6 +66,7 @@ export interface ApplyLoopOptions<Result> {
 
 /** Longest time that `replay` blocks the event loop. */
 const replaySliceMs = 5;
+const congestionPauseMs = 5;
 
 /** A command is decoded, recorded in its session and answered, so it costs more than the key that it writes. */
 const itemsPerCommand = 3;
@@ -186,15 +187,19 @@ export class ApplyLoop<Result> {
     const { clock, onProgress } = this.#options;
     const budget = this.#budget;
     const before = this.#applied;
-    while (!this.#closed && !budget.isSpent && this.#step());
-    if (budget.isSpent && !this.#closed) {
-      this.#pause ??= clock.timer(budget.limits.pauseMs, () => {
+    while (!this.#closed && !budget.isSpent && !this.#isCongested && this.#step());
+    if ((budget.isSpent || this.#isCongested) && !this.#closed) {
+      this.#pause ??= clock.timer(this.#isCongested ? congestionPauseMs : budget.limits.pauseMs, () => {
         this.#pause = undefined;
         budget.renew();
         this.advance();
       });
     }
     if (this.#applied !== before) onProgress();
+  }
+
+  get #isCongested(): boolean {
+    return this.#longSlot === undefined && this.#options.stateMachine.isCongested?.() === true;
   }
 
   /** Applies the next slot or a part of it. Returns false if it is not decided. */

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { resultsOf } from '../runtime/time-slices.js';
 import type { StateSnapshot } from './state-machine.js';
 
 /** A part of a snapshot in transfer to another process. */
@@ -11,8 +12,11 @@ export interface SnapshotChunk {
   readonly last: boolean;
 }
 
-/** Numbers the chunks of a snapshot and returns those from `first` on. Reads one chunk ahead to mark the last one. */
-export function* numberedChunks(snapshot: StateSnapshot, first: number): Iterable<SnapshotChunk> {
+export const numberedChunks = (snapshot: StateSnapshot): Iterable<SnapshotChunk> =>
+  resultsOf(numberedSteps(snapshot));
+
+/** Numbers the chunks of a snapshot; see `Steps`. Reads one chunk ahead to mark the last one. */
+export function* numberedSteps(snapshot: StateSnapshot): Generator<SnapshotChunk | undefined, void> {
   let number = 0;
   let previous: Uint8Array | undefined;
   const chunk = (content: Uint8Array, last: boolean): SnapshotChunk => ({
@@ -21,12 +25,16 @@ export function* numberedChunks(snapshot: StateSnapshot, first: number): Iterabl
     crc: crc32(content),
     last,
   });
-  for (const content of snapshot.chunks()) {
-    if (previous !== undefined && number > first) yield chunk(previous, false);
+  for (const content of snapshot.steps?.() ?? snapshot.chunks()) {
+    if (content === undefined) {
+      yield undefined;
+      continue;
+    }
+    if (previous !== undefined) yield chunk(previous, false);
     previous = content;
     number += 1;
   }
-  if (previous !== undefined && number > first) yield chunk(previous, true);
+  if (previous !== undefined) yield chunk(previous, true);
 }
 
 /** @throws Error unless the chunk is the next one and its checksum matches */

@@ -1,4 +1,4 @@
-import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
+import type { SliceBudget, Sliced, Steps } from '../runtime/time-slices.js';
 import type { Slot } from './ids.js';
 
 /** The results of a slot, or the work that produces them. */
@@ -16,6 +16,8 @@ export interface StateMachine<Result> {
    * a part of a command. Work that is given up leaves a state that only a snapshot can continue.
    */
   applyInSlices?(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result>;
+  /** Whether the next slot must wait until earlier changes are on disk. */
+  isCongested?: () => boolean;
   /**
    * Returns the recorded result of a command that has already executed. Answers commands that were in flight when a
    * snapshot replaced the state (R12).
@@ -41,6 +43,10 @@ export interface StateSnapshot {
    * @throws Error at the last chunk if the written state does not have `digest` (R13)
    */
   chunks(): Iterable<Uint8Array>;
+  /** As `chunks`, for a state on disk, where the search for the next chunk can be long. */
+  steps?(): Steps<Uint8Array>;
+  /** Keeps a snapshot of a state on disk readable for a while, as reading it does. */
+  hold?(): void;
 }
 
 /** Builds a state from snapshot chunks. The current state keeps serving until `install`. */

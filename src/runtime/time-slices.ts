@@ -15,9 +15,9 @@ export class TimeSlices {
     this.#endMs = clock.now() + sliceMs;
   }
 
-  /** Must be called after each item. */
-  isOver(): boolean {
-    this.#untilCheck -= 1;
+  /** Must be called after each item, with its bytes if they can be many. */
+  isOver(bytes = 0): boolean {
+    this.#untilCheck -= 1 + (bytes >>> 10);
     if (this.#untilCheck > 0) return false;
     this.#untilCheck = itemsPerCheck;
     return this.#clock.now() >= this.#endMs;
@@ -29,6 +29,11 @@ export class TimeSlices {
       visit(item);
       if (this.isOver()) await this.pause();
     }
+  }
+
+  /** Runs work that yields the bytes of each of its steps. */
+  async run(work: Iterable<number>): Promise<void> {
+    for (const bytes of work) if (this.isOver(bytes)) await this.pause();
   }
 
   /** Yields to the event loop, and begins the next slice. */
@@ -79,3 +84,10 @@ export class SliceBudget {
 
 /** Work that yields when its budget is spent. The caller renews the budget, and continues in a later turn. */
 export type Sliced<Result> = Generator<void, Result, void>;
+
+/** The results of a search. Undefined stands for work that has found nothing, after which the caller can pause. */
+export type Steps<Item> = Iterable<Item | undefined>;
+
+export function* resultsOf<Item>(steps: Steps<Item>): Generator<Item> {
+  for (const step of steps) if (step !== undefined) yield step;
+}

@@ -4,6 +4,7 @@ import type { MemberSettings } from '../api/etcd/cluster.js';
 import { serverAddress } from '../engines/primary-backup/ids.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { defaultLogLimits } from '../replica/snapshots/compactor.js';
+import { fittingStateMemoryBytes } from './scratch-state.js';
 import { replicaId } from '../replicated-log/ids.js';
 import { formatAddress, isHttpUrl, parseAddress, type Address } from '../rpc/address.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
@@ -74,10 +75,17 @@ export interface ReplicaConfig extends NodeConfig {
   readonly backups: Required<BackupOptions> | undefined;
   readonly compaction?: CompactionPolicy | undefined;
   readonly quotaBytes: number;
+  readonly keepsHistory: boolean;
   readonly requests: RequestLimits;
   readonly settings: Pick<
     ReplicaSettings,
-    'helloIntervalMs' | 'electionTimeoutMs' | 'rebuild' | 'holdStateVersion' | 'reads' | 'logLimits'
+    | 'helloIntervalMs'
+    | 'electionTimeoutMs'
+    | 'rebuild'
+    | 'holdStateVersion'
+    | 'reads'
+    | 'logLimits'
+    | 'stateMemoryBytes'
   >;
 }
 
@@ -155,6 +163,7 @@ export function replicaConfig(
     peerAddress,
     advertise: optionalAddress(options.advertise),
     backups: options.backups && checkBackups(options.backups, options.dataDirectory),
+    keepsHistory: options.keepHistory ?? false,
     quotaBytes: checkQuota(options.quotaBytes ?? 0),
     requests: checkRequestLimits({
       bytes: options.maxRequestBytes ?? defaultRequestLimits.bytes,
@@ -175,6 +184,10 @@ export function replicaConfig(
       rebuild: options.rebuild ?? false,
       holdStateVersion: options.holdStateVersion ?? false,
       reads: options.reads ?? 'barrier',
+      stateMemoryBytes: checkPositive(
+        'stateMemoryBytes',
+        options.stateMemoryBytes ?? fittingStateMemoryBytes(),
+      ),
       logLimits: {
         slots: checkPositive('logLimitSlots', options.logLimitSlots ?? defaultLogLimits.slots),
         bytes: checkPositive('logLimitBytes', options.logLimitBytes ?? defaultLogLimits.bytes),

@@ -95,9 +95,13 @@ interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
   readonly holdStateVersion?: boolean;
   /**
    * The quota that this replica proposes for keys, values and leases; the lowest of all members applies. Negative for none. Default 0: a
-   * quota that fits the memory of the smallest member.
+   * quota that fits the disk of the smallest member.
    */
   readonly quotaBytes?: number;
+  /** Only compactions drop history, as in etcd. One member is enough, and it cannot be undone. Default: from the first compaction on. */
+  readonly keepHistory?: boolean;
+  /** A larger store moves from memory to a state file. Default 32 MiB, or a sixteenth of a smaller heap. */
+  readonly stateMemoryBytes?: number;
   /** The largest write of the etcd API, from 1 KiB to 10 MiB; the lowest of all members applies. Default 1.5 MiB. */
   readonly maxRequestBytes?: number;
   /** The most operations in a transaction, up to 65,536; the lowest of all members applies. Default 128. */

@@ -5,13 +5,16 @@ import { withFile } from '../etcd-data/file.js';
 import { loadDatabase } from '../etcd-data/load.js';
 import { nodeDisk } from '../nodejs/disk.js';
 import { usableHeapBytes } from '../nodejs/memory.js';
+import { IncomingState, type StateFileOptions } from '../replica/state-file/incoming.js';
+import { StateKeeper } from '../replica/state-file/keeper.js';
 import { errorMessage } from '../runtime/errors.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import type { Member } from '../replicated-log/peer-registry.js';
 import { usedBytes } from '../state/quota.js';
 import { UnsupportedSnapshot } from '../state/snapshot/format.js';
-import { StorageDamage } from '../storage/errors.js';
+import { NoSpaceError } from '../storage/disk.js';
+import { StorageDamage, StorageFailure } from '../storage/errors.js';
 import { readSnapshot } from '../storage/snapshots/stream.js';
 
 /** A snapshot file that cannot be restored, or an unsuitable target directory. */
@@ -46,20 +49,24 @@ const heapShare = 0.5;
 export async function loadSnapshot(
   options: LoadOptions,
   members: readonly Member[],
+  scratch?: StateFileOptions,
 ): Promise<LoadedSnapshot> {
   const { path } = options;
   const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
   try {
     return await withFile(path, async (file) =>
-      (await isBoltFile(file)) ? loadOfEtcd(state, file, options) : loadOwn(state, options),
+      (await isBoltFile(file)) ? loadOfEtcd(state, file, options, scratch) : loadOwn(state, options, scratch),
     );
   } catch (error) {
-    if (error instanceof SnapshotError) throw error;
+    if (isExplained(error)) throw error;
     throw error instanceof StorageDamage
       ? damaged(path, error.problem)
       : new SnapshotError(`${path} cannot be restored: ${errorMessage(error)}`);
   }
 }
+
+const isExplained = (error: unknown): boolean =>
+  [SnapshotError, NoSpaceError, StorageFailure].some((kind) => error instanceof kind);
 
 const damaged = (path: string, problem: string): SnapshotError =>
   new SnapshotError(`${path} is damaged or incomplete: ${problem}; use another copy`);
@@ -67,22 +74,23 @@ const damaged = (path: string, problem: string): SnapshotError =>
 async function loadOwn(
   state: KeyValueStateMachine,
   { path, onProgress }: LoadOptions,
+  scratch: StateFileOptions | undefined,
 ): Promise<LoadedSnapshot> {
-  const builder = state.builder();
+  const builder = new IncomingState(state, scratch);
   const file = await nodeDisk(dirname(resolve(path))).open(basename(path));
   try {
     const { chunks } = await readSnapshot(file, path);
     let bytes = 0;
     for await (const chunk of chunks) {
-      builder.take(chunk);
+      await builder.take(chunk);
       bytes += chunk.length;
       onProgress?.(bytes, 'reading');
     }
   } finally {
     await file.close();
   }
-  const { digest } = builder.finish();
-  builder.install();
+  const { digest } = await builder.finish();
+  await builder.install();
   return { state, digest: Buffer.from(digest).toString('hex'), isOwn: true };
 }
 
@@ -90,11 +98,14 @@ async function loadOfEtcd(
   state: KeyValueStateMachine,
   file: ReadableFile,
   { path, hashCheck, onProgress }: LoadOptions,
+  scratch: StateFileOptions | undefined,
 ): Promise<LoadedSnapshot> {
   const limitBytes = Math.floor(heapShare * usableHeapBytes());
-  const onStep = (bytes: number): void => {
+  const keeper = scratch && new StateKeeper({ ...scratch, state });
+  const onStep = async (bytes: number): Promise<void> => {
     onProgress?.(bytes, 'reading');
-    if (usedBytes(state.versions) + state.historyBytes <= limitBytes) return;
+    if (keeper?.isDue === true) await keeper.commit();
+    if (keeper?.isInCharge === true || usedBytes(state.versions) + state.historyBytes <= limitBytes) return;
     throw new SnapshotError(
       `${path} needs more than ${limitBytes} bytes of memory; raise --max-old-space-size in NODE_OPTIONS, also for the replicas`,
     );
@@ -111,7 +122,7 @@ async function loadOfEtcd(
     await loadDatabase(state, database, onStep);
     return { state, digest: Buffer.from(state.digest()).toString('hex'), isOwn };
   } catch (error) {
-    throw error instanceof SnapshotError || error instanceof UnsupportedSnapshot
+    throw isExplained(error) || error instanceof UnsupportedSnapshot
       ? error
       : damaged(path, errorMessage(error));
   }

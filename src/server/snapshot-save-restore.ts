@@ -1,4 +1,4 @@
-import { mkdir } from 'node:fs/promises';
+import { mkdir, rmdir } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { SnapshotServiceService as definition } from '../../gen/synod/snapshot/v1/snapshot.js';
@@ -11,6 +11,9 @@ import { lockDirectory } from '../nodejs/directory-lock.js';
 import { nodeDisk } from '../nodejs/disk.js';
 import { realRandom } from '../nodejs/random.js';
 import { openDataDirectory } from '../replica/directory/data-directory.js';
+import { IncomingState, type StateFileOptions } from '../replica/state-file/incoming.js';
+import { emptyStore } from '../state/mvcc/store.js';
+import { tallyFor } from '../state/mvcc/tally.js';
 import { replicaId, type Slot } from '../replicated-log/ids.js';
 import type { Member } from '../replicated-log/peer-registry.js';
 import type { SnapshotChunk } from '../replicated-log/snapshot-chunks.js';
@@ -22,6 +25,7 @@ import { openClientChannel, type ClientCredentials } from '../rpc/client-channel
 import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots/files.js';
 import { restoredClusterId } from './cluster-id.js';
 import { checkMembers, type MemberOption } from './members.js';
+import { withScratchState } from './scratch-state.js';
 import { loadSnapshot, SnapshotError, type LoadOptions } from './snapshot-load.js';
 
 export { SnapshotError };
@@ -62,7 +66,10 @@ export async function saveSnapshot(options: SaveOptions): Promise<SavedSnapshot>
   let failure: unknown = new SnapshotError('no endpoint was specified');
   for (const endpoint of options.endpoints) {
     try {
-      return await saveFrom(endpoint, options);
+      if (options.format !== 'etcd') return await saveFrom(endpoint, options);
+      return await withScratchState(dirname(resolve(options.path)), (scratch) =>
+        saveFrom(endpoint, options, scratch),
+      );
     } catch (error) {
       if (!(error instanceof CallError) || options.signal.aborted) throw error;
       failure = error;
@@ -71,12 +78,25 @@ export async function saveSnapshot(options: SaveOptions): Promise<SavedSnapshot>
   throw failure;
 }
 
-async function saveFrom(endpoint: string, options: SaveOptions): Promise<SavedSnapshot> {
+/** @param scratch holds the state for a conversion to etcd's format. Without it, the versions are only verified. */
+async function saveFrom(
+  endpoint: string,
+  options: SaveOptions,
+  scratch?: StateFileOptions,
+): Promise<SavedSnapshot> {
   const { path, credentials = {}, timeoutMs, signal, onProgress } = options;
   const channel = openClientChannel(parseAddress(endpoint), credentials);
   const expired = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
   const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
-  const builder = state.builder();
+  let keys: number | undefined;
+  const builder = scratch
+    ? new IncomingState(state, scratch)
+    : state.builder((revisions, leases) =>
+        tallyFor(revisions, leases, ({ keyCount, limits }) => {
+          keys = keyCount;
+          return emptyStore(limits);
+        }),
+      );
   const disk = nodeDisk(dirname(resolve(path)));
   let writer: SnapshotFileWriter | undefined;
   let bytes = 0;
@@ -85,19 +105,19 @@ async function saveFrom(endpoint: string, options: SaveOptions): Promise<SavedSn
       const { number, content, last } = verifiedChunk(chunkFromWire(chunk));
       if (number === 0 && options.format !== 'etcd')
         writer = await beginSnapshotFile(disk, basename(path), through);
-      builder.take(content);
+      await builder.take(content);
       await writer?.write(content);
       bytes += content.length;
       onProgress?.(bytes);
       if (last) {
-        const { digest } = builder.finish();
-        builder.install();
+        const { digest } = await builder.finish();
+        await builder.install();
         if (writer === undefined) bytes = await saveForEtcd(state, options);
         else await writer.commit();
         return {
           through,
           bytes,
-          keys: state.store.size,
+          keys: keys ?? state.store.size,
           digest: Buffer.from(digest).toString('hex'),
           endpoint,
         };
@@ -168,17 +188,37 @@ export interface RestoredSnapshot {
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredSnapshot> {
   const members = checkMembers(options.peers, options.id);
-  const { state, digest, isOwn } = await loadSnapshot(options, members);
+  const { dataDirectory } = options;
+  const firstCreated = await mkdir(resolve(dataDirectory), { recursive: true, mode: directoryMode });
+  if ((await directoryContent(dataDirectory)).length > 0) {
+    throw new SnapshotError(`${dataDirectory} is not empty; choose an empty or new directory`);
+  }
+  try {
+    return await withScratchState(dataDirectory, (scratch) => restoreWith(options, members, scratch));
+  } catch (error) {
+    // Only empty directories are removed.
+    for (
+      let path = resolve(dataDirectory);
+      path.length >= (firstCreated?.length ?? Infinity);
+      path = dirname(path)
+    )
+      await rmdir(path).catch(() => undefined);
+    throw error;
+  }
+}
+
+async function restoreWith(
+  options: RestoreOptions,
+  members: readonly Member[],
+  scratch: StateFileOptions,
+): Promise<RestoredSnapshot> {
+  const { state, digest, isOwn } = await loadSnapshot(options, members, scratch);
   if (state.administration.isImporting)
     throw new SnapshotError(`${options.path} holds an unfinished migration`);
   const { dataDirectory, clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
   checkBump(bumpRevision, revisionOf(state));
   state.beginCluster(bumpRevision);
   const clusterId = restoredClusterId(digest + clusterToken, members, bumpRevision);
-  await mkdir(dataDirectory, { recursive: true, mode: directoryMode });
-  if ((await directoryContent(dataDirectory)).length > 0) {
-    throw new SnapshotError(`${dataDirectory} is not empty; choose an empty or new directory`);
-  }
   const lock = await lockDirectory(dataDirectory);
   try {
     return await initializeDirectory(options, members, clusterId, state);

@@ -49,10 +49,16 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
   const close = async () => {
     closing.abort();
     await node.close(() => replica?.close() ?? storage.directory?.log.close());
+    await storage.directory?.stateFiles.close();
     await storage.release();
     await backingUp;
   };
   try {
+    if (storage.directory?.stateFiles.isSupported === false)
+      logger.warn(
+        'state-file-unsupported',
+        'lmdb has no binary for this platform, so the store must fit into memory',
+      );
     const engine = engineNamed(storage.engine);
     const opened = await engine.openReplica(settingsOf(config, node, storage), (peer) =>
       node.channels.open(peer),
@@ -106,6 +112,7 @@ const settingsOf = (
   {
     settings,
     quotaBytes,
+    keepsHistory,
     requests,
     roundTimeoutMs,
     logger,
@@ -120,7 +127,13 @@ const settingsOf = (
   ...storage,
   ...settings,
   listing: listings?.get(formatAddress(peerAddress)),
-  proposedLimits: { heapBytes: usableHeapBytes(), quotaBytes, requests },
+  proposedLimits: {
+    heapBytes: usableHeapBytes(),
+    diskBytes: storage.diskBytes,
+    quotaBytes,
+    keepsHistory,
+    requests,
+  },
   roundTimeoutMs,
   clock: realClock,
   random: realRandom,

@@ -1,3 +1,4 @@
+import { statfs } from 'node:fs/promises';
 import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
 import { realClock } from '../nodejs/clock.js';
 import { openDirectory } from '../nodejs/directory.js';
@@ -52,6 +53,8 @@ export interface ReplicaStorage {
   readonly directory: DataDirectory | undefined;
   readonly clusterId: string;
   readonly incarnation: Incarnation;
+  /** See `LimitsProposal.diskBytes`. */
+  readonly diskBytes?: number | undefined;
   /** Unlocks the directory. */
   readonly release: () => Promise<void>;
 }
@@ -151,9 +154,12 @@ async function openLocked<Opened extends { readonly directory: DataDirectory }>(
   const disk = await openDirectory(path);
   const lock = await lockDirectory(path);
   try {
+    const { blocks, bsize } = await statfs(path);
     const opened = await open(disk);
-    const { clusterId, directoryId } = opened.directory;
-    return { ...opened, clusterId, incarnation: directoryId, release: () => lock.release() };
+    const { clusterId, directoryId, stateFiles } = opened.directory;
+    const diskBytes =
+      stateFiles.isSupported && blocks > 0 ? Math.min(blocks * bsize, Number.MAX_SAFE_INTEGER) : undefined;
+    return { ...opened, diskBytes, clusterId, incarnation: directoryId, release: () => lock.release() };
   } catch (error) {
     await lock.release();
     throw error;

@@ -49,6 +49,8 @@ export interface Plan {
   /** Undefined for the default, which no simulated command exceeds. */
   readonly sliceLimits: SliceLimits | undefined;
   readonly logLimits: LogLimits;
+  /** In every other seed, the state moves to a state file early in the run. */
+  readonly stateMemoryBytes: number | undefined;
   readonly segmentBytes: number;
   /** Undefined for a run without a quota. */
   readonly proposedLimits: LimitsProposal | undefined;
@@ -114,6 +116,8 @@ export function drawPlan(options: SimulationOptions): Plan {
     checkpointIntervalSlots: 8 + random.below(9),
     sliceLimits: deriveSeed(seed, 'slices') % 2 === 0 ? tinySlices : undefined,
     logLimits: { slots: 12 + random.below(25), bytes: 64 * 1024 },
+    stateMemoryBytes:
+      deriveSeed(seed, 'state file') % 2 === 0 ? 2000 + (deriveSeed(seed, 'memory') % 8000) : undefined,
     segmentBytes: sizes[random.below(sizes.length)] ?? sizes[0],
     proposedLimits: drawLimits(engine, seed, hasLongKeys),
     clients,

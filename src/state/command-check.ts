@@ -5,10 +5,12 @@ import { commandTags, enterWrite, readSession, skipArguments } from './codec/enc
 import { issuerOf, withoutIssuer } from './codec/issuer.js';
 import { importStepProblem } from './import-steps.js';
 import { requestLimitsProblem } from './limits.js';
+import type { KeyValueStateOptions } from './machine-options.js';
 import type { Session } from './operation.js';
 import { leaseProblem, storeOperationProblem } from './store-validate.js';
 import { decodeTransaction } from './codec/transaction-codec.js';
 import { operationProblem, requestIdProblem, sessionProblem } from './validate.js';
+import { stateVersions } from './versions.js';
 
 /** Returns the session of a valid write in the encoding of `encodeWriteCommand`, without decoding key and value. */
 function sessionOfWrite(command: Uint8Array): Session | undefined {
@@ -80,4 +82,12 @@ export function commandProblem(issued: Uint8Array, limits: CommandLimits): strin
     case 'settle-members':
       return memberCommandProblem(command);
   }
+}
+
+/** @throws Error if the command has a problem */
+export function checkCommand(command: Uint8Array, options: KeyValueStateOptions): void {
+  const { sessionParameters, maximumStateVersion = stateVersions.maximum } = options;
+  const { sequenceWindow } = sessionParameters;
+  const problem = commandProblem(command, { sequenceWindow, maximumStateVersion });
+  if (problem !== undefined) throw new Error(`a command cannot be applied: ${problem}`);
 }

@@ -1,5 +1,5 @@
 import type { Clock } from '../runtime/clock.js';
-import { TimeSlices } from '../runtime/time-slices.js';
+import { TimeSlices, type Steps } from '../runtime/time-slices.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Position, VersionedStore } from './mvcc/store.js';
 import {
@@ -14,6 +14,7 @@ import {
   type TransactionReply,
 } from './mvcc/transaction.js';
 import type { Version } from './mvcc/version.js';
+import { RequestMemory } from './request-memory.js';
 
 /** Whether a transaction reads, deletes or compares more than single keys, so that its work depends on the size of the store. */
 export const readsRanges = ({ compares, success, failure }: Transaction): boolean =>
@@ -40,19 +41,19 @@ export async function replyInSlices(
     return versions;
   });
   if (reply === undefined || reads.length === 0) return reply;
-  const read = store.frozenRange();
+  const reader = store.frozen();
   const slices = new TimeSlices(clock);
   for (const { range, at, versions } of reads)
-    await slices.forEach(read(range, at), (version) => versions.push(version));
+    await slices.forEach(reader.liveSteps(range, at), (version) => version && versions.push(version));
   return reply;
 }
 
 /** Yields whether a compare holds for each key, up to the first for which it does not. */
-function* verdictsOf(compare: Compare, versions: Iterable<Version>): Generator<boolean> {
+function* verdictsOf(compare: Compare, versions: Steps<Version>): Generator<boolean> {
   let isEmpty = true;
   for (const version of versions) {
-    isEmpty = false;
-    const holds = holdsFor(compare, version);
+    isEmpty &&= version === undefined;
+    const holds = version === undefined || holdsFor(compare, version);
     yield holds;
     if (!holds) return;
   }
@@ -64,14 +65,15 @@ export async function evaluateInSlices(
   store: VersionedStore,
   { compares, success, failure }: Transaction,
   clock: Clock,
+  memory = new RequestMemory(Infinity),
 ): Promise<TransactionReply | StoreRefusal> {
   const { revision, compactRevision } = store;
-  const read = store.frozenRange();
+  const reader = store.frozen();
   const slices = new TimeSlices(clock);
   const verdicts = new Set<boolean>();
   for (const compare of compares) {
     if (verdicts.has(false)) break;
-    await slices.forEach(verdictsOf(compare, read(compare.range, { revision })), (holds) =>
+    await slices.forEach(verdictsOf(compare, reader.liveSteps(compare.range, { revision })), (holds) =>
       verdicts.add(holds),
     );
   }
@@ -83,7 +85,10 @@ export async function evaluateInSlices(
     const refusal = revisionRefusal({ revision, compactRevision }, at.revision);
     if (refusal !== undefined) return refusal;
     const versions: Version[] = [];
-    await slices.forEach(read(operation.range, at), (version) => versions.push(version));
+    await slices.forEach(
+      reader.liveSteps(operation.range, at),
+      (version) => version && versions.push(memory.count(version)),
+    );
     operations.push({ operation, versions, revision, reply: undefined });
   }
   return { succeeded, operations };

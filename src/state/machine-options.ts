@@ -3,7 +3,7 @@ import { foundedBy, type Membership } from '../replicated-log/membership.js';
 import type { LogObserver } from '../replicated-log/observer.js';
 import type { Member } from '../replicated-log/peer-registry.js';
 import { initialHistoryLimits, usedHistoryLimitBytes, type SessionParameters } from './limits.js';
-import type { HistoryLimits } from './mvcc/history.js';
+import { untilCompacted, type HistoryLimits } from './mvcc/history.js';
 import type { Result } from './operation.js';
 
 /** Called after each applied slot with its commands and results. Used by the simulator. */
@@ -44,6 +44,7 @@ export const historyLimitsOf = ({ historyLimits }: KeyValueStateOptions): Histor
 
 /** The limit of the history once the versioned store is used. @param setBytes by a command; 0 if none has set it */
 export function usedHistoryLimitOf(options: KeyValueStateOptions, setBytes: number): number {
+  if (setBytes === untilCompacted) return setBytes;
   const highest =
     options.usedHistoryLimitBytes ?? options.historyLimits?.historyBytes ?? usedHistoryLimitBytes;
   return setBytes > 0 ? Math.min(setBytes, highest) : highest;

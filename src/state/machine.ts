@@ -1,5 +1,5 @@
 import { expireLease, renewLeases, run } from './mvcc/operation.js';
-import { bumpedStore } from './mvcc/restore.js';
+import { untilCompacted } from './mvcc/history.js';
 import { expireLeaseInSlices, runInSlices, type Slicing } from './mvcc/sliced.js';
 import { emptyStore, type VersionedStore } from './mvcc/store.js';
 import type { Slot } from '../replicated-log/ids.js';
@@ -29,7 +29,7 @@ import {
 } from './administration.js';
 import type { AuthChange } from './auth/changes.js';
 import { CheckpointSchedule } from './checkpoint-schedule.js';
-import { commandProblem } from './command-check.js';
+import { checkCommand } from './command-check.js';
 import { decodeCommand } from './codec/command.js';
 import { issuerOf, withoutIssuer } from './codec/issuer.js';
 import { digestOf } from './digest.js';
@@ -53,7 +53,7 @@ import {
 } from './quota.js';
 import { QuotaGuard } from './quota-guard.js';
 import { Sessions } from './sessions.js';
-import { StateBuilder } from './snapshot/builder.js';
+import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.js';
 import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
 import type { StateStore } from './store.js';
 import { decodeUnbounded, spendIfShort, type Decoded, type UnboundedCommand } from './unbounded-commands.js';
@@ -81,6 +81,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   /** Emits in the turn in which the state has changed: after each applied slot, and after the installation of a snapshot. */
   readonly changed = new Listeners<[]>();
   readonly loggedIn = new Listeners<[Login]>();
+  isCongested?: () => boolean;
   readonly #quota = new QuotaGuard(this);
   readonly #options: KeyValueStateOptions;
   readonly #schedule: CheckpointSchedule;
@@ -149,6 +150,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   get administration(): Administration {
     return this.#administration;
+  }
+
+  get isBetweenSlots(): boolean {
+    return this.#beforeSlot === undefined;
   }
 
   /** The last slot applied or covered by an installed snapshot. */
@@ -222,10 +227,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   check(command: Uint8Array): void {
-    const { sessionParameters, maximumStateVersion = stateVersions.maximum } = this.#options;
-    const { sequenceWindow } = sessionParameters;
-    const problem = commandProblem(command, { sequenceWindow, maximumStateVersion });
-    if (problem !== undefined) throw new Error(`a command cannot be applied: ${problem}`);
+    checkCommand(command, this.#options);
   }
 
   recordedResult(command: Uint8Array): Result | undefined {
@@ -248,24 +250,25 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     });
   }
 
-  builder(): StateBuilder {
-    const { sessionParameters } = this.#options;
-    return new StateBuilder(sessionParameters, (built) => {
-      const { store, sessions, requests, version, membership, through } = built;
-      if (this.#applied !== undefined && (through === undefined || through < this.#applied)) {
-        throw new Error(`a snapshot through ${through ?? 'nothing'} cannot follow slot ${this.#applied}`);
-      }
-      this.#store = store;
-      this.#ledger = new WriteLedger(this, sessions, requests);
-      this.#administration = built.administration;
-      this.#version = version;
-      this.#membership = version.hasMembership ? membership : foundersOf(this.#options, membership.nextId);
-      this.#quota.limits = built.limits;
-      this.#applied = through;
-      this.#beforeSlot = undefined;
-      this.#schedule.reset();
-      this.changed.emit();
-    });
+  builder(newSink?: NewSink): StateBuilder {
+    return new StateBuilder(this.#options.sessionParameters, (built) => this.#install(built), newSink);
+  }
+
+  #install(built: BuiltState): void {
+    const { store, sessions, requests, version, membership, through } = built;
+    if (this.#applied !== undefined && (through === undefined || through < this.#applied)) {
+      throw new Error(`a snapshot through ${through ?? 'nothing'} cannot follow slot ${this.#applied}`);
+    }
+    this.#store = store;
+    this.#ledger = new WriteLedger(this, sessions, requests);
+    this.#administration = built.administration;
+    this.#version = version;
+    this.#membership = version.hasMembership ? membership : foundersOf(this.#options, membership.nextId);
+    this.#quota.limits = built.limits;
+    this.#applied = through;
+    this.#beforeSlot = undefined;
+    this.#schedule.reset();
+    this.changed.emit();
   }
 
   /**
@@ -282,8 +285,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     );
     this.#setVersion(latestVersion);
     this.#membership = foundersOf(this.#options, nextId);
-    if (revisionBump > 0 && this.versions !== undefined)
-      this.#store = new VersionedTexts(bumpedStore(this.versions, revisionBump));
+    if (revisionBump > 0) this.versions?.bump(revisionBump);
     this.#quota.limits = inheritedLimits;
   }
 
@@ -382,7 +384,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
             kind: 'stored',
             outcome: run(store, operation, this.#quota.admits),
           });
-    store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
+    // A client that compacts expects the history to stay until it does, even if the limit has overtaken this request.
+    const keepsHistory = operation.kind === 'compact' && this.#version.hasLargeStores;
+    store.raiseHistoryLimit(keepsHistory ? untilCompacted : this.#usedHistoryLimitBytes);
     return (
       this.#fenced(issued) ??
       this.#ledger.repeated(session, identity) ??

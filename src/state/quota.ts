@@ -4,7 +4,7 @@ import type { RequestLimits } from './limits.js';
  * Where the quota comes from. The position in this list is stored in snapshots and covered by the digest.
  *
  * - `new`, `inherited`: no command has set it yet. An inherited state was upgraded or restored, so it can be of any size.
- * - `default`: the memory of the smallest member.
+ * - `default`: the disk or the memory of the smallest member.
  * - `operator`: a flag.
  * - `waived`: an inherited state was above the default, and has no quota until an operator sets one.
  */
@@ -15,7 +15,7 @@ export interface ClusterLimits {
   readonly origin: (typeof quotaOrigins)[number];
   /** Limit of `usedBytes`; 0 for none. */
   readonly quotaBytes: number;
-  /** Lowers `usedHistoryLimitBytes`; 0 until a command has set it. */
+  /** Lowers `usedHistoryLimitBytes`, or is `untilCompacted`; 0 until a command has set it. */
   readonly historyBytes: number;
   /** Absent for the defaults. */
   readonly requests?: RequestLimits | undefined;
@@ -59,13 +59,16 @@ const alarmLimit = 64;
 
 interface StoreSize {
   readonly liveBytes: number;
+  readonly historyQuotaBytes?: number;
   readonly keyCount: number;
   readonly leases: { readonly size: number };
 }
 
-/** What counts against the quota. The history has a limit of its own. */
+/** What counts against the quota. The history counts only if it has no limit of its own. */
 export const usedBytes = (store: StoreSize | undefined): number =>
-  store === undefined ? 0 : store.liveBytes + entryBytes * (store.keyCount + store.leases.size);
+  store === undefined
+    ? 0
+    : store.liveBytes + (store.historyQuotaBytes ?? 0) + entryBytes * (store.keyCount + store.leases.size);
 
 export const hasAlarm = ({ isFull, alarms }: ClusterLimits): boolean => isFull || alarms.length > 0;
 

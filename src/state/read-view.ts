@@ -2,7 +2,8 @@ import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
-import type { FollowedHistory, StoreEvent } from './mvcc/history.js';
+import type { FollowedHistory } from './mvcc/followed-history.js';
+import type { StoreEvent } from './mvcc/history.js';
 import { evaluateInSlices, replyInSlices } from './long-reads.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Leases } from './mvcc/leases.js';
@@ -17,6 +18,9 @@ import {
   type TransactionReply,
 } from './mvcc/transaction.js';
 import type { Version } from './mvcc/version.js';
+import { entryBytes } from './quota.js';
+import { rangesHeldBy, RequestMemory } from './request-memory.js';
+import type { VersionReader } from './mvcc/reader.js';
 
 /** The store rejected a read or a write, and nothing has changed. */
 export class StoreRefused extends Error {
@@ -46,9 +50,11 @@ export class ReadView {
   #pinned: VersionedStore | undefined;
   #revision = 0;
 
+  /** @param requestMemoryBytes what one request may hold of a store on disk */
   constructor(
     private readonly source: ViewSource,
     private readonly clock: Clock,
+    private readonly requestMemoryBytes = Infinity,
   ) {}
 
   get isAvailable(): boolean {
@@ -118,18 +124,69 @@ export class ReadView {
     return this.#unchanged().range(range);
   }
 
-  /** Visits the versions of a range in key order. A long range is read in slices, between which other requests run. */
-  async scan(range: KeyRange, visit: (version: Version) => void, revision = this.revision): Promise<void> {
+  /** See `VersionedStore.prefetch`. It does not fix the revision of this view. */
+  prefetch(key: string): Promise<void> | undefined {
+    return this.source.versions?.prefetch(key);
+  }
+
+  /** A store in memory needs no limit, because requests only refer to its versions. */
+  requestMemory(): RequestMemory {
+    return new RequestMemory(this.source.versions?.stored === undefined ? Infinity : this.requestMemoryBytes);
+  }
+
+  /** Leases stay in memory, however large the quota is. */
+  get hasRoomForLease(): boolean {
+    return 2 * entryBytes * (this.source.versions?.leases.size ?? 0) < this.requestMemory().limitBytes;
+  }
+
+  /**
+   * A revision is written in memory, so a deletion that does not fit would stop every replica. Returns a function that
+   * throws `TooManyKeys` for such a transaction, or undefined if the whole store fits.
+   */
+  memoryCheck(transaction: Transaction): (() => Promise<void>) | undefined {
+    const { liveBytes = 0, keyCount = 0 } = this.source.versions ?? {};
+    const memory = this.requestMemory();
+    if (memory.limitBytes === Infinity) return undefined;
+    const ranges = [...rangesHeldBy(transaction)];
+    if (ranges.length * (liveBytes + entryBytes * keyCount) <= memory.limitBytes) return undefined;
+    return async () => {
+      const [reader, at, slices] = [
+        this.#pin().frozen(),
+        { revision: this.revision },
+        new TimeSlices(this.clock),
+      ];
+      for (const range of ranges)
+        await slices.forEach(reader.liveSteps(range, at), (version) => version && memory.count(version));
+    };
+  }
+
+  /**
+   * Visits the versions of a range in key order. A long range is read in slices, between which other requests run.
+   * @param countsRest is asked after each visit, and returns true to end the visits and only count the keys that follow, or their
+   * number if it is known
+   * @returns the number of keys that were not visited
+   */
+  async scan(
+    range: KeyRange,
+    visit: (version: Version) => void,
+    revision = this.revision,
+    countsRest?: () => boolean | number,
+  ): Promise<number> {
     const store = this.#at(revision);
     const slices = new TimeSlices(this.clock);
-    for (const version of store.range(range, { revision })) {
-      visit(version);
-      if (!slices.isOver()) continue;
-      // The store changes before the next slice begins.
-      const read = store.frozenRange();
-      await slices.forEach(read({ key: `${version.key}\0`, end: range.end }, { revision }), visit);
-      return;
+    // A single key needs no pause.
+    const reader = range.end === undefined ? store.reader : store.frozen();
+    for (const version of reader.liveSteps(range, { revision })) {
+      if (version !== undefined) {
+        visit(version);
+        const rest = range.end === undefined ? 0 : countsRest?.();
+        if (typeof rest === 'number') return rest;
+        if (rest === true)
+          return countKeys(reader, { key: `${version.key}\0`, end: range.end }, revision, slices);
+      }
+      if (slices.isOver()) await slices.pause();
     }
+    return 0;
   }
 
   /**
@@ -155,7 +212,7 @@ export class ReadView {
 
   /** As `evaluate` and `replyOf` together, for a transaction whose operations are all reads. Long ranges are read in slices. */
   async evaluateInSlices(transaction: Transaction): Promise<TransactionReply> {
-    const reply = await evaluateInSlices(this.#unchanged(), transaction, this.clock);
+    const reply = await evaluateInSlices(this.#unchanged(), transaction, this.clock, this.requestMemory());
     if (typeof reply === 'string') throw new StoreRefused(reply);
     return reply;
   }
@@ -196,4 +253,15 @@ export class ReadView {
       throw new Error('the store has changed since the view was first used');
     return store;
   }
+}
+
+async function countKeys(
+  reader: VersionReader,
+  range: KeyRange,
+  revision: number,
+  slices: TimeSlices,
+): Promise<number> {
+  let count = 0;
+  await slices.forEach(reader.existence(range, revision), (exists) => (count += Number(exists)));
+  return count;
 }

@@ -19,6 +19,8 @@ export interface StateVersion {
   readonly hasLimits: boolean;
   /** Users, roles and the progress of an import are part of the state, and writes are checked against them. */
   readonly hasAdministration: boolean;
+  /** A large state moves to a state file, which earlier releases cannot open, and the first compaction lifts the limit of the history. */
+  readonly hasLargeStores: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -38,6 +40,7 @@ const initial: StateVersion = {
   hasMembership: false,
   hasLimits: false,
   hasAdministration: false,
+  hasLargeStores: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -86,6 +89,8 @@ const withAdministration: StateVersion = {
   digestBytes: 148,
 };
 
+const withLargeStores: StateVersion = { ...withAdministration, number: 8, hasLargeStores: true };
+
 const all = [
   initial,
   withWriteHashes,
@@ -94,10 +99,11 @@ const all = [
   withMembership,
   withLimits,
   withAdministration,
+  withLargeStores,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withAdministration;
+export const latestVersion = withLargeStores;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

@@ -1,3 +1,5 @@
+import type { Table, TableDamage } from '../runtime/table.js';
+
 /** The disk is full. After a refused write, the file's content at that range is undefined. */
 export class NoSpaceError extends Error {
   constructor(file: string) {
@@ -33,6 +35,12 @@ export interface OpenOptions {
   readonly syncsEachWrite?: boolean;
 }
 
+export interface TableOptions {
+  readonly create: boolean;
+  /** Called before a read or a commit throws the error. */
+  readonly onDamage: (error: TableDamage) => void;
+}
+
 /** The flat data directory of one replica. Renames and removals are durable after `syncDirectory`. */
 export interface Disk {
   /** Opens a file. A missing file is an error with the `code` `ENOENT`, unless it is created. */
@@ -42,4 +50,6 @@ export interface Disk {
   /** Returns the names of all files, sorted. */
   list(): Promise<string[]>;
   syncDirectory(): Promise<void>;
+  /** Absent if the disk has no tables. A table can have further files, whose names begin with its own. @throws TableDamage */
+  openTable?(name: string, options: TableOptions): Promise<Table>;
 }

@@ -1,7 +1,7 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
-import { MixedCluster } from './cluster.js';
+import { MixedCluster, shortLog } from './cluster.js';
 import type { Contents } from './contents.js';
 import { backupFile, fixturesDirectory, pack, unpack } from './fixture.js';
 import { createCluster } from './life.js';
@@ -12,11 +12,11 @@ const contentsFile = 'contents.json';
 const fixtureOf = (format: string, engine: string): string =>
   join(fixturesDirectory, format, `${engine}-cluster`);
 
-/** Stores the directories of a killed cluster, a backup of it, and what both contain. */
+/** Stores the directories of a killed cluster with state files, a backup of it, and what both contain. */
 export async function writeClusterFixture(format: string, engine: string, software: Software): Promise<void> {
   const directory = await temporaryDirectory();
   const { path } = directory;
-  const cluster = await MixedCluster.at(path, engine);
+  const cluster = await MixedCluster.at(path, engine, [...shortLog, '--state-memory-bytes', '1MiB']);
   try {
     const contents = await createCluster(cluster, software);
     await software.run(

@@ -45,8 +45,8 @@ describe('a cluster on a full disk', () => {
     rmSync(mount, { recursive: true });
   });
 
-  const inCluster = (body: (cluster: ProcessCluster, clerk: Clerk) => Promise<void>) =>
-    ProcessCluster.with({ dataRoot: mount }, async (cluster) => {
+  const inCluster = (body: (cluster: ProcessCluster, clerk: Clerk) => Promise<void>, options = {}) =>
+    ProcessCluster.with({ dataRoot: mount, options }, async (cluster) => {
       const clerk = new Clerk({ endpoints: cluster.ids.map((id) => cluster.address(id)) });
       try {
         await body(cluster, clerk);
@@ -114,6 +114,31 @@ describe('a cluster on a full disk', () => {
   async function expectAll(clerk: Clerk, written: ReadonlyMap<string, string>): Promise<void> {
     for (const [key, value] of written) expect((await clerk.get(key, limits)) === value, key).to.equal(true);
   }
+
+  it('survives commits to a state file that do not fit, also across a restart', () =>
+    inCluster(
+      async (cluster, clerk) => {
+        await clerk.put('before', 'x'.repeat(500_000), limits);
+        await until(
+          'all have a state file',
+          hangLimitMs,
+          () => cluster.pointCounts()['state-file-published'] >= 3 || undefined,
+        );
+        fill(join(mount, 'filler'));
+        const written = await writeUntilRefused(clerk);
+        await fullReplicas(cluster);
+        await expectAll(clerk, written);
+        await cluster.kill(...cluster.ids);
+        for (const id of cluster.ids) cluster.start(id);
+        await fullReplicas(cluster);
+        rmSync(join(mount, 'filler'));
+        run('mount', '-o', 'remount,size=400m', mount);
+        await clerk.put('after', 'accepted', limits);
+        await expectAll(clerk, written);
+        await cluster.waitForSameState();
+      },
+      { stateMemoryBytes: 400_000 },
+    ));
 
   it('refuses writes, serves reads, can restart, and accepts writes again once there is space', () =>
     inCluster(async (cluster, clerk) => {

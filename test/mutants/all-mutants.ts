@@ -8,6 +8,7 @@ import { omnipaxosMutants } from './omnipaxos.js';
 import { peerMessageMutants } from './peer-messages.js';
 import { primaryBackupMutants } from './primary-backup.js';
 import { readMutants } from './reads.js';
+import { stateFileMutants } from './state-file.js';
 import { upgradeMutants } from './upgrades.js';
 import { versionedStoreMutants } from './versioned-store.js';
 
@@ -21,6 +22,7 @@ export const mutants: readonly Mutant[] = [
   ...peerMessageMutants,
   ...primaryBackupMutants,
   ...versionedStoreMutants,
+  ...stateFileMutants,
   ...apiMutants,
   ...upgradeMutants,
   ...membershipMutants,

@@ -34,6 +34,8 @@ export async function flaggedCluster(flags: readonly string[], environment: Reco
   }
 
   return {
+    path: directory.path,
+    exitOf: (id: number) => running.get(id)!.command.exited,
     addresses,
     client,
     logOf: (id: number) => running.get(id)!.command.stderr,

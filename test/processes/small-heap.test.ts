@@ -1,13 +1,19 @@
 import { expect } from 'chai';
+import { limitsFor } from '../../src/replica/limits.js';
 import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
 import { flaggedCluster, ids, type FlaggedCluster } from './flagged-cluster.js';
 
 const value = 'v'.repeat(100_000);
 
-describe('replicas with a heap of 96 MiB', () => {
+describe('replicas with their whole state in a heap of 96 MiB', () => {
   let cluster: FlaggedCluster;
   before(async () => {
-    cluster = await flaggedCluster([], { NODE_OPTIONS: '--max-old-space-size=96' });
+    // These are the conditions of a replica that cannot have a state file.
+    const { quotaBytes } = limitsFor([{ heapBytes: 96 * 2 ** 20, quotaBytes: 0 }]);
+    cluster = await flaggedCluster(
+      ['--quota-backend-bytes', String(quotaBytes), '--state-memory-bytes', '1GiB'],
+      { NODE_OPTIONS: '--max-old-space-size=96' },
+    );
     await cluster.start();
   });
   after(() => cluster.close());

@@ -167,6 +167,8 @@ describe('replicas that receive impossible messages', () => {
                 reachedMembers: [],
                 lostVoters: [],
                 leases: undefined,
+                diskBytes: 0,
+                keepsHistory: false,
                 heapBytes: 0,
                 ...{ name: '', clientUrls: [], handoverRound: 0, successor: 0 },
                 quotaBytes: 0,

@@ -44,6 +44,23 @@ describe('ApplyLoop', () => {
     expect([loop.applied, loop.nextSlot]).to.deep.equal([2, 3]);
   });
 
+  it('waits while the state is congested, and then continues by itself', () => {
+    const clock = new FakeClock();
+    let room = 2;
+    const stateMachine = {
+      apply: () => [String((room -= 1))],
+      isCongested: () => room === 0,
+      recordedResult: () => undefined,
+    };
+    const { loop } = loopOver(5, { clock, stateMachine });
+    loop.advance();
+    clock.advance(100);
+    expect(loop.applied).to.equal(1);
+    room = 10;
+    clock.advance(100);
+    expect(loop.applied).to.equal(4);
+  });
+
   it('reports progress when the replay begins and after the replayed slots', async () => {
     const { loop, progress } = loopOver(5, { recoveredThrough: 3, awaitsReplay: true });
     loop.advance();

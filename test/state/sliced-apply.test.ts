@@ -8,7 +8,6 @@ import { unlimited, withPrefix } from '../../src/state/mvcc/key-range.js';
 import type { StoreOperation } from '../../src/state/mvcc/operation.js';
 import type { VersionedStore } from '../../src/state/mvcc/store.js';
 import type { Transaction } from '../../src/state/mvcc/transaction.js';
-import { isTombstone } from '../../src/state/mvcc/version.js';
 import type { Command, Result } from '../../src/state/operation.js';
 import { ReadView } from '../../src/state/read-view.js';
 import { named, putCommand, session, writeCommand } from '../support/commands.js';
@@ -71,7 +70,7 @@ function visible(machine: KeyValueStateMachine): string {
   return JSON.stringify({
     ...{ revision, keyCount, liveBytes, historyBytes },
     keys: [...view.range(allKeys)],
-    frozen: [...store.frozenRange()(allKeys, { revision })],
+    frozen: [...store.frozen().range(allKeys, { revision })],
     text: machine.store.get({ kind: 'get', key: 'a' }),
     outcome: view.evaluate({ compares: [compare], success: [], failure: [] }),
     changes: [...view.changes(historyRevision)],
@@ -166,7 +165,11 @@ describe('a slot that is applied in slices', () => {
       it(`deletes at most ${keysPerSlice} keys of ${keyBytes} bytes in a slice of ${name}`, () => {
         const machine = filled(keyBytes);
         const counts = [0];
-        const count = () => counts.push([...storeOf(machine).newest(allKeys)].filter(isTombstone).length);
+        const count = () =>
+          counts.push(
+            [...storeOf(machine).reader.newest(allKeys)].filter(([, version]) => version === undefined)
+              .length,
+          );
         applySliced(machine, [command], limits, count);
         count();
         expect(Math.max(...counts.map((now, index) => now - (counts[index - 1] ?? 0)))).to.equal(

@@ -1,5 +1,8 @@
 import type { StoreRefusal } from '../../state/mvcc/transaction.js';
 import { StoreRefused } from '../../state/read-view.js';
+import { TooManyKeys } from '../../state/request-memory.js';
+import { NoSpaceError } from '../../storage/disk.js';
+import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { Unidentified, type CredentialsProblem } from '../access/unidentified.js';
@@ -148,6 +151,12 @@ const credentialsTexts: Record<CredentialsProblem, string> = {
 /** Translates an error of the replica into what clients of etcd expect. Code and reason stay, except where these clients need others. */
 export function toEtcdError(error: unknown): unknown {
   if (error instanceof StoreRefused) return refusalError(error.refusal);
+  if (error instanceof TooManyKeys)
+    return new CallError({ code: 'RESOURCE_EXHAUSTED', reason: 'BAD_REQUEST', message: error.message });
+  if (error instanceof NoSpaceError)
+    return new CallError({ code: 'RESOURCE_EXHAUSTED', reason: 'DISK_FULL', message: spaceExceeded });
+  // The request can have been a write whose response was being read.
+  if (error instanceof ReadExpired || error instanceof TableDamage) return outcomeUnknown();
   if (!(error instanceof CallError)) return error;
   const translated = (details: Partial<CallErrorDetails>) =>
     new CallError({

@@ -23,6 +23,7 @@ import type { Caller } from '../caller.js';
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
+import { PageCounts } from './page-counts.js';
 import { encodeLongTransaction } from './long-responses.js';
 import { checkRange, checkStreamedRange, rangeOf, Selection } from './range.js';
 import {
@@ -58,6 +59,8 @@ export type EtcdBackend = Pick<ServiceBackend, 'identity' | 'view'>;
 /** The service `etcdserverpb.KV`, without its transport. */
 export class KeyValueApi {
   readonly #headers: Headers;
+  /** For each history, because an import can begin again with the same revisions. */
+  readonly #counts = new WeakMap<object, PageCounts>();
 
   constructor(
     private readonly backend: EtcdBackend,
@@ -74,6 +77,8 @@ export class KeyValueApi {
 
   /** As `range`, for a request that has only a key. */
   async get(key: string, caller: Caller): Promise<Uint8Array> {
+    const prefetched = this.backend.view().prefetch(key);
+    if (prefetched !== undefined) await prefetched;
     const view = await caller.read([{ key, end: undefined }], false);
     return encodeKey(this.#headers.encodedAt(view.revision), view.get(key));
   }
@@ -87,9 +92,27 @@ export class KeyValueApi {
   async #read(request: RangeRequest, caller: Caller): Promise<RangeReply> {
     const range = rangeOf(request);
     const view = await caller.read([range], request.serializable);
-    const selection = new Selection(request);
-    await view.scan(range, (version) => selection.add(version), requestedRevision(request));
-    return { ...selection.finish(), header: this.#headers.encodedAt(view.revision) };
+    const revision = requestedRevision(request) ?? view.revision;
+    const selection = new Selection(request, view.requestMemory());
+    const counts = this.#counts.get(view.history) ?? new PageCounts();
+    this.#counts.set(view.history, counts);
+    let known: number | undefined;
+    let lastKey = '';
+    const visit = (version: Version): void => {
+      lastKey = version.key;
+      if (selection.count === 0 && range.end !== undefined)
+        known = counts.get({ ...range, key: lastKey }, revision);
+      selection.add(version);
+    };
+    const countsRest = (): boolean | number =>
+      selection.isComplete && (known === undefined || known - selection.count);
+    const rest = await view.scan(range, visit, revision, countsRest);
+    if (rest > 0) counts.set({ ...range, key: lastKey }, revision, rest + 1);
+    return {
+      ...selection.finish(),
+      count: selection.count + rest,
+      header: this.#headers.encodedAt(view.revision),
+    };
   }
 
   /**

@@ -44,7 +44,7 @@ export function leaderOf({ id, leader, peers, serving }: ReplicaStatus): number 
   return peers.find((peer) => peer.id === id || (peer.lastHeardMsAgo ?? Infinity) <= contactLimitMs)?.id;
 }
 
-/** Data on disk, or of a replica in memory, its log, keys and history. All of it is in use: nothing waits for `Defragment`. */
+/** Data on disk, or of a replica in memory, its log, keys and history. */
 function dataBytes({ storage, log }: ReplicaStatus, view: ReadView): number {
   if (storage !== undefined) return storage.logBytes + storage.snapshotBytes;
   return log.heldBytes + (view.isAvailable ? view.liveBytes + view.historyBytes : 0);
@@ -66,7 +66,7 @@ export class MaintenanceApi {
   constructor(
     private readonly backend: Pick<
       ServiceBackend,
-      'identity' | 'view' | 'status' | 'space' | 'serving' | 'handover'
+      'identity' | 'view' | 'status' | 'space' | 'serving' | 'handover' | 'stateFile'
     >,
   ) {
     this.#headers = new Headers(backend);
@@ -124,8 +124,9 @@ export class MaintenanceApi {
     return respond([{ memberID, alarm }]);
   }
 
-  /** Synod frees space by itself. */
-  defragment(): DefragmentResponse {
+  /** Only a state file can hold unused space. */
+  async defragment(): Promise<DefragmentResponse> {
+    await this.backend.stateFile?.defragment();
     return { header: undefined };
   }
 

@@ -1,4 +1,5 @@
 import type { Version } from '../../state/mvcc/version.js';
+import { TooManyKeys } from '../../state/request-memory.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Selected } from './range.js';
 import type { TimeSlices } from '../../runtime/time-slices.js';
@@ -17,6 +18,7 @@ const tags = tagsOf('mvccpb.KeyValue', {
 
 /** A part ends with the key that reaches this length. */
 const partBytes = 64 * 1024;
+const messageLimitBytes = 2 ** 31 - 1;
 
 /** What a reply to a range request contains. */
 export interface RangeReply extends Selected {
@@ -84,9 +86,11 @@ export async function withKeyValues(
   slices: TimeSlices,
 ): Promise<EncodedReply> {
   let { length } = rest;
-  await slices.forEach(keyValues.versions, (version) => {
+  for (const [count, version] of keyValues.versions.entries()) {
     length += keyValueBytes(version, keyValues.keysOnly);
-  });
+    if (length > messageLimitBytes) throw new TooManyKeys(count);
+    if (slices.isOver(version.valueBytes)) await slices.pause();
+  }
   const parts = function* () {
     yield rest;
     yield* keyValueParts(keyValues, tag);

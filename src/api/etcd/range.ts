@@ -6,6 +6,7 @@ import {
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { Version } from '../../state/mvcc/version.js';
+import type { RequestMemory } from '../../state/request-memory.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { requestErrors } from './errors.js';
 
@@ -111,7 +112,10 @@ export class Selection {
   readonly #selected: Version[] = [];
   #count = 0;
 
-  constructor(request: RangeRequest) {
+  constructor(
+    request: RangeRequest,
+    private readonly memory?: RequestMemory,
+  ) {
     this.#limit = request.limit > 0n ? Number(request.limit) : Infinity;
     this.#filter = filterOf(request);
     this.#order = orderOf(request);
@@ -120,12 +124,20 @@ export class Selection {
     this.#isSortedByValue = request.sortTarget === SortTarget.VALUE;
   }
 
+  /** Whether further versions would only be counted. One more than the limit shows that something is cut off. */
+  get isComplete(): boolean {
+    return this.#countOnly || (this.#order === undefined && this.#selected.length > this.#limit);
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
   add(version: Version): void {
     this.#count += 1;
-    if (this.#countOnly) return;
-    // One more than the limit shows that something is cut off.
-    if (this.#order === undefined && this.#selected.length > this.#limit) return;
-    if (this.#filter?.(version) !== false) this.#selected.push(version);
+    if (this.isComplete || this.#filter?.(version) === false) return;
+    this.memory?.count(version);
+    this.#selected.push(version);
   }
 
   finish(): Selected {

@@ -5,6 +5,7 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { RangeIndex } from './range-index.js';
+import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { WatchHistory } from './watch-history.js';
 import type { WatchSettings } from './watch-settings.js';
@@ -44,6 +45,16 @@ function watchedEvent(history: WatchHistory, event: StoreEvent): StoreEvent {
   const { change, before } = event;
   if (before?.modRevision !== change.modRevision) return event;
   return { change, before: history.beforeRevisionOf(change) };
+}
+
+/** Returns undefined if the state file is closed or damaged. The replica is stopping then, and ends the streams. */
+function unlessStopping(read: () => boolean): boolean | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof ReadExpired || error instanceof TableDamage) return undefined;
+    throw error;
+  }
 }
 
 /** Reads the history once for all of its watchers. */
@@ -93,7 +104,7 @@ class HistoryReader {
       const event = watchedEvent(history, stored);
       const { key, modRevision, index } = event.change;
       [this.#revision, this.#skipped] = [modRevision, index + 1];
-      let isOver = slices.isOver();
+      let isOver = slices.isOver(event.change.valueBytes);
       this.#index.forEach(key, (watcher) => {
         this.#collect(watcher, event);
         isOver ||= slices.isOver();
@@ -232,7 +243,10 @@ export class WatchFeed {
   progressOf(watchers: Iterable<Watcher>): number | undefined {
     const view = this.backend.view();
     if (this.#live.watchers.size === 0) return undefined;
-    if (!this.#live.advance(view, this.#follow(view), new TimeSlices(this.clock))) return undefined;
+    if (
+      unlessStopping(() => this.#live.advance(view, this.#follow(view), new TimeSlices(this.clock))) !== true
+    )
+      return undefined;
     for (const watcher of watchers) if (!this.#live.watchers.has(watcher)) return undefined;
     return view.revision;
   }
@@ -240,7 +254,7 @@ export class WatchFeed {
   #schedule(): void {
     this.#timer ??= this.clock.timer(0, () => {
       this.#timer = undefined;
-      if (!this.#advance(this.backend.view())) this.#schedule();
+      if (unlessStopping(() => this.#advance(this.backend.view())) === false) this.#schedule();
       this.#release();
     });
   }

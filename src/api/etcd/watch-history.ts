@@ -1,10 +1,5 @@
-import {
-  changesIn,
-  versionBefore,
-  type Chunk,
-  type FollowedHistory,
-  type StoreEvent,
-} from '../../state/mvcc/history.js';
+import { changesIn, versionBefore, type Chunk, type StoreEvent } from '../../state/mvcc/chunk.js';
+import type { FollowedHistory } from '../../state/mvcc/followed-history.js';
 import { live, type Version } from '../../state/mvcc/version.js';
 import type { Clock } from '../../runtime/clock.js';
 
@@ -46,10 +41,16 @@ export class WatchHistory {
   /** Continues with the present history, which is another one after the installation of a snapshot. */
   follow(history: FollowedHistory): void {
     if (history === this.#history) return;
-    const chunks = this.#history.chunks();
+    const chunks = this.#history
+      .chunks()
+      .filter((chunk) => chunk.firstRevision >= this.#history.firstRevision);
     const lastRevision = chunks.at(-1)?.changes.at(-1)?.modRevision ?? -Infinity;
     const { firstRevision } = history;
-    const continues = firstRevision >= this.#history.firstRevision && firstRevision <= lastRevision + 1;
+    // The state file of the old history is about to be deleted.
+    const continues =
+      !this.#history.hasStateFile &&
+      firstRevision >= this.#history.firstRevision &&
+      firstRevision <= lastRevision + 1;
     this.#history = history;
     this.#listenTo(history);
     // All replicas begin their chunks at the same revisions, so these do not overlap the new history.
@@ -62,17 +63,18 @@ export class WatchHistory {
    * @param skipped leaves out this many changes of the revision
    */
   *changes(revision: number, skipped: number): Generator<StoreEvent> {
-    const { firstRevision } = this.#history;
-    if (revision >= firstRevision) yield* this.#history.changes(revision, skipped, 0);
+    const { readableRevision } = this.#history;
+    if (revision >= readableRevision) yield* this.#history.changes(revision, skipped, 0);
     else {
-      yield* changesIn(this.#retained, revision, skipped, 0);
-      yield* this.#history.changes(firstRevision, 0, 0);
+      const earlier = this.#retained.filter((chunk) => chunk.firstRevision < readableRevision);
+      yield* changesIn(earlier, revision, skipped, 0);
+      yield* this.#history.changes(readableRevision, 0, 0);
     }
   }
 
   /** The version that a key had before the revision of a change. */
   beforeRevisionOf(change: Version): Version | undefined {
-    const isRetained = change.modRevision < this.#history.firstRevision;
+    const isRetained = change.modRevision < this.#history.readableRevision;
     let version: Version | undefined = change;
     while (version?.modRevision === change.modRevision)
       version = isRetained ? versionBefore(this.#retained, version) : this.#history.before(version);
@@ -93,6 +95,7 @@ export class WatchHistory {
   }
 
   #listenTo(history: FollowedHistory): void {
+    history.followers.add(this);
     history.dropped.add((chunks) => {
       if (history === this.#history) this.#retain(chunks);
     });

@@ -1,7 +1,7 @@
 import { WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { Event_EventType as EventType, type Event } from '../../../gen/mvccpb/kv.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
-import { isTombstone, type Version } from '../../state/mvcc/version.js';
+import { isTombstone, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import { keyValueOf } from './range.js';
 
 /**
@@ -43,7 +43,7 @@ export const encodeWatchReply = ({ events = [], hasPrevious = false, ...fields }
 /** Everything in an encoded version but its key and value, at most. Also covers the other fields of a response. */
 const overheadBytes = 100;
 
-const versionBytes = ({ key, value }: Version): number => key.length + value.length + overheadBytes;
+const versionBytes = (version: Version): number => version.key.length + valueBytesOf(version) + overheadBytes;
 
 /** An upper bound for an encoded event, with the version before. */
 export const eventBytes = ({ change, before }: StoreEvent): number =>

@@ -84,6 +84,7 @@ function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | '
     authToken: settings.text('auth-token'),
     authTokenTtlMs: settings.parsed('auth-token-ttl', (text) => 1000 * integer(0)(text) || undefined),
     bcryptCost: settings.parsed('bcrypt-cost', integer(0)),
+    keepHistory: true,
     holdStateVersion: settings.isOn('hold-state-version'),
     rebuild: settings.isOn('rebuild'),
     backups: backupsOf(settings),

@@ -1,8 +1,10 @@
+import { tmpdir } from 'node:os';
 import { setMaxListeners } from 'node:events';
 import { existsSync } from 'node:fs';
 import { Endpoints, MigrationError } from '../../migration/endpoints.js';
 import { Migration, type MigrationOptions, type MigrationProgress } from '../../migration/migration.js';
 import { rehearse } from '../../migration/rehearsal.js';
+import { withScratchState } from '../../server/scratch-state.js';
 import { realRandom } from '../../nodejs/random.js';
 import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { describeSystemError, formatSize } from '../format.js';
@@ -71,7 +73,9 @@ async function printRehearsal(
   flags: MigrateFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const { figures, obstacles, notes } = await rehearse(options);
+  const { figures, obstacles, notes } = await withScratchState(tmpdir(), (scratch) =>
+    rehearse(options, scratch),
+  );
   if (flags.json) printJson(terminal, { ...figures, obstacles, notes });
   else {
     printFields(figures, flags, terminal);

@@ -53,6 +53,8 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly holdStateVersion?: boolean;
   readonly quotaBackendBytes?: number;
   readonly maxRequestBytes: number;
+  readonly keepHistory?: boolean;
+  readonly stateMemoryBytes?: number;
   readonly maxTxnOps: number;
   readonly logLimitSlots: number;
   readonly logLimitBytes: number;
@@ -135,6 +137,8 @@ const replicaOptions = (flags: ServeFlags) => ({
   holdStateVersion: flags.holdStateVersion,
   quotaBytes: flags.quotaBackendBytes,
   maxRequestBytes: flags.maxRequestBytes,
+  keepHistory: flags.keepHistory,
+  stateMemoryBytes: flags.stateMemoryBytes === 0 ? undefined : flags.stateMemoryBytes,
   maxTxnOps: flags.maxTxnOps,
   logLimitSlots: flags.logLimitSlots,
   logLimitBytes: flags.logLimitBytes,

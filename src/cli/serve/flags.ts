@@ -142,8 +142,17 @@ function parseRequestBytes(text: string): number {
 const limitOptions = (): Option[] => [
   valueOption(
     '--quota-backend-bytes <size>',
-    'maximum size of keys and values, such as 2GiB, or -1 for no quota; the default fits the memory of the smallest member',
+    'maximum size of keys and values, such as 2GiB, or -1 for no quota; the default fits the disk of the smallest member',
     parseQuota,
+  ).default(undefined, 'auto'),
+  new Option(
+    '--keep-history',
+    'keep all history until a client compacts it, as etcd does; the default after the first compaction',
+  ),
+  valueOption(
+    '--state-memory-bytes <size>',
+    'size above which the store moves from memory to a file; auto is at most 32 MiB',
+    (text) => (text === 'auto' ? 0 : parseSize(text)),
   ).default(undefined, 'auto'),
   valueOption(
     '--max-request-bytes <size>',

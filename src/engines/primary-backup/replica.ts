@@ -177,7 +177,7 @@ export class PrimaryBackupReplica<Result, State extends ServerState<Result>> {
     }
     this.#transfers += 1;
     const transfer = this.#transfers;
-    for (const chunk of numberedChunks(this.#state.snapshot(), 0)) {
+    for (const chunk of numberedChunks(this.#state.snapshot())) {
       if (signal.aborted) return;
       yield { chunk, transfer };
       await this.#options.clock.sleep(0);

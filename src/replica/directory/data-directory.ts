@@ -8,6 +8,7 @@ import type { Disk } from '../../storage/disk.js';
 import { StorageDamage, type StorageFailure } from '../../storage/errors.js';
 import { temporarySuffix } from '../../storage/file-operations.js';
 import { SnapshotFiles } from '../../storage/snapshots/files.js';
+import { StateFiles } from '../../storage/state-files.js';
 import { initialHardState } from '../../storage/wal/hard-state.js';
 import { logRecord } from '../../storage/wal/record.js';
 import { WriteAheadLog, type LogOptions, type RecoveredLog } from '../../storage/wal/write-ahead-log.js';
@@ -51,6 +52,7 @@ export interface DataDirectory extends Pick<
   readonly log: WriteAheadLog;
   readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotFiles;
+  readonly stateFiles: StateFiles;
   readonly quarantine: QuarantineMarker;
 }
 
@@ -137,9 +139,11 @@ async function openedDirectory(
   log: WriteAheadLog,
   recovered: RecoveredLog,
 ): Promise<DataDirectory> {
-  const snapshots = await SnapshotFiles.open(disk, trace);
+  const names = await disk.list();
+  const snapshots = await SnapshotFiles.open(disk, trace, names);
+  const stateFiles = new StateFiles(disk, names, trace);
   const quarantine = await QuarantineMarker.read(disk);
-  return { clusterId, directoryId, initialStateVersion, log, recovered, snapshots, quarantine };
+  return { clusterId, directoryId, initialStateVersion, log, recovered, snapshots, stateFiles, quarantine };
 }
 
 const logOptions = (

@@ -1,9 +1,16 @@
-import { UnsupportedSnapshot } from '../../state/snapshot/format.js';
+import { InvalidSnapshot, UnsupportedSnapshot } from '../../state/snapshot/format.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Logger } from '../../runtime/logger.js';
-import { StorageDamage } from '../../storage/errors.js';
+import type { Clock } from '../../runtime/clock.js';
+import { TableDamage } from '../../runtime/table.js';
+import type { StateBuilder } from '../../state/snapshot/builder.js';
+import { readState } from '../../state/snapshot/rest.js';
+import { NoSpaceError } from '../../storage/disk.js';
+import type { StateFile } from '../../storage/state-files.js';
+import { StorageDamage, StorageFailure } from '../../storage/errors.js';
 import type { Engine, EngineFactory, RecoveredEngine } from '../engine.js';
+import { defaultStateMemoryBytes, IncomingState } from '../state-file/incoming.js';
 import type { DataDirectory } from './data-directory.js';
 
 /** A replica's state recovered from its data directory. */
@@ -22,6 +29,9 @@ export interface RecoveryOptions {
   readonly rebuild: boolean;
   readonly memberCount: number;
   readonly logger: Logger;
+  readonly stateMemoryBytes?: number | undefined;
+  /** A snapshot above the limit is loaded into a new state file. Default: every snapshot is loaded into memory. */
+  readonly largeSnapshots?: { readonly limitBytes: number; readonly clock: Clock } | undefined;
 }
 
 type EngineRecovery<Recovered extends RecoveredEngine> = Pick<
@@ -43,16 +53,20 @@ export async function recoverReplica<Recovered extends RecoveredEngine>(
   if (quarantine.sinceSlot !== undefined && !rebuild) throw divergedError(quarantine.sinceSlot);
   if (rebuild && memberCount === 1) throw noPeerToFetchFrom();
   if (rebuild) await removeSnapshots(directory);
-  const { loadedThrough, unusable } = await loadNewestSnapshot(options);
+  const { loadedThrough, unusable, damage } = rebuild ? nothingLoaded : await loadNewestState(options);
   const recovered = engine.recover(directory.recovered, loadedThrough);
   if (recovered.missingThrough !== undefined && memberCount === 1) {
-    throw new StorageDamage(
-      'snapshot',
-      `none covers the slots through ${recovered.missingThrough}, and the log no longer holds all of them`,
+    throw (
+      damage ??
+      new StorageDamage(
+        'snapshot',
+        `none covers the slots through ${recovered.missingThrough}, and the log no longer holds all of them`,
+      )
     );
   }
   // A listed snapshot allows the deletion of the segments it covers (R5), so damaged ones must be removed.
   for (const through of unusable) await directory.snapshots.remove(through);
+  await directory.stateFiles.removeUnused();
   return { recovered, loadedThrough };
 }
 
@@ -71,45 +85,97 @@ async function removeSnapshots({ snapshots }: DataDirectory): Promise<void> {
   for (const { through } of snapshots.list()) await snapshots.remove(through);
 }
 
-interface LoadedSnapshot {
+export const stateFileDamage = (name: string, { message }: Error): StorageDamage =>
+  new StorageDamage(name, message, 'Restore a backup');
+
+interface LoadedState {
   readonly loadedThrough: Slot | undefined;
-  /** Newer snapshots that are damaged. */
+  /** Snapshots that are damaged, or that a state file has replaced. */
   readonly unusable: readonly (Slot | undefined)[];
+  /** Of a state file. */
+  readonly damage?: StorageDamage | undefined;
 }
 
-export type SnapshotOptions = Pick<RecoveryOptions, 'state' | 'logger'> & {
-  readonly directory: Pick<DataDirectory, 'snapshots'>;
+const nothingLoaded: LoadedState = { loadedThrough: undefined, unusable: [] };
+
+export type LoadOptions = Omit<RecoveryOptions, 'directory' | 'rebuild' | 'memberCount'> & {
+  readonly directory: Pick<DataDirectory, 'snapshots' | 'stateFiles'>;
 };
 
-/** Loads the newest snapshot that is valid. */
-export async function loadNewestSnapshot(options: SnapshotOptions): Promise<LoadedSnapshot> {
-  const { directory, logger } = options;
-  const unusable: (Slot | undefined)[] = [];
-  for (const { through } of directory.snapshots.list()) {
-    try {
-      return { loadedThrough: await loadSnapshot(options, through), unusable };
-    } catch (error) {
-      if (!(error instanceof Error)) throw error;
-      if (error instanceof UnsupportedSnapshot) {
-        const remedy = 'Start the replica with the version of Synod that wrote it';
-        throw new StorageDamage('snapshot', error.message, remedy);
-      }
-      logger.error('snapshot-unusable', 'cannot use a snapshot on disk', { through, why: error.message });
-      unusable.push(through);
-    }
-  }
-  return { loadedThrough: undefined, unusable };
+function rejectUnsupported(file: string, error: unknown): void {
+  if (!(error instanceof UnsupportedSnapshot)) return;
+  throw new StorageDamage(file, error.message, 'Start the replica with the version of Synod that wrote it');
 }
 
-async function loadSnapshot({ directory, state }: SnapshotOptions, through: Slot | undefined) {
-  const builder = state.builder();
-  for await (const chunk of directory.snapshots.read(through)) builder.take(chunk);
-  const built = builder.finish();
-  if (built.through !== through) {
-    throw new Error(
-      `the snapshot file of slot ${through ?? 'none'} contains slot ${built.through ?? 'none'}`,
-    );
+interface FoundStateFile {
+  best?: { readonly file: StateFile & { readonly through: Slot }; readonly builder: StateBuilder };
+  damage?: StorageDamage;
+}
+
+/** Opens the state files, and returns the valid one with the latest slot. */
+async function findStateFile(options: LoadOptions): Promise<FoundStateFile> {
+  const { directory, state, logger, stateMemoryBytes = defaultStateMemoryBytes } = options;
+  const found: FoundStateFile = {};
+  for (const name of directory.stateFiles.found) {
+    try {
+      const file = await directory.stateFiles.open(name);
+      const builder = readState(file.table, (newSink) => state.builder(newSink), stateMemoryBytes / 2);
+      const through = builder.header?.through ?? -1;
+      if (through > (found.best?.file.through ?? -1)) found.best = { file: { ...file, through }, builder };
+    } catch (error) {
+      rejectUnsupported(name, error);
+      if (!(error instanceof TableDamage || error instanceof InvalidSnapshot)) throw error;
+      logger.error('state-file-unusable', 'cannot use the state file', { file: name, why: error.message });
+      found.damage = stateFileDamage(name, error);
+    }
   }
-  builder.install();
-  return built.through;
+  return found;
+}
+
+/** Loads the newest snapshot or state file that is valid. */
+export async function loadNewestState(options: LoadOptions): Promise<LoadedState> {
+  const { snapshots, stateFiles } = options.directory;
+  const { best, damage } = await findStateFile(options);
+  const all = snapshots.list().map(({ through }) => through);
+  for (const [position, through] of all.entries()) {
+    if (best !== undefined && best.file.through >= (through ?? -1)) break;
+    try {
+      await loadSnapshot(options, through);
+      return { loadedThrough: through, unusable: stateFiles.current ? all : all.slice(0, position), damage };
+    } catch (error) {
+      if (!(error instanceof Error) || error instanceof NoSpaceError || error instanceof StorageFailure)
+        throw error;
+      rejectUnsupported('snapshot', error);
+      options.logger.error('snapshot-unusable', 'cannot use a snapshot on disk', {
+        through,
+        why: error.message,
+      });
+    }
+  }
+  best?.builder.install();
+  stateFiles.current = best?.file;
+  return { loadedThrough: best?.file.through, unusable: all, damage };
+}
+
+async function loadSnapshot(options: LoadOptions, through: Slot | undefined): Promise<void> {
+  const {
+    directory,
+    state,
+    largeSnapshots,
+    stateMemoryBytes: memoryBytes = defaultStateMemoryBytes,
+  } = options;
+  const target = largeSnapshots && { ...largeSnapshots, files: directory.stateFiles, memoryBytes };
+  const incoming = new IncomingState(state, target, target?.limitBytes);
+  try {
+    for await (const chunk of directory.snapshots.read(through)) await incoming.take(chunk);
+    const built = await incoming.finish();
+    if (built.through !== through) {
+      throw new Error(
+        `the snapshot file of slot ${through ?? 'none'} contains slot ${built.through ?? 'none'}`,
+      );
+    }
+    await incoming.install();
+  } finally {
+    await incoming.cancel();
+  }
 }

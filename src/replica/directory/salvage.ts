@@ -6,13 +6,15 @@ import { decodeBatch } from '../../replicated-log/wire.js';
 import type { Logger } from '../../runtime/logger.js';
 import { readChecksummedFile } from '../../storage/checksummed-file.js';
 import type { Disk } from '../../storage/disk.js';
+import { StorageDamage } from '../../storage/errors.js';
 import { SnapshotFiles } from '../../storage/snapshots/files.js';
+import { StateFiles } from '../../storage/state-files.js';
 import { salvageLog } from '../../storage/wal/salvage.js';
 import type { Engine, EngineFactory, RecoveredEngine, StoredValue } from '../engine.js';
 import { recordedPeers } from '../membership/peer-records.js';
 import { DirectoryMismatch, identityFile, identityFrom, type DirectoryIdentity } from './identity.js';
 import { QuarantineMarker } from './quarantine.js';
-import { loadNewestSnapshot } from './recovery.js';
+import { loadNewestState } from './recovery.js';
 
 export interface SalvagedState {
   readonly identity: DirectoryIdentity;
@@ -44,7 +46,20 @@ export async function salvageState(
   const identity = identityFrom(document);
   const state = new KeyValueStateMachine(identity);
   const snapshots = await SnapshotFiles.open(disk);
-  const { loadedThrough } = await loadNewestSnapshot({ directory: { snapshots }, state, logger });
+  const stateFiles = new StateFiles(disk, await disk.list());
+  const { loadedThrough, damage } = await loadNewestState({
+    directory: { snapshots, stateFiles },
+    state,
+    logger,
+  });
+  // Most of the file is read later, possibly together with other directories.
+  stateFiles.damaged.add((name, { message }) => {
+    throw new StorageDamage(
+      `${name} of replica ${identity.replica}`,
+      message,
+      'Use the directory of another replica, or a backup',
+    );
+  });
   const { problem, ...log } = await salvageLog(disk, identity.directoryId);
   const values = engineOf(identity.engine).storedValues(log, loadedThrough);
   applyValues(state, (slot) => [values.get(slot)].find(isDecided));
@@ -56,6 +71,7 @@ export async function salvageState(
     log.damage?.lastSlot ?? -1,
   ].reduce((last, slot) => Math.max(last, slot), state.applied ?? -1);
   const problems = problem === undefined ? [] : [problem];
+  if (damage !== undefined) problems.push(`its state file is damaged: ${damage.problem}`);
   if (log.damage !== undefined && (state.applied ?? -1) < log.damage.lastSlot) {
     problems.push(`its log is damaged at slots ${log.damage.firstSlot} to ${log.damage.lastSlot}`);
   }

@@ -36,6 +36,8 @@ const helloToWire = (hello: Hello): HelloMessage => ({
   lostVoters: [...hello.lostVoters],
   leases: hello.leases && leaseReportToWire(hello.leases),
   heapBytes: hello.proposedLimits?.heapBytes ?? 0,
+  diskBytes: hello.proposedLimits?.diskBytes ?? 0,
+  keepsHistory: hello.proposedLimits?.keepsHistory ?? false,
   quotaBytes: hello.proposedLimits?.quotaBytes ?? 0,
   requests: hello.proposedLimits?.requests,
   name: hello.listing?.name ?? '',
@@ -68,10 +70,22 @@ function checkpointFromWire(checkpoint: HelloMessage['checkpoint']): HelloMessag
   return checkpoint;
 }
 
-function proposalFromWire({ heapBytes, quotaBytes, requests }: HelloMessage): LimitsProposal {
+function proposalFromWire({
+  heapBytes,
+  quotaBytes,
+  requests,
+  diskBytes,
+  keepsHistory,
+}: HelloMessage): LimitsProposal {
   const problem = requestLimitsProblem(requests);
   if (problem !== undefined) throw new Error(problem);
-  return { heapBytes, quotaBytes, ...(requests && { requests }) };
+  return {
+    heapBytes,
+    quotaBytes,
+    ...(requests && { requests }),
+    ...(diskBytes > 0 && { diskBytes }),
+    ...(keepsHistory && { keepsHistory }),
+  };
 }
 
 const listingLimit = 4096;

@@ -35,6 +35,10 @@ export interface ReportedPeer extends LogPosition {
 export interface LimitsProposal {
   /** The heap that the replica can fill. */
   readonly heapBytes: number;
+  /** Size of the file system with its data directory; absent if it cannot keep a state file. */
+  readonly diskBytes?: number | undefined;
+  /** Whether only compactions should drop history. */
+  readonly keepsHistory?: boolean | undefined;
   /** As in etcd: 0 for the default, and negative for no quota. */
   readonly quotaBytes: number;
   /** Absent for the defaults. */

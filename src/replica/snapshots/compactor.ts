@@ -7,6 +7,7 @@ import { NoSpaceError } from '../../storage/disk.js';
 import type { SnapshotFiles } from '../../storage/snapshots/files.js';
 import type { LogRecord } from '../../storage/wal/record.js';
 import type { WriteAheadLog } from '../../storage/wal/write-ahead-log.js';
+import type { StateKeeper } from '../state-file/keeper.js';
 
 /** A log larger than either limit is truncated even if a peer is down. That peer then needs a snapshot. */
 export interface LogLimits {
@@ -23,6 +24,10 @@ const retryIntervalMs = 5000;
 const pausePerWork = 2;
 /** Slow but reachable peers hold back truncation until the log is this many times its limit. */
 const maxOverrun = 4;
+/** A reader of a state file can pause for at least this long, even if its revision is compacted meanwhile. */
+const holdMs = 30_000;
+/** Between commits that only delete compacted records. */
+const sweepIntervalMs = 1000;
 
 export interface CompactorStorage {
   readonly log: WriteAheadLog;
@@ -38,6 +43,8 @@ export interface LogCompactorOptions {
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'truncate' | 'status'>;
   /** Undefined if the replica runs in memory: then the state itself serves as the snapshot. */
   readonly storage: CompactorStorage | undefined;
+  /** Writes a large state instead of snapshots. */
+  readonly keeper?: StateKeeper | undefined;
   readonly limits: LogLimits;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -59,6 +66,9 @@ export class LogCompactor {
   #timer: Timer | undefined;
   #loggedBytes: number;
   #closed = false;
+  #lacksSpace = false;
+  #holdsExpireMs = 0;
+  #nextSweepMs = 0;
   #work: Promise<void> = Promise.resolve();
 
   constructor(options: LogCompactorOptions) {
@@ -68,6 +78,11 @@ export class LogCompactor {
 
   start(): void {
     this.#schedule(checkIntervalMs);
+  }
+
+  /** Waiting for a commit that does not fit would also block the deletions that make room. The full disk bounds the log then. */
+  get isCongested(): boolean {
+    return !this.#lacksSpace && this.#options.keeper?.isCongested === true;
   }
 
   /** Resolves when no write is in progress. */
@@ -91,11 +106,56 @@ export class LogCompactor {
 
   /** Returns the delay until the next run. */
   async #compact(): Promise<number> {
-    const isCovered = !this.#snapshotIsDue() || (await this.#writeSnapshot());
+    const { keeper } = this.#options;
+    const isCovered =
+      keeper?.isInCharge === true
+        ? await this.#commitIfDue(keeper)
+        : !this.#snapshotIsDue() || (await this.#writeSnapshot());
+    this.#lacksSpace = !isCovered;
     // Also after a snapshot that did not fit on the disk: deleted segments free space.
     await this.#truncate();
     await this.#deleteSegments();
-    return isCovered ? checkIntervalMs : retryIntervalMs;
+    if (!isCovered) return retryIntervalMs;
+    return keeper?.isDue === true ? 0 : checkIntervalMs;
+  }
+
+  /** The last slot of the durable state. */
+  get #covered(): Slot | undefined {
+    const { storage, keeper } = this.#options;
+    const slot = Math.max(
+      storage?.snapshots.list()[0]?.through ?? -1,
+      keeper?.options.files.current?.through ?? -1,
+    );
+    return slot < 0 ? undefined : slot;
+  }
+
+  /** Returns false if the disk is full. */
+  async #commitIfDue(keeper: StateKeeper): Promise<boolean> {
+    const { storage, limits, log, clock, logger, activeTransferSlots } = this.#options;
+    const { state, files } = keeper.options;
+    if (storage === undefined || log.applied === undefined) return true;
+    const stored = state.versions?.stored;
+    if (clock.now() >= this.#holdsExpireMs) {
+      this.#holdsExpireMs = clock.now() + holdMs;
+      // This renews the holds of interrupted transfers.
+      activeTransferSlots();
+      stored?.expireHolds();
+    }
+    const grownSlots = log.applied - (this.#covered ?? -1);
+    const isLogLong =
+      grownSlots > limits.slots ||
+      (grownSlots > 0 &&
+        storage.log.bytesAppended - this.#loggedBytes > Math.max(limits.bytes, keeper.restBytes));
+    if (!keeper.isDue && !isLogLong && !(keeper.hasGarbage && clock.now() >= this.#nextSweepMs)) return true;
+    if (!(await this.#save(storage, log.applied, () => keeper.commit()))) return false;
+    this.#nextSweepMs = clock.now() + sweepIntervalMs;
+    if (stored === undefined)
+      logger.info('state-file-created', 'moved the state from memory to a file', { through: this.#covered });
+    await keeper.exclusively(async () => {
+      for (const { through } of storage.snapshots.list())
+        if ((through ?? -1) <= (files.current?.through ?? -Infinity)) await storage.snapshots.remove(through);
+    });
+    return true;
   }
 
   #snapshotIsDue(): boolean {
@@ -125,25 +185,33 @@ export class LogCompactor {
     const { storage, state, logger } = this.#options;
     const snapshot = state.snapshot();
     if (storage === undefined || snapshot.through === undefined) return false;
-    const loggedBytes = storage.log.bytesAppended;
+    if (!(await this.#save(storage, snapshot.through, () => this.#write(storage, snapshot)))) return false;
+    await storage.snapshots.removeOlder(snapshot.through);
+    logger.info('snapshot-written', 'wrote a snapshot', { through: snapshot.through });
+    return true;
+  }
+
+  /** Writes the state, if necessary into the reserved space. Returns false if the disk is full. */
+  async #save({ log }: CompactorStorage, through: Slot, write: () => Promise<void>): Promise<boolean> {
+    const loggedBytes = log.bytesAppended;
     try {
-      await this.#write(storage, snapshot);
+      await write();
     } catch (error) {
       if (!(error instanceof NoSpaceError)) throw error;
-      logger.warn('snapshot-uses-reserve', 'disk is full: using the reserved space for a snapshot', {
-        through: snapshot.through,
-      });
-      await storage.log.releaseReserve();
+      this.#options.logger.warn(
+        'snapshot-uses-reserve',
+        'disk is full: using the reserved space for a snapshot',
+        { through },
+      );
+      await log.releaseReserve();
       try {
-        await this.#write(storage, snapshot);
+        await write();
       } catch (second) {
         if (!(second instanceof NoSpaceError)) throw second;
         return false;
       }
     }
     this.#loggedBytes = loggedBytes;
-    await storage.snapshots.removeOlder(snapshot.through);
-    logger.info('snapshot-written', 'wrote a snapshot', { through: snapshot.through });
     return true;
   }
 
@@ -169,7 +237,7 @@ export class LogCompactor {
   async #truncate(): Promise<void> {
     const { log, storage, agreedThrough, limits } = this.#options;
     if (!this.#isOverLimit() || storage?.log.hasSpace === false) return;
-    const covered = storage === undefined ? log.applied : storage.snapshots.list()[0]?.through;
+    const covered = storage === undefined ? log.applied : this.#covered;
     const agreed = agreedThrough();
     if (covered === undefined || agreed === undefined) return;
     const { held, heldBytes } = log.status();
@@ -182,7 +250,7 @@ export class LogCompactor {
   /** Deletes segments that are truncated and covered by a durable snapshot. Retried later if the disk is full. */
   async #deleteSegments(): Promise<void> {
     const { storage, log, logger } = this.#options;
-    const covered = storage?.snapshots.list()[0]?.through;
+    const covered = this.#covered;
     if (storage === undefined || covered === undefined) return;
     const below = Math.min(log.status().floor, covered + 1);
     if (!storage.log.canTruncateBelow(below)) return;

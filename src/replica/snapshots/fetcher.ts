@@ -2,23 +2,30 @@ import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import { checkChunk, type SnapshotChunk } from '../../replicated-log/snapshot-chunks.js';
-import type { Snapshotable, SnapshotBuilder } from '../../replicated-log/state-machine.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
+import { StorageFailure } from '../../storage/errors.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import type { SnapshotFiles, SnapshotFileWriter } from '../../storage/snapshots/files.js';
+import { IncomingState } from '../state-file/incoming.js';
+import type { StateKeeper } from '../state-file/keeper.js';
 import type { SnapshotLink } from './transfer.js';
 
 /** A transfer without a chunk for this long is cancelled. */
 const stallLimitMs = 5000;
 const firstBackoffMs = 100;
 const backoffLimitMs = 2000;
+/** Another peer would send a large state from its start, so the same one is asked this often first. */
+const resumeAttempts = 5;
+const chunksPerReport = 2048;
 
 export interface SnapshotFetcherOptions {
   readonly registry: PeerRegistry;
   readonly links: ReadonlyMap<ReplicaId, SnapshotLink>;
-  readonly state: Snapshotable;
+  readonly state: Pick<KeyValueStateMachine, 'builder'>;
+  readonly keeper?: StateKeeper | undefined;
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'installSnapshot'>;
   /** Undefined if the replica runs in memory. */
   readonly snapshots: SnapshotFiles | undefined;
@@ -35,9 +42,17 @@ export interface SnapshotFetcherOptions {
 /** A partially received snapshot. */
 interface Download {
   readonly through: Slot;
-  readonly builder: SnapshotBuilder;
-  readonly writer: SnapshotFileWriter | undefined;
+  readonly incoming: IncomingState;
+  /** Undefined once the state goes to a state file. */
+  writer: SnapshotFileWriter | undefined;
   nextChunk: number;
+  /** Attempts since the last chunk. */
+  failures: number;
+}
+
+async function discard(download: Download | undefined): Promise<void> {
+  await download?.writer?.cancel();
+  await download?.incoming.cancel();
 }
 
 /** A failure of the local disk, not of the transfer. */
@@ -102,17 +117,18 @@ export class SnapshotFetcher {
     let backoffMs = firstBackoffMs;
     let download: Download | undefined;
     try {
-      for (let attempt = 0; this.#isNeeded() && peers().length > 0; attempt += 1) {
+      for (let attempt = 0; this.#isNeeded() && peers().length > 0;) {
         const peer = peers()[attempt % peers().length];
         if (peer !== undefined) download = await this.#fetchFrom(peer, download);
         if (!this.#isNeeded()) break;
+        if (download?.incoming.isOnDisk !== true || (download.failures += 1) >= resumeAttempts) attempt += 1;
         await clock.sleep(backoffMs, this.#closing.signal);
         backoffMs = Math.min(2 * backoffMs, backoffLimitMs);
       }
     } catch (error) {
       onFailure(error instanceof LocalFailure ? error.cause : error);
     } finally {
-      await download?.writer?.cancel().catch(() => undefined);
+      await discard(download).catch(() => undefined);
       this.#isFetching = false;
     }
   }
@@ -139,9 +155,8 @@ export class SnapshotFetcher {
       for await (const { header, body } of chunks) {
         registry.acceptHeader(header);
         timer.cancel();
-        timer = clock.timer(stallLimitMs, stop);
         if (download?.through !== body.through) {
-          await download?.writer?.cancel();
+          await discard(download);
           download = await this.#begin(body.through);
         }
         await this.#receive(download, body.chunk);
@@ -150,6 +165,7 @@ export class SnapshotFetcher {
           this.#compactedThrough = -1;
           return undefined;
         }
+        timer = clock.timer(stallLimitMs, stop);
       }
     } catch (error) {
       if (error instanceof LocalFailure) throw error;
@@ -159,7 +175,7 @@ export class SnapshotFetcher {
         why: String(error),
       });
       if (error instanceof UnusableSnapshot) {
-        await download?.writer?.cancel();
+        await discard(download);
         if (error instanceof NoSpaceForSnapshot) await asLocalFailure(this.#options.releaseReserve?.());
         return undefined;
       }
@@ -172,31 +188,53 @@ export class SnapshotFetcher {
 
   async #receive(download: Download, chunk: SnapshotChunk): Promise<void> {
     checkChunk(chunk, download.nextChunk);
-    asUnusable(() => download.builder.take(chunk.content));
+    await asUnusable(download.incoming.take(chunk.content));
+    if (download.incoming.isOnDisk) {
+      await download.writer?.cancel();
+      download.writer = undefined;
+      // A chunk that is already received would follow in the same turn.
+      await this.#options.clock.sleep(0);
+    }
     await asLocalFailure(download.writer?.write(chunk.content));
     download.nextChunk += 1;
+    download.failures = 0;
+    if (download.nextChunk % chunksPerReport === 0)
+      this.#options.logger.info('snapshot-progress', 'receiving a snapshot', {
+        through: download.through,
+        percent: download.incoming.percent,
+      });
   }
 
   async #begin(through: Slot): Promise<Download> {
-    const { state, snapshots, logger } = this.#options;
+    const { state, keeper, snapshots, logger } = this.#options;
     logger.info('snapshot-fetched', 'fetching a snapshot', { through });
     const writer = await asLocalFailure(snapshots?.begin(through));
-    return { through, builder: state.builder(), writer, nextChunk: 0 };
+    return {
+      through,
+      incoming: new IncomingState(state, keeper?.options),
+      writer,
+      nextChunk: 0,
+      failures: 0,
+    };
   }
 
-  async #finish({ through, builder, writer }: Download): Promise<void> {
-    const { log, logger, snapshots, onInstalled } = this.#options;
-    const built = asUnusable(() => builder.finish());
+  async #finish(download: Download): Promise<void> {
+    const { through, incoming } = download;
+    const built = await asUnusable(incoming.finish());
     if (built.through !== through)
       throw new UnusableSnapshot(`a snapshot of slot ${through} contains slot ${built.through ?? 'none'}`);
-    if (through <= (log.applied ?? -1)) {
-      await writer?.cancel();
-      return;
-    }
-    await asLocalFailure(writer?.commit());
-    await asLocalFailure(log.installSnapshot(through, () => builder.install()));
-    await asLocalFailure(snapshots?.removeOlder(through));
-    await asLocalFailure(onInstalled(through));
+    const install = (): Promise<void> => this.#install(download);
+    await asLocalFailure(this.#options.keeper?.exclusively(install) ?? install());
+  }
+
+  async #install(download: Download): Promise<void> {
+    const { log, logger, snapshots, onInstalled } = this.#options;
+    const { through, incoming, writer } = download;
+    if (through <= (log.applied ?? -1)) return discard(download);
+    await writer?.commit();
+    await incoming.install((install) => log.installSnapshot(through, install));
+    if (writer !== undefined) await snapshots?.removeOlder(through);
+    await onInstalled(through);
     logger.info('snapshot-installed', 'installed a snapshot', { through });
   }
 }
@@ -210,11 +248,14 @@ async function asLocalFailure<Value>(work: Promise<Value> | undefined): Promise<
   }
 }
 
-/** Rethrows an error as an UnusableSnapshot. */
-function asUnusable<Value>(work: () => Value): Value {
+/** Rethrows an error as an UnusableSnapshot, unless it comes from the disk. */
+async function asUnusable<Value>(work: Promise<Value>): Promise<Value> {
   try {
-    return work();
+    return await work;
   } catch (error) {
-    throw new UnusableSnapshot(errorMessage(error));
+    if (error instanceof StorageFailure) throw new LocalFailure(error);
+    throw error instanceof NoSpaceError
+      ? new NoSpaceForSnapshot(error.message)
+      : new UnusableSnapshot(errorMessage(error));
   }
 }

@@ -4,9 +4,14 @@ import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Logger } from '../../runtime/logger.js';
+import { TableDamage } from '../../runtime/table.js';
 import type { DataDirectory } from '../directory/data-directory.js';
+import { stateFileDamage } from '../directory/recovery.js';
 import type { DivergenceDetector } from '../divergence.js';
 import type { Hello } from '../membership/handshake.js';
+import { defaultStateMemoryBytes } from '../state-file/incoming.js';
+import { StateKeeper } from '../state-file/keeper.js';
+import { scrubRegularly } from '../state-file/scrub.js';
 import { LogCompactor, type CompactorStorage, type LogLimits } from './compactor.js';
 import { SnapshotFetcher } from './fetcher.js';
 import { SnapshotProvider } from './provider.js';
@@ -21,6 +26,7 @@ export interface SnapshotManagerOptions {
   readonly directory: DataDirectory | undefined;
   readonly storage: CompactorStorage | undefined;
   readonly limits: LogLimits;
+  readonly stateMemoryBytes?: number | undefined;
   /** The state through this slot is not on disk and must be fetched from a peer. */
   readonly missingThrough: Slot | undefined;
   /** A peer without contact for longer than this counts as unreachable. */
@@ -30,25 +36,46 @@ export interface SnapshotManagerOptions {
   readonly onFailure: (error: unknown) => void;
 }
 
+/** This is no `StorageDamage`, whose exit code keeps a supervisor from restarting the replica. */
+const repairableDamage = (name: string, { message }: Error): TableDamage =>
+  new TableDamage(
+    `${name}: ${message}. Start the replica again: it keeps its votes, and fetches its state from a peer`,
+  );
+
 /** Writes snapshots to disk, serves them to lagging peers, fetches them from peers, and truncates the log they cover. */
 export class SnapshotManager {
   readonly provider: SnapshotProvider;
+  readonly keeper: StateKeeper | undefined;
+  readonly #closing = new AbortController();
   readonly #options: SnapshotManagerOptions;
   readonly #fetcher: SnapshotFetcher;
   readonly #compactor: LogCompactor;
 
   constructor(options: SnapshotManagerOptions) {
     this.#options = options;
-    const { directory, divergenceDetector } = options;
+    const {
+      directory,
+      divergenceDetector,
+      stateMemoryBytes: memoryBytes = defaultStateMemoryBytes,
+    } = options;
+    const keeper = (this.keeper =
+      directory && new StateKeeper({ ...options, files: directory.stateFiles, memoryBytes }));
+    directory?.stateFiles.damaged.add((name, error) =>
+      options.onFailure(
+        options.registry.peers.length > 0 ? repairableDamage(name, error) : stateFileDamage(name, error),
+      ),
+    );
     this.provider = new SnapshotProvider({ ...options, refusalReason: () => this.#refusalReason() });
     this.#fetcher = new SnapshotFetcher({
       ...options,
+      keeper,
       snapshots: directory?.snapshots,
       releaseReserve: async () => directory?.log.releaseReserve(),
       onInstalled: async () => directory?.quarantine.clear(),
     });
     this.#compactor = new LogCompactor({
       ...options,
+      keeper,
       agreedThrough: () => divergenceDetector.agreed?.slot,
       livePeerProgress: () => this.#livePeerProgress(),
       activeTransferSlots: () => this.provider.activeTransferSlots(),
@@ -56,14 +83,18 @@ export class SnapshotManager {
   }
 
   start(): void {
-    const { missingThrough } = this.#options;
+    const { missingThrough, state, clock, logger, onFailure } = this.#options;
+    state.isCongested = () => this.#compactor.isCongested;
+    if (this.keeper !== undefined)
+      scrubRegularly(state, clock, logger, this.#closing.signal).catch(onFailure);
     this.#compactor.start();
     if (missingThrough !== undefined) this.#fetcher.fetchThrough(missingThrough);
   }
 
   /** Resolves when no write is in progress. */
   async close(): Promise<void> {
-    await Promise.all([this.#compactor.close(), this.#fetcher.close()]);
+    this.#closing.abort();
+    await Promise.all([this.#compactor.close(), this.keeper?.close(), this.#fetcher.close()]);
   }
 
   get isFetching(): boolean {

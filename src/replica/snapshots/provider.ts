@@ -3,7 +3,7 @@ import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Envelope } from '../../replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { PeerRefusal, type PeerRegistry } from '../../replicated-log/peer-registry.js';
-import { numberedChunks } from '../../replicated-log/snapshot-chunks.js';
+import { numberedSteps, type SnapshotChunk } from '../../replicated-log/snapshot-chunks.js';
 import type { Snapshotable, StateSnapshot } from '../../replicated-log/state-machine.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -13,11 +13,48 @@ import type { PullRequest, TransferChunk } from './transfer.js';
 
 /** A transfer holds back log truncation for at most 10 minutes; then it must restart with a newer snapshot (R12). */
 const transferLimitMs = 10 * 60_000;
+/** It may take longer if it sends at least 10 chunks a second. */
+const chunkLimitMs = 100;
 
-interface Transfer {
-  readonly through: Slot;
-  readonly snapshot: StateSnapshot;
-  readonly startedAtMs: number;
+/** More chunks than a broken connection can lose. */
+const keptChunks = 128;
+
+/** A snapshot on its way to one peer. It remembers its position, so that a resumed transfer does not read the state again. */
+class Transfer {
+  hasFailed = false;
+  #steps: Iterator<SnapshotChunk | undefined, void>;
+  #recent: SnapshotChunk[] = [];
+
+  constructor(
+    readonly through: Slot,
+    readonly snapshot: StateSnapshot,
+    private readonly startedAtMs: number,
+  ) {
+    this.#steps = numberedSteps(snapshot);
+  }
+
+  get endMs(): number {
+    return this.startedAtMs + Math.max(transferLimitMs, chunkLimitMs * (this.#recent.at(-1)?.number ?? 0));
+  }
+
+  hasChunk(number: number): boolean {
+    const latest = this.#recent.at(-1);
+    return !this.hasFailed && (latest?.last !== true || number <= latest.number);
+  }
+
+  /** Does one step of work, and returns the chunk if that has reached it. */
+  approach(number: number): SnapshotChunk | undefined {
+    if (number < (this.#recent[0]?.number ?? 0))
+      [this.#steps, this.#recent] = [numberedSteps(this.snapshot), []];
+    if (number > (this.#recent.at(-1)?.number ?? -1)) {
+      // A generator that has thrown cannot continue.
+      this.hasFailed = true;
+      const { value, done = false } = this.#steps.next();
+      this.hasFailed = done;
+      if (value !== undefined && this.#recent.push(value) > keptChunks) this.#recent.shift();
+    }
+    return this.#recent.findLast((chunk) => chunk.number === number);
+  }
 }
 
 export interface SnapshotProviderOptions {
@@ -47,8 +84,8 @@ export async function* snapshotChunks(state: Snapshotable, clock: Clock): AsyncI
   const snapshot = state.snapshot();
   const { through } = snapshot;
   if (through === undefined) throw unavailable('nothing has been applied yet, so there is nothing to save');
-  for (const chunk of numberedChunks(snapshot, 0)) {
-    yield { through, chunk };
+  for (const chunk of numberedSteps(snapshot)) {
+    if (chunk !== undefined) yield { through, chunk };
     await clock.sleep(0);
   }
 }
@@ -69,8 +106,9 @@ export class SnapshotProvider {
   }
 
   #removeExpired(): void {
-    for (const [peer, { startedAtMs }] of this.#transfers) {
-      if (this.#options.clock.now() - startedAtMs > transferLimitMs) this.#transfers.delete(peer);
+    for (const [peer, { endMs, snapshot }] of this.#transfers) {
+      snapshot.hold?.();
+      if (this.#options.clock.now() > endMs) this.#transfers.delete(peer);
     }
   }
 
@@ -90,10 +128,13 @@ export class SnapshotProvider {
     const reason = refusalReason();
     if (reason !== undefined) throw new PeerRefusal('closed', reason);
     const transfer = this.#transferTo(header.from, body.through);
-    const first = transfer.through === body.through ? body.firstChunk : 0;
-    for (const chunk of numberedChunks(transfer.snapshot, first)) {
-      if (signal.aborted) return;
-      yield registry.envelope(header.from, { through: transfer.through, chunk });
+    let next = transfer.through === body.through ? body.firstChunk : 0;
+    while (!signal.aborted && transfer.hasChunk(next)) {
+      const chunk = transfer.approach(next);
+      if (chunk !== undefined) {
+        next += 1;
+        yield registry.envelope(header.from, { through: transfer.through, chunk });
+      }
       await clock.sleep(0);
     }
   }
@@ -107,12 +148,12 @@ export class SnapshotProvider {
   #transferTo(peer: ReplicaId, requested: Slot | undefined): Transfer {
     this.#removeExpired();
     const current = this.#transfers.get(peer);
-    if (current !== undefined && current.through === requested) return current;
+    if (current !== undefined && current.through === requested && !current.hasFailed) return current;
     const snapshot = this.#options.state.snapshot();
     if (snapshot.through === undefined) {
       throw new PeerRefusal('closed', `replica ${this.#options.registry.me} has applied nothing yet`);
     }
-    const transfer = { through: snapshot.through, snapshot, startedAtMs: this.#options.clock.now() };
+    const transfer = new Transfer(snapshot.through, snapshot, this.#options.clock.now());
     this.#transfers.set(peer, transfer);
     return transfer;
   }

@@ -35,7 +35,7 @@ import { SimulatedApi } from './api.js';
 import { differenceBetween, hostLogger, replicaOf, runningAt, staysDown, type Host } from './voting-host.js';
 import { VotingPeriod } from './voting-period.js';
 
-export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLimits'> {
+export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLimits' | 'stateMemoryBytes'> {
   readonly engine: EngineName;
   readonly replicaCount: number;
   readonly sessionParameters: SessionParameters;
@@ -345,6 +345,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       changeDistanceSlots,
       directory,
       rebuild: false,
+      stateMemoryBytes: this.#options.stateMemoryBytes,
       logLimits: this.#options.logLimits,
       checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
       sliceLimits: this.#options.sliceLimits,

@@ -1,8 +1,10 @@
 export { sectorBytes, type Survival, type WriteLosses as WriteLosses } from './file.js';
 import type { Random } from '../../runtime/random.js';
-import { NoSpaceError, type Disk, type DiskFile } from '../../storage/disk.js';
+import type { Table } from '../../runtime/table.js';
+import { NoSpaceError, type Disk, type DiskFile, type TableOptions } from '../../storage/disk.js';
 import { SimulatedDirectory } from './directory.js';
 import { sectorBytes, SimulatedFile, type SectorMapping, type Survival, type WriteLosses } from './file.js';
+import { SimulatedTable } from './table.js';
 
 export type OperationKind =
   | 'open'
@@ -81,6 +83,10 @@ export class SimulatedDisk implements Disk {
       }
       return this.handle(this.directory.find(name, 'open'));
     });
+  }
+
+  async openTable(name: string, options: TableOptions): Promise<Table> {
+    return SimulatedTable.open(await this.open(name, options), options);
   }
 
   rename(from: string, to: string): Promise<void> {

@@ -24,3 +24,5 @@ export function withPrefix(prefix: string): KeyRange {
   const successor = String.fromCharCode(prefix.charCodeAt(length - 1) + 1);
   return { key: prefix, end: prefix.slice(0, length - 1) + successor };
 }
+
+export const compareKeys = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0);

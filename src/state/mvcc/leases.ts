@@ -1,7 +1,7 @@
 import sortedBTree from 'sorted-btree';
 import { Listeners } from '../../runtime/events.js';
 import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
-import type { LeaseId } from './version.js';
+import type { LeaseId, Version } from './version.js';
 
 /**
  * The replicated part of a lease. It has no time: each replica measures the time to live since the last renewal that it has
@@ -36,12 +36,16 @@ function* keysBefore(keys: Iterable<string>, moved: ReadonlyMap<string, boolean>
   for (const [key, wasAttached] of moved) if (wasAttached) yield key;
 }
 
+/** The keys whose newest versions are in the state file, of one lease or of all. */
+type StoredKeys = (id: LeaseId | undefined) => Iterable<string>;
+
 export class Leases {
   /** Emits each lease that was granted or renewed, and each one that has ended. Leases from a snapshot are not emitted. */
   readonly changed = new Listeners<[lease: Lease, change: 'renewed' | 'ended']>();
   readonly #leases = new sortedBTree.default<LeaseId, Lease>(undefined, compareIds);
-  /** Keys of the leases that have any. Follows from the newest versions. */
+  /** Keys of the leases that have any. Follows from the newest versions in memory. */
   readonly #keys = new Map<LeaseId, Set<string>>();
+  #storedKeys: StoredKeys | undefined;
   /** During a draft: the keys that have joined or left each lease, and whether they belonged to it before. */
   #moved: Map<LeaseId, Map<string, boolean>> | undefined;
   readonly #sum = new HashSum();
@@ -65,7 +69,19 @@ export class Leases {
   }
 
   /** The keys of a lease, in no particular order. */
-  keys(id: LeaseId): Iterable<string> {
+  *keys(id: LeaseId): Generator<string> {
+    yield* this.#recentKeys(id);
+    yield* this.#storedKeys?.(id) ?? [];
+  }
+
+  /** Keeps only the keys of some versions in memory. */
+  resetKeys(newest: Iterable<Version>, storedKeys: StoredKeys): void {
+    this.#keys.clear();
+    for (const { lease, key } of newest) if (lease !== undefined) this.attach(lease, key);
+    this.#storedKeys = storedKeys;
+  }
+
+  #recentKeys(id: LeaseId): Iterable<string> {
     const keys = this.#keys.get(id) ?? [];
     const moved = this.#moved?.get(id);
     return moved === undefined ? keys : keysBefore(keys, moved);
@@ -73,8 +89,9 @@ export class Leases {
 
   /** The keys of all leases. */
   *allKeys(): Generator<string> {
-    for (const id of this.#keys.keys()) yield* this.keys(id);
-    for (const id of this.#moved?.keys() ?? []) if (!this.#keys.has(id)) yield* this.keys(id);
+    for (const id of this.#keys.keys()) yield* this.#recentKeys(id);
+    for (const id of this.#moved?.keys() ?? []) if (!this.#keys.has(id)) yield* this.#recentKeys(id);
+    yield* this.#storedKeys?.(undefined) ?? [];
   }
 
   /** Until `endDraft`, `keys` and `allKeys` do not show what `attach` and `detach` change. */

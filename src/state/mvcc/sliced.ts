@@ -14,7 +14,7 @@ import {
   type Taken,
   type Transaction,
 } from './transaction.js';
-import { isTombstone, type LeaseId, type Version } from './version.js';
+import type { LeaseId, Version } from './version.js';
 
 // These functions have the effects and the results of those in operation.ts and transaction.ts, which short commands use because
 // generators are slow. Nothing else may change the store between their slices.
@@ -39,7 +39,7 @@ function spendOnRange(
 ): void {
   budget.spend(1, range.key.length + bytesPerKey);
   if (range.end === undefined) return;
-  for (const { key } of store.newest(range)) {
+  for (const [key] of store.reader.newest(range)) {
     if (budget.isSpent) return;
     budget.spend(1, key.length + bytesPerKey);
   }
@@ -86,13 +86,13 @@ function* everyKey(
     if (budget.isSpent) yield;
     const versions: Version[] = [];
     let next: KeyRange | undefined;
-    for (const version of store.newest(rest)) {
+    for (const [key, version] of store.reader.newest(rest)) {
       if (budget.isSpent) {
-        next = { key: version.key, end: range.end };
+        next = { key, end: range.end };
         break;
       }
-      budget.spend(1, version.key.length + bytesPerKey);
-      if (!isTombstone(version)) versions.push(version);
+      budget.spend(1, key.length + bytesPerKey);
+      if (version !== undefined) versions.push(version);
     }
     if (!versions.every(visit)) return false;
     rest = next;

@@ -1,16 +1,14 @@
 import sortedBTree from 'sorted-btree';
 import { HashSum, type Hash64 } from '../../runtime/hash.js';
 import { hashesOutside, type ContentHash } from './content-hash.js';
-import {
-  History,
-  versionBefore,
-  type Chunk,
-  type FollowedHistory,
-  type HistoryLimits,
-  type StoreEvent,
-} from './history.js';
-import { endOf, type KeyRange } from './key-range.js';
-import { Leases, type LeasesView } from './leases.js';
+import { Chunk, memoryBytesOf, type StoreEvent } from './chunk.js';
+import type { StoredVersions } from './disk/stored-versions.js';
+import { FollowedHistory } from './followed-history.js';
+import { History, type HistoryLimits } from './history.js';
+import { compareKeys, type KeyRange } from './key-range.js';
+import { Leases } from './leases.js';
+import { VersionReader, type Position, type Tree } from './reader.js';
+import { viewOf, type StoreCounters, type StoreTotals, type StoreView } from './view.js';
 import {
   hashBytes,
   isTombstone,
@@ -23,45 +21,12 @@ import {
   type Version,
 } from './version.js';
 
-/** A point in the order of all changes: behind the first `index` changes of a revision. Default: behind all of them. */
-export interface Position {
-  readonly revision: number;
-  readonly index?: number;
-}
-
-/** Covered by the digest of the state (R13), like the sums below. */
-export interface StoreRevisions {
-  /** Of the last change; 1 before the first one. */
-  readonly revision: number;
-  /** Reads below this revision are refused. */
-  readonly compactRevision: number;
-  /** All changes from this revision on are kept. At most `compactRevision`, because history is dropped in chunks. */
-  readonly historyRevision: number;
-  readonly limits: HistoryLimits;
-}
-
-export interface StoreCounters extends StoreRevisions {
-  /** Number of kept versions and tombstones. */
-  readonly versionCount: number;
-  /** Sum of their hashes. */
-  readonly sum: Hash64;
-  readonly leases: Pick<LeasesView, 'size' | 'sum' | 'lastRenewal'>;
-}
-
-/** An immutable view of everything that is kept. */
-export interface StoreView extends StoreCounters {
-  readonly leases: LeasesView;
-  /** The newest version of each key, in order of their keys. Contains tombstones. */
-  newest(): Iterable<Version>;
-  /** Kept versions that are not the newest of their keys, in the order in which they were superseded. */
-  superseded(): Iterable<Version>;
-}
+export { compareKeys, type Position, type StoreCounters, type StoreView };
+export type { StoreRevisions } from './view.js';
 
 export const initialCounters = { revision: 1, compactRevision: 0, historyRevision: 0 } as const;
 
-export type Tree = sortedBTree.default<string, Version>;
-
-export const compareKeys = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0);
+export const emptyTree = (): Tree => new sortedBTree.default<string, Version>(undefined, compareKeys);
 
 /** Dropped tombstones that `sweep` removes at once. */
 const sweepLimit = 1024;
@@ -94,59 +59,12 @@ interface Draft {
   };
 }
 
-type FindBefore = (version: Version) => Version | undefined;
-
-/** The newest version of a key that is visible at a position. Can be a tombstone. */
-function visibleAt(
-  at: Position | undefined,
-  newest: Version | undefined,
-  before: FindBefore,
-): Version | undefined {
-  if (at === undefined) return newest;
-  const { revision, index = Infinity } = at;
-  let version = newest;
-  while (
-    version !== undefined &&
-    (version.modRevision > revision || (version.modRevision === revision && version.index >= index))
-  ) {
-    version = before(version);
-  }
-  return version;
-}
-
-function* versionsIn(
-  range: KeyRange,
-  at: Position | undefined,
-  tree: Tree,
-  before: FindBefore,
-): Generator<Version> {
-  const end = endOf(range);
-  for (const [key, newest] of tree.entries(range.key)) {
-    if (end !== undefined && key >= end) return;
-    const version = live(visibleAt(at, newest, before));
-    if (version !== undefined) yield version;
-  }
-}
-
-const isKept = (version: Version, historyRevision: number): boolean =>
-  !isTombstone(version) || version.modRevision >= historyRevision;
-
-function* newestIn(tree: Tree, historyRevision: number): Generator<Version> {
-  for (const version of tree.values()) if (isKept(version, historyRevision)) yield version;
-}
-
-function* supersededIn(
-  chunks: readonly Chunk[],
-  historyRevision: number,
-  revision: number,
-): Generator<Version> {
-  for (const { changes, superseded } of chunks) {
-    for (let position = 0; position < superseded.length; position += 1) {
-      if ((changes[position]?.modRevision ?? Infinity) > revision) return;
-      const version = superseded[position];
-      if (version !== undefined && isKept(version, historyRevision)) yield version;
-    }
-  }
+/** What the state file lacks. */
+export interface Unstored {
+  /** See `VersionedStore.adopt`. */
+  readonly adopted: Version[];
+  /** Approximate memory. */
+  bytes: number;
 }
 
 /**
@@ -155,7 +73,11 @@ function* supersededIn(
  */
 export class VersionedStore implements StoreCounters {
   readonly leases: Leases;
-  readonly #newest: Tree;
+  readonly history: FollowedHistory;
+  /** The newest version of each key, unless it is in the state file. */
+  #newest: Tree;
+  #reader: VersionReader;
+  #unstored: Unstored | undefined;
   readonly #history: History;
   readonly #sum = new HashSum();
   #revision: number;
@@ -179,6 +101,8 @@ export class VersionedStore implements StoreCounters {
     this.#liveBytes = restored.liveBytes;
     this.#versionCount = restored.versionCount;
     this.#sum.add(restored.sum);
+    this.#reader = this.#readerOf(undefined);
+    this.history = new FollowedHistory(this.#history, this);
   }
 
   get revision(): number {
@@ -189,8 +113,9 @@ export class VersionedStore implements StoreCounters {
     return this.#compactRevision;
   }
 
-  get history(): FollowedHistory {
-    return this.#history;
+  /** See `History.quotaBytes`. */
+  get historyQuotaBytes(): number {
+    return this.#history.quotaBytes;
   }
 
   get historyRevision(): number {
@@ -236,28 +161,36 @@ export class VersionedStore implements StoreCounters {
 
   /** Returns the version of a key, now or at a position that is not compacted. */
   get(key: string, at: Position | undefined = this.#draft?.shown.at): Version | undefined {
-    return live(visibleAt(at, this.#newest.get(key), this.#before));
+    return live(this.#reader.visibleAt(at, this.#newestOf(key, true)));
+  }
+
+  /** If `get` is likely to wait for the disk, returns a promise after which it will not. */
+  prefetch(key: string): Promise<void> | undefined {
+    const { stored } = this;
+    if (stored?.table.isCold !== true || this.#newest.has(key) || stored.cache.get(key) !== undefined)
+      return undefined;
+    // The read that follows reports any failure.
+    return stored.prefetch(key).catch(() => undefined);
   }
 
   /** Returns the versions of all keys in a range, in order of their keys. The store must not change meanwhile. */
   range(range: KeyRange, at: Position | undefined = this.#draft?.shown.at): Generator<Version> {
-    return versionsIn(range, at, this.#newest, this.#before);
+    return this.#reader.range(range, at);
   }
 
-  /** Returns the newest version of each key in a range, also tombstones and the changes of a draft. The store must not change meanwhile. */
-  *newest(range: KeyRange): Generator<Version> {
-    const end = endOf(range);
-    for (const version of this.#newest.values(range.key)) {
-      if (end !== undefined && version.key >= end) return;
-      yield version;
-    }
+  /** Also reads the changes of a draft. Valid until the store changes. */
+  get reader(): VersionReader {
+    return this.#reader;
   }
 
-  /** Returns a function that reads as `range` does, and goes on reading the present versions when the store changes. */
-  frozenRange(): (range: KeyRange, at: Position) => Generator<Version> {
-    const newest = this.#newest.clone();
-    const chunks = this.#history.chunks().concat(this.#draft?.chunk ?? []);
-    return (range, at) => versionsIn(range, at, newest, (version) => versionBefore(chunks, version));
+  /** Returns a reader that goes on reading the present versions when the store changes. */
+  frozen(): VersionReader {
+    const [chunks, draft] = [[...this.#history.inMemory], this.#draft?.chunk];
+    return new VersionReader(
+      { newest: this.#newest.clone(), chunks: () => chunks, draft: () => draft },
+      this.stored,
+      this.historyRevision,
+    );
   }
 
   /**
@@ -266,7 +199,7 @@ export class VersionedStore implements StoreCounters {
    * @param skipped leaves out this many changes of the revision
    */
   changes(revision: number, skipped = 0): Generator<StoreEvent> {
-    return this.#history.changes(revision, skipped, this.#compactRevision);
+    return this.#reader.changes(revision, skipped, this.#compactRevision);
   }
 
   /** Hashes what a read at `revision` can see. The result does not depend on compactions, or on how much history is kept. */
@@ -275,12 +208,12 @@ export class VersionedStore implements StoreCounters {
     const chunks = this.#history.chunks();
     return {
       kept: { first, second },
-      others: hashesOutside(chunks, revision, this.#revision),
+      others: hashesOutside(this.frozen(), chunks, revision, this.#revision),
     };
   }
 
   put(key: HashedBytes, value: HashedBytes, lease?: LeaseId): void {
-    const newest = this.#newest.get(key.text);
+    const newest = this.#newestOf(key.text, false);
     const before = live(newest);
     if (before === undefined) this.#keyCount += 1;
     const createRevision = before === undefined ? this.#revision + 1 : before.createRevision;
@@ -290,7 +223,9 @@ export class VersionedStore implements StoreCounters {
 
   /** Deletes all keys in a range, in their order. */
   delete(range: KeyRange): void {
-    for (const version of [...this.range(range, latest)]) this.deleteVersion(version);
+    const versions =
+      range.end === undefined ? [live(this.#newestOf(range.key, false))] : [...this.range(range, latest)];
+    for (const version of versions) if (version !== undefined) this.deleteVersion(version);
   }
 
   /** Deletes the key of a version that is its newest one, and no tombstone. */
@@ -303,20 +238,27 @@ export class VersionedStore implements StoreCounters {
   /** For an import, before the first change: sets a key without history, or removes it if the version is a tombstone. */
   adopt(version: Version): void {
     const { key, lease } = version;
-    const before = this.#newest.get(key);
+    const before = live(this.#newestOf(key, false));
     const added = Number(!isTombstone(version)) - Number(before !== undefined);
     this.#keyCount += added;
     this.#versionCount += added;
     this.#liveBytes += liveBytesOf(version) - liveBytesOf(before);
-    if (before !== undefined) {
-      this.#sum.subtract(before);
-      this.#newest.delete(key);
-      if (before.lease !== undefined) this.leases.detach(before.lease, key);
-    }
-    if (isTombstone(version)) return;
-    this.#sum.add(version);
-    this.#newest.set(key, version);
+    if (before !== undefined) this.#sum.subtract(before);
+    if (before?.lease !== undefined) this.leases.detach(before.lease, key);
+    if (!isTombstone(version)) this.#sum.add(version);
     if (lease !== undefined) this.leases.attach(lease, key);
+    this.#newest.set(key, version);
+    if (this.#unstored !== undefined) {
+      this.#unstored.adopted.push(version);
+      this.#unstored.bytes += memoryBytesOf(version);
+    } else if (isTombstone(version)) this.#newest.delete(key);
+  }
+
+  /** Raises the revision, and compacts all earlier ones. Neither memory nor snapshots depend on the size of the bump. */
+  bump(revisions: number): void {
+    this.#revision += revisions;
+    this.#history.publish(new Chunk(this.#revision));
+    this.compact(this.#revision);
   }
 
   /** For an import whose source has no change in the revision at which it was compacted. */
@@ -363,6 +305,8 @@ export class VersionedStore implements StoreCounters {
 
   /** Removes some dropped tombstones from memory. Reads and the digest do not depend on it. */
   sweep(): void {
+    // A tombstone must hide the stored version until it is stored itself.
+    if (this.#unstored !== undefined) return;
     for (let rest = sweepLimit; rest > 0;) {
       const tombstones = this.#dropped.at(-1);
       if (tombstones === undefined) return;
@@ -378,22 +322,71 @@ export class VersionedStore implements StoreCounters {
 
   /** Returns an immutable view without copying versions. Must not be called between a change and its `commit`. */
   view(): StoreView {
-    const { revision, compactRevision, historyRevision, limits, versionCount } = this;
+    return viewOf({ ...this.totals(), leases: this.leases.view() }, this.frozen(), this.#history.chunks());
+  }
+
+  /** Returns a copy of the counters. */
+  totals(): StoreTotals {
+    const { revision, compactRevision, historyRevision, limits, versionCount, keyCount, liveBytes } = this;
     const { first, second } = this.#sum;
-    const newest = this.#newest.clone();
-    const chunks = this.#history.chunks();
     return {
-      ...{ revision, compactRevision, historyRevision, limits, versionCount, sum: { first, second } },
-      leases: this.leases.view(),
-      newest: () => newestIn(newest, historyRevision),
-      superseded: () => supersededIn(chunks, historyRevision, revision),
+      revision,
+      compactRevision,
+      historyRevision,
+      limits,
+      versionCount,
+      keyCount,
+      liveBytes,
+      sum: { first, second },
     };
   }
 
-  readonly #before = (version: Version): Version | undefined =>
-    this.#draft !== undefined && version.modRevision > this.#revision
-      ? versionBefore([this.#draft.chunk], version)
-      : this.#history.before(version);
+  /** The versions in the state file; undefined if all are in memory. */
+  get stored(): StoredVersions | undefined {
+    return this.#reader.stored;
+  }
+
+  /** Undefined unless the store has a state file, or one is being built. */
+  get unstored(): Readonly<Unstored> | undefined {
+    return this.#unstored;
+  }
+
+  /** Begins or ends keeping what a state file that is built from the present view will lack. */
+  trackUnstored(isTracked: boolean): void {
+    this.#unstored = isTracked ? { adopted: [], bytes: 0 } : undefined;
+    this.#history.keepDropped(isTracked);
+  }
+
+  /**
+   * Releases the versions that a state file holds, and reads them from there. Must not be called during a draft.
+   * @param written the part of `unstored` that the file has received
+   */
+  evict(stored: StoredVersions, written: Readonly<Unstored> = { adopted: [], bytes: 0 }): void {
+    const adopted = this.#unstored?.adopted.slice(written.adopted.length) ?? [];
+    this.#unstored = { adopted, bytes: (this.#unstored?.bytes ?? 0) - written.bytes };
+    this.#history.evict(stored.progress.revision);
+    this.#dropped.length = 0;
+    const newest = emptyTree();
+    for (const changes of [adopted, ...this.#history.inMemory.map((chunk) => chunk.changes)])
+      for (const change of changes) newest.set(change.key, change);
+    this.#newest = newest;
+    this.#reader = this.#readerOf(stored);
+    stored.neededRevision = () => this.history.neededRevision;
+    this.leases.resetKeys(newest.values(), function* (id): Generator<string> {
+      for (const key of stored.leasedKeys(id)) if (!newest.has(key)) yield key;
+    });
+  }
+
+  #readerOf(stored: StoredVersions | undefined): VersionReader {
+    return new VersionReader(
+      { newest: this.#newest, chunks: () => this.#history.inMemory, draft: () => this.#draft?.chunk },
+      stored,
+    );
+  }
+
+  #newestOf(key: string, needsValue: boolean): Version | undefined {
+    return this.#newest.get(key) ?? this.#reader.stored?.newest(key, needsValue);
+  }
 
   #change(
     newest: Version | undefined,
@@ -414,7 +407,11 @@ export class VersionedStore implements StoreCounters {
     this.#sum.add(change);
     (draft ?? this.#history).add(change, newest);
     const leaseBefore = newest?.lease;
-    if (leaseBefore !== lease) {
+    if (this.#unstored !== undefined)
+      this.#unstored.bytes +=
+        memoryBytesOf(change) + (newest?.valueBytes === undefined ? 0 : memoryBytesOf(newest));
+    // The key of a stored version is not attached in memory yet.
+    if (leaseBefore !== lease || this.#unstored !== undefined) {
       if (leaseBefore !== undefined) this.leases.detach(leaseBefore, name);
       if (lease !== undefined) this.leases.attach(lease, name);
     }
@@ -433,7 +430,7 @@ export class VersionedStore implements StoreCounters {
 export const emptyStore = (limits: HistoryLimits): VersionedStore =>
   new VersionedStore({
     ...initialCounters,
-    newest: new sortedBTree.default<string, Version>(undefined, compareKeys),
+    newest: emptyTree(),
     history: new History(initialCounters.historyRevision, limits),
     leases: new Leases(),
     keyCount: 0,

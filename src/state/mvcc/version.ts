@@ -30,6 +30,8 @@ export interface Version extends Hash64 {
   readonly key: string;
   /** Empty in a tombstone. */
   readonly value: string;
+  /** Present if reading `value` can read from disk; see `valueBytesOf`. */
+  readonly valueBytes?: number;
   /** Hash state of the value, as in `HashedBytes`. */
   readonly valueFirst: number;
   readonly valueSecond: number;
@@ -96,6 +98,8 @@ export const isTombstone = ({ version }: Version): boolean => version === 0;
 export const live = (version: Version | undefined): Version | undefined =>
   version === undefined || isTombstone(version) ? undefined : version;
 
+export const valueBytesOf = (version: Version): number => version.valueBytes ?? version.value.length;
+
 /** Bytes of key and value; 0 for a tombstone. */
 export const liveBytesOf = (version: Version | undefined): number =>
-  version === undefined || isTombstone(version) ? 0 : version.key.length + version.value.length;
+  version === undefined || isTombstone(version) ? 0 : version.key.length + valueBytesOf(version);

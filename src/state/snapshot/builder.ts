@@ -1,11 +1,14 @@
 import { Leases } from '../mvcc/leases.js';
 import { StoreBuilder } from '../mvcc/restore.js';
+import type { StoreRevisions } from '../mvcc/store.js';
+import type { VersionSink } from '../mvcc/tally.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import { membershipProblem } from '../../replicated-log/membership-check.js';
 import type { Membership } from '../../replicated-log/membership.js';
 import type { SnapshotBuilder } from '../../replicated-log/state-machine.js';
 import type { Administration } from '../administration.js';
 import { digestOf } from '../digest.js';
+import { errorMessage } from '../../runtime/errors.js';
 import { Hasher } from '../../runtime/hash.js';
 import { describeSessionParameters, type SessionParameters } from '../limits.js';
 import type { ClusterLimits } from '../quota.js';
@@ -25,7 +28,7 @@ import { chunkLimitBytes, InvalidSnapshot, UnsupportedSnapshot, type SnapshotHea
 import { SnapshotReader } from './reader.js';
 import { hasVersionsOfThree, textsOfThree, threeWithVersions } from '../legacy/version-three.js';
 import { decodeChunk, encodeChunk } from './wire.js';
-import { snapshotChecksum, toHex } from './writer.js';
+import { createSnapshot, snapshotChecksum, toHex, type ViewSnapshot } from './writer.js';
 
 /** State restored from a snapshot. */
 export interface BuiltState {
@@ -38,6 +41,8 @@ export interface BuiltState {
   readonly limits: ClusterLimits | undefined;
   readonly administration: Administration;
 }
+
+export type NewSink = (revisions: StoreRevisions, leases: Leases) => VersionSink;
 
 type Phase =
   | { readonly kind: 'building' }
@@ -79,10 +84,12 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
 
 /** Builds a state from the chunks of a snapshot, separately from the current state. Unusable after an error. */
 export class StateBuilder implements SnapshotBuilder {
+  /** Undefined before the first chunk. */
+  header: SnapshotHeader | undefined;
   /** Receives the entries of format 1. */
   readonly #entries = new TextStoreBuilder();
   /** Receives the leases and versions of later formats; undefined in format 1. */
-  #versions: StoreBuilder | undefined;
+  #versions: VersionSink | undefined;
   readonly #reader: SnapshotReader;
   #sessions: Sessions;
   readonly #requests = new RecentRequests();
@@ -94,6 +101,7 @@ export class StateBuilder implements SnapshotBuilder {
   constructor(
     private readonly sessionParameters: SessionParameters,
     private readonly replaceState: (state: BuiltState) => void,
+    private readonly newSink: NewSink = (revisions, leases) => new StoreBuilder(revisions, leases),
   ) {
     this.#sessions = new Sessions(sessionParameters);
     this.#reader = new SnapshotReader({
@@ -102,7 +110,7 @@ export class StateBuilder implements SnapshotBuilder {
       request: (request) => this.#requests.add(request),
       entry: (entry) => this.#entries.add(entry),
       lease: (lease) => this.#versions?.leases.restore(lease),
-      version: (kind, version) => this.#versions?.add(kind, version),
+      version: (kind, version) => this.#add(kind, version),
     });
   }
 
@@ -155,17 +163,40 @@ export class StateBuilder implements SnapshotBuilder {
     });
   }
 
+  /** The state that `install` would install. */
+  snapshot(): ViewSnapshot {
+    if (this.#phase.kind !== 'finished') throw new Error('the snapshot is not finished');
+    const { store, sessions, requests, ...rest } = this.#phase.state;
+    const { sessionParameters } = this;
+    return createSnapshot({
+      ...rest,
+      sessionParameters,
+      store: store.snapshot(),
+      sessions: sessions.view(),
+      requests: requests.view(),
+    });
+  }
+
   install(): void {
     if (this.#phase.kind !== 'finished') throw new Error('only a finished snapshot can be installed');
     this.replaceState(this.#phase.state);
     this.#phase = { kind: 'over', why: 'it was installed' };
   }
 
+  #add(...version: Parameters<VersionSink['add']>): void {
+    try {
+      this.#versions?.add(...version);
+    } catch (error) {
+      throw new InvalidSnapshot(errorMessage(error));
+    }
+  }
+
   #open(header: SnapshotHeader): void {
     checkHeader(header, this.sessionParameters);
+    this.header = header;
     if (header.revisions !== undefined) {
       const { lastRenewal, ...revisions } = header.revisions;
-      this.#versions = new StoreBuilder(revisions, new Leases(lastRenewal));
+      this.#versions = this.newSink(revisions, new Leases(lastRenewal));
     }
     this.#sessions = new Sessions(this.sessionParameters, {
       firstClientId: header.firstClientId,

@@ -1,3 +1,4 @@
+import type { Steps } from '../../runtime/time-slices.js';
 import type { Administration } from '../administration.js';
 import { encodeAdministration } from '../codec/administration-wire.js';
 import { requestIdLimitBytes } from '../limits.js';
@@ -87,7 +88,7 @@ function* requestFragments({ requests }: RequestsView): Generator<Sized<RequestF
 export function* contentChunks(
   { administration, sessions, requests, store }: StateContent,
   limit = fragmentsLimit,
-): Generator<ChunkContent> {
+): Steps<ChunkContent> {
   const bytes = encodeAdministration(administration);
   for (let start = 0; start < bytes.length; start += contentLimitBytes)
     yield { kind: 'administration', bytes: bytes.subarray(start, start + contentLimitBytes) };

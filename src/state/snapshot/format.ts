@@ -4,6 +4,7 @@ import type { HashedBytes, Version } from '../mvcc/version.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Membership } from '../../replicated-log/membership.js';
 import type { Hash64 } from '../../runtime/hash.js';
+import type { Steps } from '../../runtime/time-slices.js';
 import type { HashedText } from '../hashed-text.js';
 import type { SessionParameters } from '../limits.js';
 import type { ClientId, WriteResult } from '../operation.js';
@@ -94,7 +95,7 @@ export interface StoreSnapshot {
   /** Absent before state version 4. */
   readonly versions?: StoreView;
   /** Returns the content in chunks of at most `limit` fragments. */
-  chunks(limit: number): Iterable<ChunkContent>;
+  chunks(limit: number): Steps<ChunkContent>;
 }
 
 export class InvalidSnapshot extends Error {

@@ -1,3 +1,4 @@
+import type { Steps } from '../../runtime/time-slices.js';
 import { sliceEnd } from '../hashed-text.js';
 import { chunkLimitBytes } from './format.js';
 
@@ -9,11 +10,20 @@ export interface Sized<Item> {
   readonly bytes: number;
 }
 
-/** Groups items into chunks, in order and as few as possible. */
-export function* pack<Item>(items: Iterable<Sized<Item>>, limit: number): Generator<Item[]> {
+const idleStepsPerPause = 1024;
+
+/** Groups items into chunks, in order and as few as possible. An empty group stands for many steps without an item. */
+export function* pack<Item>(items: Steps<Sized<Item>>, limit: number): Generator<Item[]> {
   let chunk: Item[] = [];
   let chunkBytes = 0;
-  for (const { item, bytes } of items) {
+  let idleSteps = 0;
+  for (const step of items) {
+    if (step === undefined) {
+      idleSteps += 1;
+      if (idleSteps % idleStepsPerPause === 0) yield [];
+      continue;
+    }
+    const { item, bytes } = step;
     if (chunk.length === limit || (chunk.length > 0 && chunkBytes + bytes > contentLimitBytes)) {
       yield chunk;
       chunk = [];

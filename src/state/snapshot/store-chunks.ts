@@ -1,3 +1,4 @@
+import type { Steps } from '../../runtime/time-slices.js';
 import type { Lease, LeasesView } from '../mvcc/leases.js';
 import type { StoreView } from '../mvcc/store.js';
 import { isTombstone, noBytes, valueOf, type HashedBytes, type Version } from '../mvcc/version.js';
@@ -23,9 +24,14 @@ const versionFragmentOf = (version: Version, key: string, value: HashedBytes): V
 });
 
 /** A string is the start of the next key, and fills a chunk. */
-function* versionFragments(versions: Iterable<Version>): Generator<Sized<VersionFragment | string>> {
+function* versionFragments(versions: Steps<Version>): Steps<Sized<VersionFragment | string>> {
   for (const version of versions) {
-    const { length } = version.value;
+    if (version === undefined) {
+      yield undefined;
+      continue;
+    }
+    const value = valueOf(version);
+    const { length } = value.text;
     let { key } = version;
     // Older versions cannot read the start of a key, so it is used only if repeating the key leaves too little space.
     while (
@@ -39,11 +45,11 @@ function* versionFragments(versions: Iterable<Version>): Generator<Sized<Version
     const overhead = versionOverheadBytes + key.length;
     const limitBytes = versionLimitBytes - key.length;
     if (length <= limitBytes) {
-      yield { item: versionFragmentOf(version, key, valueOf(version)), bytes: overhead + length };
+      yield { item: versionFragmentOf(version, key, value), bytes: overhead + length };
       continue;
     }
     for (let start = 0; start < length; start += limitBytes) {
-      const text = version.value.slice(start, start + limitBytes);
+      const text = value.text.slice(start, start + limitBytes);
       yield { item: versionFragmentOf(version, key, { ...noBytes, text }), bytes: overhead + text.length };
     }
   }
@@ -62,8 +68,9 @@ function* sizedLeases(leases: LeasesView): Generator<Sized<Lease>> {
 }
 
 /** Divides the versioned store into chunks of at most `limit` fragments. */
-export function* storeChunks(store: StoreView, limit: number): Generator<ChunkContent> {
+export function* storeChunks(store: StoreView, limit: number): Steps<ChunkContent> {
   for (const leases of pack(sizedLeases(store.leases), limit)) yield { kind: 'leases', leases };
   for (const kind of ['newest', 'superseded'] as const)
-    for (const items of pack(versionFragments(store[kind]()), limit)) yield versionChunk(kind, items);
+    for (const items of pack(versionFragments(store.steps(kind)), limit))
+      yield items.length === 0 ? undefined : versionChunk(kind, items);
 }

@@ -7,6 +7,7 @@ import type { StateSnapshot } from '../../replicated-log/state-machine.js';
 import type { Administration } from '../administration.js';
 import { digestOf } from '../digest.js';
 import { hash64Bytes, Hasher, HashSum } from '../../runtime/hash.js';
+import { resultsOf, type Steps } from '../../runtime/time-slices.js';
 import type { SessionParameters } from '../limits.js';
 import type { ClusterLimits } from '../quota.js';
 import { SessionEntry } from '../session-entry.js';
@@ -135,7 +136,7 @@ export const snapshotChecksum = (digest: Uint8Array, chunks: Hasher): Uint8Array
   Buffer.concat([digest, hash64Bytes(new Hasher(chunks).finish())]);
 
 /** Encodes the state. Yields the footer only if the digest recomputed from the encoded chunks is right (R13). */
-function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array> {
+function* encodeState(view: StateView, digest: Uint8Array): Steps<Uint8Array> {
   const header = headerOf(view);
   const recomputation = new DigestRecomputation(header);
   const reader = new SnapshotReader(recomputation);
@@ -147,7 +148,7 @@ function* encodeState(view: StateView, digest: Uint8Array): Generator<Uint8Array
     return chunk;
   };
   yield encode({ kind: 'header', header });
-  for (const content of contentChunks(view, view.chunkLimitFragments)) yield encode(content);
+  for (const content of contentChunks(view, view.chunkLimitFragments)) yield content && encode(content);
   const footer = encode({ kind: 'footer', checksum: snapshotChecksum(digest, hash) });
   const recomputed = recomputation.digest(reader.administration());
   if (Buffer.compare(recomputed, digest) !== 0) {
@@ -168,5 +169,7 @@ export interface ViewSnapshot extends StateSnapshot {
 
 export function createSnapshot(view: StateView): ViewSnapshot {
   const digest = digestOf({ ...view, store: view.store.counters });
-  return { view, through: view.through, digest, chunks: () => encodeState(view, digest) };
+  const steps = (): Steps<Uint8Array> => encodeState(view, digest);
+  const hold = (): void => void view.store.versions?.reader.hold();
+  return { view, through: view.through, digest, steps, hold, chunks: () => resultsOf(steps()) };
 }

@@ -56,9 +56,13 @@ export class SnapshotFiles {
   ) {}
 
   /** Lists the snapshots and removes partial files. Contents are verified when read. */
-  static async open(disk: Disk, trace: SnapshotTrace = () => undefined): Promise<SnapshotFiles> {
+  static async open(
+    disk: Disk,
+    trace: SnapshotTrace = () => undefined,
+    names?: readonly string[],
+  ): Promise<SnapshotFiles> {
     const files = new SnapshotFiles(disk, trace);
-    for (const name of await disk.list()) {
+    for (const name of names ?? (await disk.list())) {
       const number = numberIn(name);
       if (number !== undefined) files.sizes.set(number, await fileSize(disk, name));
       else if (isPartial(name)) await removeIfExists(disk, name);

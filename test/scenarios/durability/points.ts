@@ -78,6 +78,14 @@ export const replicationPoints = [
 /** Points of `omnipaxos` that need an absent replica. */
 const absencePoints = ['truncation-synced', 'snapshot-floor-synced'] as const;
 
+/** Points of a replica with a large store, in the order in which it first passes them. */
+export const stateFilePoints = [
+  'state-file-built',
+  'state-file-published',
+  'state-commit-begun',
+  'state-committed',
+] as const;
+
 const commonPoints = [...requestPoints, ...storagePoints, ...startPoints, 'installed'] as const;
 
 const enginePoints = {
@@ -86,7 +94,7 @@ const enginePoints = {
 } as const;
 
 /** Trace points of a replica at which tests can kill the process. */
-export const points = [...new Set([...enginePoints.paxos, ...enginePoints.omnipaxos])];
+export const points = [...new Set([...enginePoints.paxos, ...enginePoints.omnipaxos, ...stateFilePoints])];
 
 export const pointsOf = (engine: EngineName): readonly Point[] => enginePoints[engine];
 

@@ -23,7 +23,7 @@ export interface ReplicaSettings {
 }
 
 /** Options of `startReplica` that tests choose. */
-export interface TunedOptions extends Pick<StartReplicaOptions, 'engine'> {
+export interface TunedOptions extends Pick<StartReplicaOptions, 'engine' | 'stateMemoryBytes'> {
   readonly helloIntervalMs?: number;
   readonly logLimitSlots?: number;
   readonly logLimitBytes?: number;

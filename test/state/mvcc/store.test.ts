@@ -2,7 +2,6 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { expireLease, renewLeases, run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
-import { bumpedStore } from '../../../src/state/mvcc/restore.js';
 import { emptyStore, type VersionedStore } from '../../../src/state/mvcc/store.js';
 import { replyOf, type Outcome, type TransactionReply } from '../../../src/state/mvcc/transaction.js';
 import {
@@ -180,7 +179,7 @@ describe('VersionedStore', () => {
         before.forEach(apply);
         const { leases } = digestOf(store);
         const revision = store.revision + bump;
-        store = bumpedStore(store, bump);
+        store.bump(bump);
         reference.skipTo(revision);
         reference.compact(revision);
         const { size } = reference.keys;

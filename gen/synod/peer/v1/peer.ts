@@ -149,6 +149,10 @@ export interface Hello {
   /** The sender leads in this round, and asks the successor to take over; 0 otherwise. */
   handoverRound: number;
   successor: number;
+  /** Size of the sender's disk; 0 if it cannot keep a state file. */
+  diskBytes: number;
+  /** The sender proposes that only compactions drop history. */
+  keepsHistory: boolean;
 }
 
 /** RequestLimits contains the limits of a request of the etcd API. */
@@ -779,6 +783,8 @@ function createBaseHello(): Hello {
     clientUrls: [],
     handoverRound: 0,
     successor: 0,
+    diskBytes: 0,
+    keepsHistory: false,
   };
 }
 
@@ -856,6 +862,12 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.successor !== 0) {
       writer.uint32(184).uint64(message.successor);
+    }
+    if (message.diskBytes !== 0) {
+      writer.uint32(192).uint64(message.diskBytes);
+    }
+    if (message.keepsHistory !== false) {
+      writer.uint32(200).bool(message.keepsHistory);
     }
     return writer;
   },
@@ -1065,6 +1077,22 @@ export const Hello: MessageFns<Hello> = {
             }
 
             message.successor = longToNumber(reader.uint64());
+            continue;
+          }
+          case 24: {
+            if (tag !== 192) {
+              break;
+            }
+
+            message.diskBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 25: {
+            if (tag !== 200) {
+              break;
+            }
+
+            message.keepsHistory = reader.bool();
             continue;
           }
         }

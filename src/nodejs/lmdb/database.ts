@@ -1,0 +1,55 @@
+import { createRequire } from 'node:module';
+import { crc32 } from 'node:zlib';
+import shortCrc32 from 'crc-32';
+import type * as Lmdb from 'lmdb';
+
+export type Database = Lmdb.RootDatabase<Buffer, string>;
+
+const require = createRequire(import.meta.url);
+
+/** Native code is loaded only by a process that opens a table. */
+const library = (): typeof Lmdb => require('lmdb') as typeof Lmdb;
+
+/** Whether `lmdb` has a binary for this platform, either from its packages or compiled during the installation. */
+export function hasBinary(): boolean {
+  const ways = [(): unknown => require.resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`), library];
+  return ways.some((find) => {
+    try {
+      return find() !== undefined;
+    } catch {
+      return false;
+    }
+  });
+}
+
+/** Keys are strings with one code unit for each byte. For the open end of a range, the library passes its own value. */
+const keyEncoder = {
+  writeKey: (key: unknown, target: Buffer, start: number): number =>
+    start + (typeof key === 'string' ? target.write(key, start, 'latin1') : 0),
+  readKey: (source: Buffer, start: number, end: number): string => source.toString('latin1', start, end),
+};
+
+/** The CRC-32 of key and value. For few bytes, JavaScript is faster than a native call. */
+export const checksumOf = (key: string, value: Buffer): number =>
+  value.length < 128
+    ? shortCrc32.buf(value, shortCrc32.bstr(key)) >>> 0
+    : crc32(value, shortCrc32.bstr(key) >>> 0);
+
+export function openDatabase(path: string, readOnly: boolean): Database {
+  const options = {
+    ...{ path, readOnly, noSubdir: true, permissionsMode: 0o600, keyEncoder },
+    // Otherwise a commit would return before it is durable.
+    overlappingSync: false,
+    // In a file that exceeds the memory, reading ahead evicts more than it finds.
+    noReadAhead: true,
+    // This reserves only addresses. The library grows the map, but then keeps the old ones.
+    mapSize: process.arch.endsWith('64') ? 2 ** 37 : 2 ** 28,
+  };
+  return library().open<Buffer, string>({ ...options, encoding: 'binary' });
+}
+
+/** The parts of a batch, or null to exit. */
+export type WriterRequest = readonly Uint8Array[] | null;
+
+/** Null after a durable commit. A positive code is an errno, and a negative one is LMDB's own. */
+export type WriterResponse = { readonly code: number; readonly message: string } | null;

@@ -1,0 +1,43 @@
+import { existsSync } from 'node:fs';
+import { open, statfs } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { TableDamage } from '../../runtime/table.js';
+
+/** An empty file with this suffix marks a table as damaged. */
+export const damagedSuffix = '.damaged';
+
+/** Offsets in each of the two meta pages on 64-bit platforms. */
+const offsets = { flags: 18, magic: 24, version: 28, pageBytes: 48 };
+const [metaFlag, magic, dataVersion] = [8, 0xbeefc0de, 2];
+const pageSizes = [4096, 8192, 16_384, 32_768, 65_536];
+
+const isMetaPage = (page: Buffer, pageBytes: number): boolean =>
+  page.readUInt16LE(offsets.flags) === metaFlag &&
+  page.readUInt32LE(offsets.magic) === magic &&
+  page.readUInt16LE(offsets.version) === dataVersion &&
+  page.readUInt32LE(offsets.pageBytes) === pageBytes;
+
+/** Rejects files that would crash the library when it opens them. @throws TableDamage */
+export async function checkFile(path: string, readOnly: boolean): Promise<void> {
+  if (existsSync(path + damagedSuffix)) throw new TableDamage('an earlier run found damage in it');
+  const file = await open(path, readOnly ? 'r' : 'r+');
+  try {
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(2 * Math.max(...pageSizes)));
+    const isValid = pageSizes.some(
+      (bytes) =>
+        bytesRead >= 2 * bytes && isMetaPage(buffer, bytes) && isMetaPage(buffer.subarray(bytes), bytes),
+    );
+    if (!isValid && process.arch.endsWith('64')) throw new TableDamage('its header is invalid');
+    // A killed process can leave a commit that is visible but not durable.
+    if (!readOnly) await file.datasync();
+  } finally {
+    await file.close();
+  }
+}
+
+const leastFreeBytes = 1024 * 1024;
+
+export async function isNearlyFull(path: string): Promise<boolean> {
+  const { bavail, bsize } = await statfs(dirname(path));
+  return bavail * bsize < leastFreeBytes;
+}

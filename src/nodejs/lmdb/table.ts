@@ -1,0 +1,199 @@
+import { once } from 'node:events';
+import { statSync, writeFileSync } from 'node:fs';
+import { stat, truncate } from 'node:fs/promises';
+import { constants } from 'node:os';
+import { Worker } from 'node:worker_threads';
+import { errorMessage } from '../../runtime/errors.js';
+import {
+  checksumBytes,
+  ReadExpired,
+  TableDamage,
+  type Row,
+  type Table,
+  type TableBatch,
+} from '../../runtime/table.js';
+import { NoSpaceError, type TableOptions } from '../../storage/disk.js';
+import { StorageFailure } from '../../storage/errors.js';
+import { checksumOf, openDatabase, type Database, type WriterResponse } from './database.js';
+import { checkFile, damagedSuffix, isNearlyFull } from './file-check.js';
+
+const pageLimitBytes = 256 * 1024;
+const readsPerSample = 256;
+/** After this many reads without a page fault, the table counts as cached. */
+const warmReads = 4096;
+/** MDB_PAGE_NOTFOUND and MDB_CORRUPTED. */
+const damageCodes = [-30_797, -30_796];
+
+/** LMDB has no checksums, so each value ends with the CRC-32 of its row. */
+function checked(key: string, stored: Buffer): Buffer {
+  const length = stored.length - checksumBytes;
+  const value = Buffer.from(stored.buffer, stored.byteOffset, Math.max(0, length));
+  if (length >= 0 && checksumOf(key, value) === stored.readUInt32LE(length)) return value;
+  throw new RangeError('a record has a wrong checksum');
+}
+
+function mappedBytes(database: Database): number {
+  const { lastPageNumber, pageSize } = database.getStats() as { lastPageNumber: number; pageSize: number };
+  return (lastPageNumber + 1) * pageSize;
+}
+
+/** LMDB does not write free pages at the end. If a used one was cut off, reading it must fail without SIGBUS. Returns the size. */
+async function extend(path: string, database: Database): Promise<number> {
+  const [{ size }, bytes] = [await stat(path), mappedBytes(database)];
+  if (size < bytes) await truncate(path, bytes);
+  return Math.max(size, bytes);
+}
+
+/** Reads through the memory map on this thread, and commits on another. */
+class LmdbTable implements Table {
+  fileBytes: number;
+  isCold = true;
+  #writer: Worker | undefined;
+  #committed: Promise<unknown> = Promise.resolve();
+  #closed: Promise<void> | undefined;
+  #reads = 0;
+  #pageFaults = 0;
+  readonly #wanted: string[] = [];
+  #prefetched: Promise<void> = Promise.resolve();
+
+  constructor(
+    private readonly path: string,
+    private readonly database: Database,
+    private readonly options: TableOptions & { readonly readOnly: boolean },
+  ) {
+    this.fileBytes = statSync(path).size;
+  }
+
+  get(key: string): Buffer | undefined {
+    this.#beginRead();
+    try {
+      const stored = this.database.getBinaryFast(key);
+      if (stored !== undefined) return checked(key, stored);
+      this.#checkNeighbour(key, true);
+      this.#checkNeighbour(key, false);
+      return undefined;
+    } catch (error) {
+      throw this.damaged(errorMessage(error));
+    }
+  }
+
+  rows(from: string, to: string, limit: number): Row[] {
+    this.#beginRead();
+    const rows: Row[] = [];
+    let bytes = 0;
+    try {
+      this.#checkNeighbour(from, true);
+      for (const { key, value } of this.database.getRange({ start: from, limit })) {
+        const row: Row = [key, checked(key, value)];
+        if (row[0] < (rows.at(-1)?.[0] ?? from)) throw new RangeError('records are out of order');
+        if (row[0] >= to) break;
+        rows.push(row);
+        bytes += value.length;
+        if (bytes >= pageLimitBytes) break;
+      }
+    } catch (error) {
+      throw this.damaged(errorMessage(error));
+    }
+    return rows;
+  }
+
+  /** One request runs at a time, because the log needs the same pool of threads for its syncs. */
+  prefetch(key: string): Promise<void> {
+    if (this.#wanted.push(key) > 1) return this.#prefetched;
+    return (this.#prefetched = this.#prefetched.then(async () => {
+      const keys = this.#wanted.splice(0);
+      if (this.#closed === undefined) await this.database.prefetch(keys);
+    }));
+  }
+
+  commit(batch: TableBatch): Promise<void> {
+    const committed = this.#commit(batch);
+    this.#committed = committed.catch(() => undefined);
+    return committed;
+  }
+
+  damaged(problem: string): TableDamage {
+    const error = new TableDamage(problem);
+    try {
+      // This is synchronous because the process may exit before the next turn.
+      if (!this.options.readOnly) writeFileSync(this.path + damagedSuffix, '', { flag: 'wx' });
+    } catch {
+      // Either the marker exists, or the next run finds the damage again.
+    }
+    this.options.onDamage(error);
+    return error;
+  }
+
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    await Promise.all([this.#committed, this.#prefetched]);
+    if (this.#writer !== undefined) {
+      this.#writer.postMessage(null);
+      await once(this.#writer, 'exit');
+    }
+    await this.database.close();
+  }
+
+  async #commit(batch: TableBatch): Promise<void> {
+    if (this.#closed !== undefined) throw new ReadExpired();
+    // The flags of the process, such as --input-type, need not suit a worker.
+    this.#writer ??= new Worker(new URL('writer.js', import.meta.url), {
+      workerData: this.path,
+      execArgv: [],
+    }).once('exit', () => (this.#writer = undefined));
+    const parts = batch.parts();
+    this.#writer.postMessage(
+      parts,
+      parts.map(({ buffer }) => buffer),
+    );
+    const [failure] = (await once(this.#writer, 'message')) as [WriterResponse];
+    this.database.resetReadTxn();
+    this.fileBytes = await extend(this.path, this.database);
+    if (failure === null) return;
+    const { code, message } = failure;
+    if (damageCodes.includes(code)) throw this.damaged(message);
+    // LMDB reports a short write as EIO.
+    const isFull =
+      code === constants.errno.ENOSPC || code === constants.errno.EDQUOT || (await isNearlyFull(this.path));
+    throw isFull ? new NoSpaceError(this.path) : new StorageFailure(`a commit to ${this.path}`, message);
+  }
+
+  #beginRead(): void {
+    if (this.#closed !== undefined) throw new ReadExpired();
+    this.#reads += 1;
+    if (this.#reads % readsPerSample > 0) return;
+    const { majorPageFault } = process.resourceUsage();
+    // Faults of the prefetches count too, so the table stays cold as long as they are needed.
+    if (majorPageFault > this.#pageFaults) this.#reads = 0;
+    this.isCold = this.#reads < warmReads;
+    this.#pageFaults = majorPageFault;
+  }
+
+  /** A damaged key misleads the search, which then ends beside it or on the wrong side of an intact one. */
+  #checkNeighbour(start: string, reverse: boolean): void {
+    for (const { key, value } of this.database.getRange({ start, reverse, limit: 1 })) {
+      checked(key, value);
+      if (reverse ? key > start : key <= start) throw new RangeError('records are out of order');
+    }
+  }
+}
+
+/** @throws TableDamage, NoSpaceError */
+export async function openLmdbTable(
+  path: string,
+  options: TableOptions & { readonly readOnly: boolean },
+): Promise<Table> {
+  const { create, readOnly } = options;
+  if (!create) await checkFile(path, readOnly);
+  else if (await isNearlyFull(path)) throw new NoSpaceError(path);
+  const database = openDatabase(path, readOnly);
+  if (!readOnly) await extend(path, database);
+  else if ((await stat(path)).size < mappedBytes(database)) {
+    await database.close();
+    throw new TableDamage('its end is missing');
+  }
+  return new LmdbTable(path, database, options);
+}

@@ -1,0 +1,138 @@
+import type { Slot } from '../../replicated-log/ids.js';
+import type { Clock } from '../../runtime/clock.js';
+import { TableBatch } from '../../runtime/table.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
+import { TableBuilder } from '../../state/mvcc/disk/builder.js';
+import { entryBytes } from '../../state/quota.js';
+import type { StateBuilder } from '../../state/snapshot/builder.js';
+import { putRest } from '../../state/snapshot/rest.js';
+import type { ViewSnapshot } from '../../state/snapshot/writer.js';
+import { stateVersionOf } from '../../state/versions.js';
+import type { StateFile, StateFiles } from '../../storage/state-files.js';
+
+/** A larger state moves to a state file. */
+export const defaultStateMemoryBytes = 32 * 2 ** 20;
+
+export interface StateFileOptions {
+  readonly files: StateFiles;
+  /** A larger state moves to a state file. Commits and the cache then have half this size. */
+  readonly memoryBytes: number;
+  readonly clock: Clock;
+}
+
+/** Writes everything but the versions, and returns its size. */
+export async function addRest(
+  batch: TableBatch,
+  { table }: StateFile,
+  snapshot: ViewSnapshot,
+  clock: Clock,
+): Promise<number> {
+  let totalBytes = 0;
+  for (const bytes of putRest(batch, table, snapshot)) {
+    totalBytes += bytes;
+    await clock.sleep(0);
+  }
+  return totalBytes;
+}
+
+/** Builds a state from the chunks of a snapshot: in memory while it is small, and else in a new state file. */
+export class IncomingState {
+  #builder: StateBuilder;
+  /** The chunks so far, while the state may still move to a file. */
+  #chunks: Uint8Array[] | undefined;
+  #bytes = 0;
+  #file: StateFile | undefined;
+  #versions: TableBuilder | undefined;
+
+  /** @param options undefined to stay in memory */
+  constructor(
+    private readonly state: Pick<KeyValueStateMachine, 'builder'>,
+    private readonly options: StateFileOptions | undefined,
+    private readonly limitBytes = options?.memoryBytes ?? Infinity,
+  ) {
+    this.#builder = state.builder();
+    this.#chunks = options?.files.isSupported === true ? [] : undefined;
+  }
+
+  get isOnDisk(): boolean {
+    return this.#file !== undefined;
+  }
+
+  /** The share of the versions that a state file has received. */
+  get percent(): number | undefined {
+    return (
+      this.#versions &&
+      Math.floor((100 * this.#versions.versionCount) / (this.#builder.header?.entryCount ?? 1))
+    );
+  }
+
+  /** @throws NoSpaceError, StorageFailure; any other error if the chunk is invalid */
+  async take(chunk: Uint8Array): Promise<void> {
+    this.#builder.take(chunk);
+    if (this.#versions?.isFull === true) await this.#versions.flush();
+    const { stateVersion = 0, entryCount = 0 } = this.#builder.header ?? {};
+    if (!stateVersionOf(stateVersion).hasLargeStores) this.#chunks = undefined;
+    if (this.#chunks === undefined || this.options === undefined) return;
+    this.#chunks.push(chunk);
+    this.#bytes += chunk.length;
+    if (this.#bytes + entryBytes * entryCount > this.limitBytes)
+      await this.#moveToFile(this.options, this.#chunks);
+  }
+
+  /** Verifies the digest. @throws as `take` */
+  async finish(): Promise<{ readonly through: Slot | undefined; readonly digest: Uint8Array }> {
+    if (this.#file === undefined || this.options === undefined) return this.#builder.finish();
+    const { clock } = this.options;
+    await this.#versions?.link(new TimeSlices(clock));
+    const built = this.#builder.finish();
+    const batch = new TableBatch();
+    await addRest(batch, this.#file, this.#builder.snapshot(), clock);
+    await this.#file.table.commit(batch);
+    return built;
+  }
+
+  /**
+   * After `finish`: makes the file durable, and replaces the state and its file.
+   * @param run calls its argument unless the state has overtaken the snapshot
+   */
+  async install(run = (install: () => void): Promise<void> | void => install()): Promise<void> {
+    const files = this.options?.files;
+    const through = this.#builder.header?.through ?? -1;
+    if (files !== undefined && this.#file !== undefined && this.#versions !== undefined) {
+      this.#file = await files.publish(this.#file);
+      this.#versions.stored.table = this.#file.table;
+    }
+    const [previous, file] = [files?.current, this.#file];
+    this.#file = undefined;
+    // The log may begin after this snapshot even if it is not installed. Its file then stays until a commit covers its slot.
+    if (file !== undefined) files?.overtaken.set(file.name, through);
+    await run(() => {
+      this.#builder.install();
+      if (file !== undefined) files?.overtaken.delete(file.name);
+      if (files !== undefined) files.current = file && { ...file, through };
+    });
+    if (previous !== undefined && previous !== files?.current) await files?.remove(previous.name);
+  }
+
+  /** Removes an incomplete file. */
+  async cancel(): Promise<void> {
+    if (this.#file !== undefined) await this.options?.files.remove(this.#file.name);
+    this.#file = undefined;
+  }
+
+  async #moveToFile(
+    { files, memoryBytes, clock }: StateFileOptions,
+    chunks: readonly Uint8Array[],
+  ): Promise<void> {
+    this.#chunks = undefined;
+    const { table } = (this.#file = await files.create());
+    this.#builder = this.state.builder(
+      (revisions, leases) => (this.#versions = new TableBuilder(revisions, leases, table, memoryBytes / 2)),
+    );
+    for (const chunk of chunks) {
+      await this.take(chunk);
+      await clock.sleep(0);
+    }
+  }
+}

@@ -1,0 +1,234 @@
+import { ReadExpired, rowsOf, TableBatch } from '../../runtime/table.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
+import { TableBuilder } from '../../state/mvcc/disk/builder.js';
+import { StoreCommit } from '../../state/mvcc/disk/commit.js';
+import type { StoredVersions } from '../../state/mvcc/disk/stored-versions.js';
+import { Leases } from '../../state/mvcc/leases.js';
+import type { VersionedStore } from '../../state/mvcc/store.js';
+import { liveBytesOf } from '../../state/mvcc/version.js';
+import { entryBytes } from '../../state/quota.js';
+import type { ViewSnapshot } from '../../state/snapshot/writer.js';
+import type { StateFile } from '../../storage/state-files.js';
+import { addRest, type StateFileOptions } from './incoming.js';
+
+export interface KeeperOptions extends StateFileOptions {
+  readonly state: KeyValueStateMachine;
+}
+
+/** Applying pauses when this many commits' worth of changes wait in memory. */
+const congestionFactor = 4;
+/** Relates the number of compacted changes that a commit deletes to the size of a commit. */
+const sweptChangeBytes = 1024;
+
+/** A defragmentation in progress. It receives every commit, so the rows that it has copied stay current. */
+interface Copy {
+  readonly file: StateFile;
+  nextKey: string | undefined;
+  failure?: unknown;
+}
+
+/** Moves a large state to a state file, and commits its changes. */
+export class StateKeeper {
+  /** Size of what each commit rewrites. */
+  restBytes = 0;
+  #queue: Promise<unknown> = Promise.resolve();
+  #afterSlot: (() => void) | undefined;
+  #copy: Copy | undefined;
+  #defragmented: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(readonly options: KeeperOptions) {
+    options.state.changed.add(() => this.#afterSlot?.());
+  }
+
+  /** Whether the state belongs in a state file instead of snapshots. */
+  get isInCharge(): boolean {
+    const { state, files, memoryBytes } = this.options;
+    const store = state.versions;
+    if (store === undefined || !state.version.hasLargeStores || !files.isSupported) return false;
+    return (
+      store.stored !== undefined ||
+      store.liveBytes + store.historyBytes + entryBytes * store.keyCount > memoryBytes
+    );
+  }
+
+  /** Whether the changes in memory call for a commit. */
+  get isDue(): boolean {
+    const stored = this.options.state.versions?.stored;
+    return this.isInCharge && (stored === undefined || this.#waitingCommits >= 1);
+  }
+
+  /** Whether a commit would free space in the file. */
+  get hasGarbage(): boolean {
+    const stored = this.options.state.versions?.stored;
+    return (
+      stored !== undefined &&
+      stored.progress.swept.modRevision < Math.min(stored.unneededBelow, stored.progress.revision + 1)
+    );
+  }
+
+  get isCongested(): boolean {
+    return this.options.state.versions?.stored !== undefined && this.#waitingCommits > congestionFactor;
+  }
+
+  /** Runs work during which no commit begins. */
+  exclusively<Value>(work: () => Promise<Value>): Promise<Value> {
+    const result = this.#queue.then(work);
+    this.#queue = result.catch(() => undefined);
+    return result;
+  }
+
+  /** Makes the present state durable, if it is in charge. @throws NoSpaceError, StorageFailure, TableDamage */
+  commit(): Promise<void> {
+    const { state, files } = this.options;
+    return this.exclusively(() =>
+      this.#betweenSlots(async () => {
+        const store = state.versions;
+        if (store === undefined || !this.isInCharge) return;
+        await (store.stored === undefined ? this.#move(store) : this.#commit(store, store.stored));
+        await files.removeOvertaken();
+      }),
+    );
+  }
+
+  /** Copies the rows into a new file, which has no unused pages. Commits and reads go on. @throws NoSpaceError */
+  defragment(): Promise<void> {
+    return (this.#defragmented ??= this.#defragment().finally(() => (this.#defragmented = undefined)));
+  }
+
+  /** Resolves when no write is in progress. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#afterSlot?.();
+    await Promise.allSettled([this.#queue, this.#defragmented]);
+  }
+
+  get #commitBytes(): number {
+    return Math.max(this.options.memoryBytes / 2, this.restBytes);
+  }
+
+  get #waitingCommits(): number {
+    return (this.options.state.versions?.unstored?.bytes ?? 0) / this.#commitBytes;
+  }
+
+  /** A commit covers whole slots (R22). Under load, the end of one slot and the start of the next are in the same turn. */
+  #betweenSlots(work: () => Promise<void> | void): Promise<void> {
+    const run = async (): Promise<void> => {
+      this.#afterSlot = undefined;
+      if (this.#isClosed) throw new ReadExpired();
+      await work();
+    };
+    if (this.options.state.isBetweenSlots || this.#isClosed) return run();
+    return new Promise((resolve) => (this.#afterSlot = () => resolve(run())));
+  }
+
+  async #commit(store: VersionedStore, stored: StoredVersions): Promise<void> {
+    const { state, files, clock } = this.options;
+    const file = files.current;
+    if (file?.table !== stored.table) throw new Error('the store does not read from the current state file');
+    const commit = new StoreCommit(store, stored, Math.ceil(this.#commitBytes / sweptChangeBytes));
+    const snapshot = stored.withoutHolds(() => state.snapshot());
+    this.restBytes = await addRest(commit.batch, file, snapshot, clock);
+    await new TimeSlices(clock).run(commit.encode());
+    const copy = this.#copy;
+    const mirrored = copy && commit.batch.copy();
+    files.trace?.('state-commit-begun');
+    await file.table.commit(commit.batch);
+    files.trace?.('state-committed');
+    files.current = { ...file, through: snapshot.through ?? -1 };
+    await this.#betweenSlots(() => commit.complete());
+    if (mirrored) await copy.file.table.commit(mirrored).catch((error: unknown) => (copy.failure = error));
+  }
+
+  async #move(store: VersionedStore): Promise<void> {
+    const { state, files } = this.options;
+    const snapshot = state.snapshot();
+    store.trackUnstored(true);
+    let file: StateFile | undefined;
+    let stored: StoredVersions;
+    try {
+      file = await files.create();
+      stored = await this.#build(file, snapshot);
+    } catch (error) {
+      store.trackUnstored(false);
+      if (file !== undefined) await files.remove(file.name);
+      throw error;
+    }
+    file = await files.publish(file);
+    stored.table = file.table;
+    await files.replace({ ...file, through: snapshot.through ?? -1 });
+    await this.#betweenSlots(() => store.evict(stored));
+  }
+
+  async #build(file: StateFile, snapshot: ViewSnapshot): Promise<StoredVersions> {
+    const { clock, memoryBytes } = this.options;
+    const view = snapshot.view.store.versions;
+    if (view === undefined) throw new Error('the state has no versioned store');
+    const builder = new TableBuilder(view, new Leases(), file.table, memoryBytes / 2);
+    const slices = new TimeSlices(clock);
+    for (const kind of ['newest', 'superseded'] as const) {
+      for (const version of view.steps(kind)) {
+        if (this.#isClosed) throw new ReadExpired();
+        if (version !== undefined) builder.add(kind, version);
+        if (builder.isFull) await builder.flush();
+        if (slices.isOver(liveBytesOf(version))) await slices.pause();
+      }
+    }
+    if (builder.sum.first !== view.sum.first || builder.sum.second !== view.sum.second)
+      throw new Error('the state in memory does not match its digest: rebuild this replica');
+    await builder.link(slices);
+    const batch = new TableBatch();
+    this.restBytes = await addRest(batch, file, snapshot, clock);
+    await file.table.commit(batch);
+    return builder.stored;
+  }
+
+  async #defragment(): Promise<void> {
+    const { state, files, clock } = this.options;
+    const stored = state.versions?.stored;
+    if (stored === undefined) return;
+    const needed = stored.neededRevision();
+    const isCurrent = (): boolean => state.versions?.stored === stored;
+    // Readers from before the last compaction would keep its space in use, so they expire.
+    stored.expireHolds();
+    stored.expireHolds();
+    do await this.commit();
+    while (isCurrent() && this.hasGarbage && stored.progress.swept.modRevision < needed);
+    const copy: Copy = { file: await files.create(), nextKey: '\0' };
+    try {
+      this.#copy = copy;
+      while (copy.nextKey !== undefined) {
+        await this.exclusively(() => this.#copyPart(stored, copy));
+        await clock.sleep(0);
+      }
+    } finally {
+      this.#copy = undefined;
+      await this.exclusively(() => files.remove(copy.file.name));
+    }
+  }
+
+  async #copyPart(stored: StoredVersions, copy: Copy): Promise<void> {
+    const { files, clock } = this.options;
+    const { current } = files;
+    if (this.#isClosed || current?.table !== stored.table) throw new ReadExpired();
+    if (copy.failure instanceof Error) throw copy.failure;
+    const [batch, slices] = [new TableBatch(), new TimeSlices(clock)];
+    const from = copy.nextKey ?? '';
+    copy.nextKey = undefined;
+    for (const [key, value] of rowsOf(stored, from, '\xff')) {
+      if (batch.bytes >= this.#commitBytes / 2) {
+        copy.nextKey = key;
+        break;
+      }
+      batch.put(key, value);
+      if (slices.isOver(value.length)) await slices.pause();
+    }
+    await copy.file.table.commit(batch);
+    if (copy.nextKey !== undefined) return;
+    this.#copy = undefined;
+    const file = await files.publish(copy.file);
+    stored.table = file.table;
+    await files.replace({ ...current, ...file });
+  }
+}

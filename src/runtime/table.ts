@@ -1,0 +1,118 @@
+/** Keys have one code unit for each byte, and at most 1,978 of them. */
+export type Row = readonly [key: string, value: Buffer];
+
+/** An ordered map of bytes in a file. Reads throw `TableDamage` instead of returning a row that was not written. */
+export interface Table {
+  readonly fileBytes: number;
+  /** Whether recent reads had to wait for the disk. */
+  readonly isCold: boolean;
+  /** The result is valid until the next read of any table. */
+  get(key: string): Buffer | undefined;
+  /** Returns the first rows from `from` up to, but without, `to`. They can be fewer than `limit` if they are long. */
+  rows(from: string, to: string, limit: number): Row[];
+  /** Brings a row into the page cache without blocking the event loop. */
+  prefetch(key: string): Promise<void>;
+  /** Atomic and durable. Reads can see the batch before this resolves. Calls must not overlap. @throws NoSpaceError */
+  commit(batch: TableBatch): Promise<void>;
+  /** Records damage that the caller has found, so that the file is not opened again. Returns the error to throw. */
+  damaged(problem: string): TableDamage;
+  close(): Promise<void>;
+}
+
+export class TableDamage extends Error {
+  constructor(problem: string) {
+    super(problem);
+    this.name = 'TableDamage';
+  }
+}
+
+/** What a reader needs is gone: the table was closed, or a compaction has overtaken the reader. */
+export class ReadExpired extends Error {
+  constructor() {
+    super('the state that was being read has been compacted or replaced');
+    this.name = 'ReadExpired';
+  }
+}
+
+const pageLimitRows = 256;
+
+/** Reads a range in growing pages, and holds nothing in the table between them. */
+export function* rowsOf(source: { readonly table: Table }, from: string, to: string): Generator<Row> {
+  for (let start = from, limit = 4; ; limit = Math.min(4 * limit, pageLimitRows)) {
+    const rows = source.table.rows(start, to, limit);
+    const last = rows.at(-1);
+    if (last === undefined) return;
+    yield* rows;
+    start = `${last[0]}\0`;
+  }
+}
+
+/** A change has the lengths of its key and its value, the key, the value, and room for a checksum. */
+const headBytes = 6;
+export const checksumBytes = 4;
+const deletion = -1;
+const partLimitBytes = 1024 * 1024;
+
+/** Changes of a table, which take effect in order. They are packed, so that another thread can take them over. */
+export class TableBatch {
+  bytes = 0;
+  /** The buffer to which the last result of `reserve` refers. */
+  buffer = Buffer.alloc(0);
+  readonly #full: Buffer<ArrayBuffer>[] = [];
+  #end = 0;
+
+  /** Adds a put, and returns the offset in `buffer` at which the caller writes the value. */
+  reserve(key: string, valueBytes: number): number {
+    const bytes = headBytes + key.length + valueBytes + checksumBytes;
+    if (this.#end + bytes > this.buffer.length) {
+      if (this.#end > 0) this.#full.push(this.buffer.subarray(0, this.#end));
+      this.buffer = Buffer.alloc(Math.max(bytes, Math.min(1024 + this.bytes, partLimitBytes)));
+      this.#end = 0;
+    }
+    const start = this.#end;
+    this.buffer.writeUInt16LE(key.length, start);
+    this.buffer.writeInt32LE(valueBytes, start + 2);
+    this.buffer.write(key, start + headBytes, 'latin1');
+    this.#end += bytes;
+    this.bytes += bytes;
+    return start + headBytes + key.length;
+  }
+
+  put(key: string, value: string | Uint8Array): void {
+    const offset = this.reserve(key, value.length);
+    if (typeof value === 'string') this.buffer.write(value, offset, 'latin1');
+    else this.buffer.set(value, offset);
+  }
+
+  delete(key: string): void {
+    this.reserve(key, deletion);
+  }
+
+  parts(): Buffer<ArrayBuffer>[] {
+    return this.#end === 0 ? [] : [...this.#full, this.buffer.subarray(0, this.#end)];
+  }
+
+  /** A commit consumes its batch, so a second table needs a copy. */
+  copy(): TableBatch {
+    const copy = new TableBatch();
+    for (const part of this.parts()) copy.#full.push(Buffer.alloc(part.length, part));
+    copy.buffer = copy.#full.pop() ?? copy.buffer;
+    copy.#end = this.#end;
+    copy.bytes = this.bytes;
+    return copy;
+  }
+}
+
+/** Visits the changes in a part of a batch. A value ends with the room for its checksum, and is undefined in a deletion. */
+export function forEachChange(part: Buffer, visit: (key: string, value: Buffer | undefined) => void): void {
+  for (let start = 0; start < part.length;) {
+    const keyEnd = start + headBytes + part.readUInt16LE(start);
+    const valueBytes = part.readInt32LE(start + 2);
+    const end = keyEnd + valueBytes + checksumBytes;
+    visit(
+      part.toString('latin1', start + headBytes, keyEnd),
+      valueBytes === deletion ? undefined : part.subarray(keyEnd, end),
+    );
+    start = end;
+  }
+}

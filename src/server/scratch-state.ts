@@ -1,0 +1,37 @@
+import { randomUUID } from 'node:crypto';
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { realClock } from '../nodejs/clock.js';
+import { directoryMode } from '../nodejs/directory.js';
+import { nodeDisk } from '../nodejs/disk.js';
+import { usableHeapBytes } from '../nodejs/memory.js';
+import { defaultStateMemoryBytes, type StateFileOptions } from '../replica/state-file/incoming.js';
+import { StateFiles } from '../storage/state-files.js';
+
+/** Up to three times as much can be in memory, between waiting changes and the cache. */
+export const fittingStateMemoryBytes = (): number =>
+  Math.min(defaultStateMemoryBytes, Math.ceil(usableHeapBytes() / 16));
+
+/** Gives a command a place for a state that exceeds the memory, and removes it afterwards. */
+export async function withScratchState<Value>(
+  parent: string,
+  use: (scratch: StateFileOptions) => Promise<Value>,
+): Promise<Value> {
+  const directory = join(parent, `.synod-scratch-${randomUUID()}`);
+  const disk = nodeDisk(directory);
+  const open = disk.openTable?.bind(disk);
+  if (open !== undefined) {
+    // A small state needs no directory, and so leaves none if the process is killed.
+    disk.openTable = async (name, options) => {
+      await mkdir(directory, { recursive: true, mode: directoryMode });
+      return open(name, options);
+    };
+  }
+  const files = new StateFiles(disk, []);
+  try {
+    return await use({ files, memoryBytes: fittingStateMemoryBytes(), clock: realClock });
+  } finally {
+    await files.close();
+    await rm(directory, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,137 @@
+import { HashSum } from '../../runtime/hash.js';
+import { isTombstone, live, valueBytesOf, type Version } from './version.js';
+
+const chunkLimitChanges = 1024;
+
+/** Approximate memory of a change, and of a superseded version without its value. */
+const changeBytes = 24;
+const versionBytes = 136;
+
+/** Longer values have a record of their own in the state file, and are read only when they are used. */
+export const shortValueBytes = 1536;
+
+/** Approximate memory of a version. */
+export const memoryBytesOf = (version: Version): number =>
+  changeBytes +
+  versionBytes +
+  version.key.length +
+  ((version.valueBytes ?? 0) > shortValueBytes ? 0 : version.value.length);
+
+/** A change of a key, with the version that it replaced; undefined if the key did not exist, or if that version is compacted. */
+export interface StoreEvent {
+  readonly change: Version;
+  readonly before: Version | undefined;
+}
+
+/** Changes of consecutive revisions, which are given up together. */
+export class Chunk {
+  /** In order of revision and index. Those in the state file are left out, but the counters below include them. */
+  changes: Version[] = [];
+  /** The preceding version of each changed key, which may be a tombstone. */
+  superseded: (Version | undefined)[] = [];
+  tombstones: Version[] = [];
+  /** What the state loses with this chunk: the versions superseded in it, and its tombstones. */
+  readonly released = new HashSum();
+  releasedVersions = 0;
+  changeCount = 0;
+  bytes = 0;
+  /** Approximate memory that the puts of this chunk have added to the store. Not part of the replicated state. */
+  writtenBytes = 0;
+  /** Not part of the replicated state, because it includes tombstones that are already dropped. */
+  supersededCount = 0;
+
+  constructor(readonly firstRevision: number) {}
+
+  add(change: Version, superseded: Version | undefined): void {
+    this.changes.push(change);
+    this.superseded.push(superseded);
+    if (isTombstone(change)) this.tombstones.push(change);
+    this.count(change, superseded);
+  }
+
+  /** As `add`, for a change that is in the state file. */
+  count(change: Version, superseded: Version | undefined): void {
+    this.changeCount += 1;
+    this.bytes += changeBytes;
+    if (superseded !== undefined) this.supersededCount += 1;
+    // A superseded tombstone was released with its own chunk, or will be.
+    const before = live(superseded);
+    if (before !== undefined) this.#release(before);
+    if (isTombstone(change)) this.#release(change);
+    else this.writtenBytes += changeBytes + versionBytes + change.key.length + valueBytesOf(change);
+  }
+
+  hasRoom(limitBytes: number): boolean {
+    return this.changeCount < chunkLimitChanges && this.bytes < limitBytes;
+  }
+
+  /** Returns a copy with the same counters that holds only the changes after a revision. */
+  after(revision: number): Chunk {
+    const copy = new Chunk(this.firstRevision);
+    const isEarlier = ({ modRevision }: Version): boolean => modRevision <= revision;
+    const start = countBefore(this.changes, isEarlier);
+    copy.changes = this.changes.slice(start);
+    copy.superseded = this.superseded.slice(start);
+    copy.tombstones = this.tombstones.slice(countBefore(this.tombstones, isEarlier));
+    copy.released.add(this.released);
+    for (const name of chunkCounters) copy[name] = this[name];
+    return copy;
+  }
+
+  #release(version: Version): void {
+    this.released.add(version);
+    this.releasedVersions += 1;
+    this.bytes += versionBytes + valueBytesOf(version);
+  }
+}
+
+/** In the order in which the state file has them. */
+export const chunkCounters = [
+  'releasedVersions',
+  'changeCount',
+  'bytes',
+  'writtenBytes',
+  'supersededCount',
+] as const;
+
+/** Number of items for which `isBefore` holds. They come first. */
+export function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
+  let [low, high] = [0, items.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const item = items[middle];
+    if (item !== undefined && isBefore(item)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** The preceding version of the same key, also if it is a tombstone. Undefined if there is none or it is compacted. */
+export function versionBefore(
+  chunks: readonly Chunk[],
+  { modRevision, index }: Version,
+): Version | undefined {
+  const chunk = chunks[countBefore(chunks, (one) => one.firstRevision <= modRevision) - 1];
+  return chunk?.superseded[countBefore(chunk.changes, (change) => change.modRevision < modRevision) + index];
+}
+
+/** The changes of consecutive chunks; see `VersionedStore.changes`. */
+export function* changesIn(
+  chunks: readonly Chunk[],
+  revision: number,
+  skipped: number,
+  compactRevision: number,
+): Generator<StoreEvent> {
+  let next = Math.max(0, countBefore(chunks, ({ firstRevision }) => firstRevision <= revision) - 1);
+  let position =
+    countBefore(chunks[next]?.changes ?? [], ({ modRevision }) => modRevision < revision) + skipped;
+  for (let chunk = chunks[next]; chunk !== undefined; chunk = chunks[next]) {
+    for (let change = chunk.changes[position]; change !== undefined; change = chunk.changes[position]) {
+      const isCompacted = change.modRevision <= compactRevision;
+      yield { change, before: isCompacted ? undefined : live(chunk.superseded[position]) };
+      position += 1;
+    }
+    next += 1;
+    position = 0;
+  }
+}

@@ -1,0 +1,168 @@
+import { rowsOf, TableBatch } from '../../../runtime/table.js';
+import type { Chunk } from '../chunk.js';
+import type { Unstored, VersionedStore } from '../store.js';
+import { isTombstone, liveBytesOf, type Version } from '../version.js';
+import type { StoreTotals } from '../view.js';
+import { putCounters } from './counters.js';
+import { IndexEntry } from './key-index.js';
+import { addressOf, leasePrefix, putChunk, sections, type Place } from './layout.js';
+import { deleteVersion, putVersion, StoredVersion } from './record.js';
+import type { FileProgress, StoredVersions } from './stored-versions.js';
+
+/** The newest version of a key within a commit. */
+interface Head extends Place {
+  readonly version: Version;
+  readonly shortcut: Place | undefined;
+  /** A version without history is written only if nothing without history supersedes it. */
+  readonly isWritten: boolean;
+}
+
+/** Brings a state file up to the present revision of its store. The store can change while the batch is encoded and written. */
+export class StoreCommit {
+  readonly batch = new TableBatch();
+  readonly #totals: StoreTotals;
+  readonly #chunks: readonly Chunk[];
+  readonly #unstored: Unstored;
+  readonly #heads = new Map<string, Head>();
+  #swept: Place;
+  #nextNumber: number;
+
+  /** @param sweepLimit compacted changes to delete beyond the number of new ones */
+  constructor(
+    private readonly store: VersionedStore,
+    private readonly stored: StoredVersions,
+    private readonly sweepLimit: number,
+  ) {
+    this.#totals = store.totals();
+    // The last chunk goes on growing.
+    this.#chunks = store.history
+      .chunks()
+      .map((chunk, position, { length }) => (position === length - 1 ? chunk.after(0) : chunk));
+    this.#unstored = { adopted: [...(store.unstored?.adopted ?? [])], bytes: store.unstored?.bytes ?? 0 };
+    this.#swept = stored.progress.swept;
+    this.#nextNumber = stored.progress.nextNumber;
+    stored.floor = stored.unneededBelow;
+    if (this.#unstored.adopted.length > 0) stored.adoptions += 1;
+  }
+
+  /** Fills the batch, and yields the bytes of each step. */
+  *encode(): Generator<number> {
+    const { batch } = this;
+    yield* this.#sweep();
+    for (const version of this.#unstored.adopted) yield this.#adopt(version);
+    for (const chunk of this.#chunks) {
+      if (chunk.firstRevision >= this.#totals.historyRevision) putChunk(batch, chunk);
+      for (const [position, change] of chunk.changes.entries())
+        yield this.#change(change, chunk.superseded[position]);
+    }
+    for (const head of this.#heads.values()) yield this.#index(head);
+    putCounters(batch, this.#totals, this.#progress);
+  }
+
+  /** To be called when the batch is committed, and not during a draft. */
+  complete(): void {
+    this.stored.progress = this.#progress;
+    this.store.evict(this.stored, this.#unstored);
+  }
+
+  get #progress(): FileProgress {
+    return {
+      ...this.stored.progress,
+      revision: this.#totals.revision,
+      nextNumber: this.#nextNumber,
+      swept: this.#swept,
+    };
+  }
+
+  /** Deletes what the changes below the floor have superseded, and their tombstones. */
+  *#sweep(): Generator<number> {
+    const { batch, stored } = this;
+    for (const [name] of rowsOf(
+      stored,
+      sections.chunks,
+      sections.chunks + addressOf(this.#totals.historyRevision),
+    )) {
+      batch.delete(name);
+      yield 0;
+    }
+    let rest = this.#chunks.reduce((sum, { changes }) => sum + changes.length, this.sweepLimit);
+    for (const change of stored.changes(this.#swept, stored.floor - 1)) {
+      this.#swept = { modRevision: change.modRevision, number: change.number };
+      if (rest-- === 0) return;
+      if (change.previous !== undefined) deleteVersion(batch, stored.addressOf(change.previous));
+      if (isTombstone(change)) {
+        deleteVersion(batch, stored.addressOf(change));
+        const entry = stored.index.get(change.key);
+        if (entry?.modRevision === change.modRevision && entry.number === change.number)
+          stored.index.delete(batch, change.key);
+      }
+      yield change.key.length;
+    }
+    this.#swept = { modRevision: stored.floor, number: 0 };
+  }
+
+  #adopt(version: Version): number {
+    const { batch, stored } = this;
+    const { key, modRevision } = version;
+    const entry = stored.index.get(key);
+    if (entry !== undefined) {
+      const { lease } = stored.at(entry);
+      deleteVersion(batch, stored.addressOf(entry));
+      if (lease !== undefined) batch.delete(leasePrefix(lease) + stored.addressOf(entry));
+    }
+    this.#heads.set(key, {
+      version,
+      modRevision,
+      number: this.#nextNumber++,
+      shortcut: undefined,
+      isWritten: false,
+    });
+    return key.length;
+  }
+
+  #change(change: Version, superseded: Version | undefined): number {
+    const { batch, stored } = this;
+    const { key, modRevision, index } = change;
+    const before = this.#heads.get(key);
+    const previous = before ?? (superseded && this.#placeOf(superseded));
+    const shortcut = before === undefined ? previous : before.shortcut;
+    const isWritten = modRevision >= this.#swept.modRevision;
+    if (before === undefined && previous !== undefined) {
+      if (superseded?.lease !== undefined)
+        batch.delete(leasePrefix(superseded.lease) + stored.addressOf(previous));
+      if (!isWritten) deleteVersion(batch, stored.addressOf(previous));
+    }
+    if (isWritten) {
+      if (before !== undefined) this.#keep(before);
+      putVersion(batch, addressOf(modRevision, index), change, { previous, shortcut });
+    }
+    this.#heads.set(key, { version: change, modRevision, number: index, shortcut, isWritten });
+    return liveBytesOf(change);
+  }
+
+  #index(head: Head): number {
+    const { batch, stored } = this;
+    const { version, modRevision, number, isWritten } = head;
+    const { key, lease } = version;
+    stored.forget(key);
+    this.#keep(head);
+    if (isTombstone(version) && !isWritten) stored.index.delete(batch, key);
+    else stored.index.put(batch, new IndexEntry(key, modRevision, number, isTombstone(version)));
+    if (lease !== undefined) batch.put(leasePrefix(lease) + stored.addressOf(head), key);
+    return isWritten ? key.length : liveBytesOf(version);
+  }
+
+  #keep(head: Head): void {
+    if (!head.isWritten && !isTombstone(head.version))
+      putVersion(this.batch, this.stored.addressOf(head), head.version);
+  }
+
+  /** The place of the newest stored version of a key. */
+  #placeOf(version: Version): Place | undefined {
+    if (version instanceof StoredVersion) return version;
+    const { key, modRevision, index } = version;
+    return modRevision < this.stored.progress.baseRevision
+      ? this.stored.index.get(key)
+      : { modRevision, number: index };
+  }
+}

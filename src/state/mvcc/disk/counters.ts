@@ -1,0 +1,63 @@
+import { rowsOf, type Table, type TableBatch } from '../../../runtime/table.js';
+import type { Chunk } from '../chunk.js';
+import { History } from '../history.js';
+import type { Leases } from '../leases.js';
+import { emptyTree, VersionedStore } from '../store.js';
+import type { StoreTotals } from '../view.js';
+import { addressOf, after, numbersIn, putNumbers, readChunk, sections } from './layout.js';
+import { StoredVersions, type FileProgress } from './stored-versions.js';
+
+export function putCounters(batch: TableBatch, store: StoreTotals, file: FileProgress): void {
+  putNumbers(batch, sections.counters, [
+    ...[
+      store.revision,
+      store.compactRevision,
+      store.historyRevision,
+      store.limits.historyBytes,
+      store.limits.chunkBytes,
+    ],
+    ...[store.versionCount, store.sum.first, store.sum.second, store.keyCount, store.liveBytes],
+    ...[file.baseRevision, file.nextNumber, file.swept.modRevision, file.swept.number],
+  ]);
+}
+
+/** Returns a store whose versions are all in a state file. */
+export function storeOver(
+  stored: StoredVersions,
+  totals: StoreTotals,
+  chunks: Chunk[],
+  leases: Leases,
+): VersionedStore {
+  const history = new History(totals.historyRevision, totals.limits, chunks);
+  const store = new VersionedStore({ ...totals, leases, history, newest: emptyTree() });
+  store.evict(stored);
+  return store;
+}
+
+/** Reads the counters and the list of chunks, but no key. @throws TableDamage */
+export function openStore(table: Table, leases: Leases, cacheBytes: number): VersionedStore {
+  const bytes = table.get(sections.counters);
+  if (bytes === undefined) throw table.damaged('it has no counters');
+  const next = numbersIn(bytes);
+  const totals: StoreTotals = {
+    ...{
+      revision: next(),
+      compactRevision: next(),
+      historyRevision: next(),
+      limits: { historyBytes: next(), chunkBytes: next() },
+    },
+    ...{ versionCount: next(), sum: { first: next(), second: next() }, keyCount: next(), liveBytes: next() },
+  };
+  const { revision, historyRevision } = totals;
+  const progress = {
+    revision,
+    baseRevision: next(),
+    nextNumber: next(),
+    swept: { modRevision: next(), number: next() },
+  };
+  const rows = rowsOf({ table }, sections.chunks + addressOf(historyRevision), after(sections.chunks));
+  const chunks = Array.from(rows, ([, value]) => readChunk(value));
+  if (chunks[0]?.firstRevision !== historyRevision)
+    throw table.damaged('the start of its history is missing');
+  return storeOver(new StoredVersions(table, progress, historyRevision, cacheBytes), totals, chunks, leases);
+}

@@ -1,0 +1,150 @@
+import type sortedBTree from 'sorted-btree';
+import { ReadExpired } from '../../runtime/table.js';
+import { resultsOf, type Steps } from '../../runtime/time-slices.js';
+import { changesIn, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
+import { IndexEntry } from './disk/key-index.js';
+import { StoredVersion } from './disk/record.js';
+import type { StoredVersions } from './disk/stored-versions.js';
+import { endOf, type KeyRange } from './key-range.js';
+import { isTombstone, live, type Version } from './version.js';
+
+/** A point in the order of all changes: behind the first `index` changes of a revision. Default: behind all of them. */
+export interface Position {
+  readonly revision: number;
+  readonly index?: number;
+}
+
+export type Tree = sortedBTree.default<string, Version>;
+
+/** The versions in memory. */
+export interface RecentVersions {
+  readonly newest: Tree;
+  readonly chunks: () => readonly Chunk[];
+  readonly draft: () => Chunk | undefined;
+}
+
+/** Reads the versions in memory and, behind them, those in the state file. */
+export class VersionReader {
+  readonly #storedRevision: number;
+  readonly #adoptions: number | undefined;
+
+  /** @param heldRevision where the history begins for a reader that outlives its turn */
+  constructor(
+    private readonly recent: RecentVersions,
+    readonly stored: StoredVersions | undefined,
+    private readonly heldRevision?: number,
+  ) {
+    this.#storedRevision = stored?.progress.revision ?? -1;
+    this.#adoptions = stored?.adoptions;
+    this.hold();
+  }
+
+  /** Keeps the reader usable, as each read does. Returns false if it has expired. */
+  hold(): boolean {
+    const { stored, heldRevision } = this;
+    return (
+      stored === undefined ||
+      heldRevision === undefined ||
+      (stored.adoptions === this.#adoptions && stored.hold(heldRevision))
+    );
+  }
+
+  /** The preceding version of the same key, also a tombstone. Given a revision, it may skip versions above that. */
+  before(version: Version, revision?: number): Version | undefined {
+    if (version.modRevision <= this.#storedRevision || version instanceof StoredVersion)
+      return this.stored?.before(version, revision);
+    const draft = this.recent.draft();
+    const isInDraft = draft !== undefined && version.modRevision >= draft.firstRevision;
+    return versionBefore(isInDraft ? [draft] : this.recent.chunks(), version);
+  }
+
+  /** The newest version of a key that is visible at a position. Can be a tombstone. */
+  visibleAt(at: Position | undefined, newest: Version | undefined): Version | undefined {
+    if (at === undefined) return newest;
+    const { revision, index = Infinity } = at;
+    let version = newest;
+    while (
+      version !== undefined &&
+      (version.modRevision > revision || (version.modRevision === revision && version.index >= index))
+    ) {
+      version = this.before(version, revision);
+    }
+    return version;
+  }
+
+  /** For each key of a range, what `visibleAt` returns. */
+  *steps(range: KeyRange, at: Position | undefined): Generator<Version | undefined> {
+    for (const head of this.#heads(range)) yield this.#resolve(head, at);
+  }
+
+  /** The newest version of each key of a range, or only its key if that is deleted. */
+  *newest(range: KeyRange): Generator<readonly [key: string, version: Version | undefined]> {
+    for (const head of this.#heads(range)) yield [head.key, live(this.#resolve(head, undefined))];
+  }
+
+  /** As `steps`, without tombstones. */
+  *liveSteps(range: KeyRange, at: Position | undefined): Generator<Version | undefined> {
+    for (const head of this.#heads(range)) yield live(this.#resolve(head, at));
+  }
+
+  range(range: KeyRange, at: Position | undefined): Generator<Version> {
+    return resultsOf(this.liveSteps(range, at));
+  }
+
+  /** For each key of a range, whether it exists at a revision. Reads only the index for keys that have not changed since. */
+  *existence(range: KeyRange, revision: number): Generator<boolean> {
+    for (const head of this.#heads(range)) {
+      if (head instanceof IndexEntry && head.modRevision <= revision) yield !head.isDeleted;
+      else yield live(this.#resolve(head, { revision })) !== undefined;
+    }
+  }
+
+  /** See `VersionedStore.changes`. */
+  changes(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
+    return revision > this.#storedRevision
+      ? changesIn(this.recent.chunks(), revision, skipped, compactRevision)
+      : this.#changesFromFile(revision, skipped, compactRevision);
+  }
+
+  /** The versions that the changes from one revision through another have superseded, in that order. */
+  *superseded(first: number, last: number): Steps<Version> {
+    for (const { change } of this.changes(first, 0, Infinity)) {
+      if (change.modRevision > last) return;
+      yield this.before(change);
+    }
+  }
+
+  *#changesFromFile(modRevision: number, number: number, compactRevision: number): Generator<StoreEvent> {
+    for (const change of this.stored?.changes({ modRevision, number }, this.#storedRevision) ?? []) {
+      this.#check();
+      const hasBefore = change.modRevision > compactRevision && (isTombstone(change) || change.version > 1);
+      yield { change, before: hasBefore ? this.before(change) : undefined };
+    }
+    this.#check();
+    yield* changesIn(this.recent.chunks(), this.#storedRevision + 1, 0, compactRevision);
+  }
+
+  #resolve(head: Version | IndexEntry, at: Position | undefined): Version | undefined {
+    this.#check();
+    return this.visibleAt(at, head instanceof IndexEntry ? this.stored?.of(head) : head);
+  }
+
+  /** The newest version of each key. One in memory hides the stored one. */
+  *#heads(range: KeyRange): Generator<Version | IndexEntry> {
+    const end = endOf(range);
+    const entries = this.stored?.index.entries(range.key, end);
+    let entry = entries?.next();
+    for (const version of this.recent.newest.values(range.key)) {
+      if (end !== undefined && version.key >= end) break;
+      for (; entry?.done === false && entry.value.key <= version.key; entry = entries?.next())
+        if (entry.value.key < version.key) yield entry.value;
+      yield version;
+    }
+    for (; entry?.done === false; entry = entries?.next()) yield entry.value;
+    this.#check();
+  }
+
+  #check(): void {
+    if (!this.hold()) throw new ReadExpired();
+  }
+}

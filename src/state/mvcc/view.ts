@@ -1,0 +1,72 @@
+import type { Hash64 } from '../../runtime/hash.js';
+import { resultsOf, type Steps } from '../../runtime/time-slices.js';
+import type { Chunk } from './chunk.js';
+import type { HistoryLimits } from './history.js';
+import { withPrefix } from './key-range.js';
+import type { LeasesView } from './leases.js';
+import type { VersionReader } from './reader.js';
+import { isTombstone, type Version } from './version.js';
+
+/** Covered by the digest of the state (R13), like the sums below. */
+export interface StoreRevisions {
+  /** Of the last change; 1 before the first one. */
+  readonly revision: number;
+  /** Reads below this revision are refused. */
+  readonly compactRevision: number;
+  /** All changes from this revision on are kept. At most `compactRevision`, because history is dropped in chunks. */
+  readonly historyRevision: number;
+  readonly limits: HistoryLimits;
+}
+
+export interface StoreCounters extends StoreRevisions {
+  /** Number of kept versions and tombstones. */
+  readonly versionCount: number;
+  /** Sum of their hashes. */
+  readonly sum: Hash64;
+  readonly leases: Pick<LeasesView, 'size' | 'sum' | 'lastRenewal'>;
+}
+
+export interface StoreTotals extends Omit<StoreCounters, 'leases'> {
+  readonly keyCount: number;
+  readonly liveBytes: number;
+}
+
+/** An immutable view of everything that is kept. */
+export interface StoreView extends StoreCounters {
+  readonly leases: LeasesView;
+  /** The newest version of each key, in order of their keys. Contains tombstones. */
+  newest(): Iterable<Version>;
+  /** Kept versions that are not the newest of their keys, in the order in which they were superseded. */
+  superseded(): Iterable<Version>;
+  /** As the two above, for a caller that must not block the event loop. */
+  steps(kind: 'newest' | 'superseded'): Steps<Version>;
+  /** Also returns changes after `revision`. */
+  readonly reader: VersionReader;
+}
+
+export function viewOf(
+  counters: StoreCounters & Pick<StoreView, 'leases'>,
+  reader: VersionReader,
+  chunks: readonly Chunk[],
+): StoreView {
+  const { revision, historyRevision } = counters;
+  function* superseded(): Steps<Version> {
+    for (const [position, { firstRevision, supersededCount }] of chunks.entries()) {
+      const end = chunks[position + 1]?.firstRevision ?? revision + 1;
+      if (supersededCount > 0) yield* reader.superseded(firstRevision, end - 1);
+    }
+  }
+  function* steps(kind: 'newest' | 'superseded'): Steps<Version> {
+    for (const version of kind === 'newest' ? reader.steps(withPrefix(''), { revision }) : superseded())
+      yield version !== undefined && isTombstone(version) && version.modRevision < historyRevision
+        ? undefined
+        : version;
+  }
+  return {
+    ...counters,
+    reader,
+    steps,
+    newest: () => resultsOf(steps('newest')),
+    superseded: () => resultsOf(steps('superseded')),
+  };
+}

@@ -1,0 +1,122 @@
+import type { Slot } from '../replicated-log/ids.js';
+import { Listeners } from '../runtime/events.js';
+import type { Table, TableDamage } from '../runtime/table.js';
+import type { Disk } from './disk.js';
+import {
+  removeIfExists,
+  renameFile,
+  syncDirectory,
+  temporarySuffix,
+  wrapErrors,
+  wrapErrorsExceptNoSpace,
+} from './file-operations.js';
+
+const prefix = 'state-';
+const namePattern = /^state-[0-9]{16}$/;
+
+export interface StateFile {
+  readonly name: string;
+  readonly table: Table;
+}
+
+/** The state file of a data directory, and its successors while they are built. Only a complete file has its final name. */
+export class StateFiles {
+  readonly damaged = new Listeners<[name: string, error: TableDamage]>();
+  /** The file from which a start would load, with the last slot of its last commit. */
+  current: (StateFile & { readonly through: Slot }) | undefined;
+  /** The complete files that were found, newest first. A crash can leave more than one. */
+  readonly found: readonly string[];
+  /** Complete files that the state has overtaken before they were installed, with their slots. */
+  readonly overtaken = new Map<string, Slot>();
+  readonly #open = new Map<string, Table>();
+  #lastNumber: number;
+
+  /** @param names all files in the directory */
+  constructor(
+    private readonly disk: Disk,
+    private readonly names: readonly string[],
+    /** Called at named points; tests crash the process there. */
+    readonly trace?: (event: string) => void,
+  ) {
+    this.found = names.filter((name) => namePattern.test(name)).reverse();
+    this.#lastNumber = Math.max(0, ...names.map((name) => Number(/^state-([0-9]{16})/.exec(name)?.[1] ?? 0)));
+  }
+
+  get isSupported(): boolean {
+    return this.disk.openTable !== undefined;
+  }
+
+  /** @throws TableDamage */
+  async open(name: string, create = false): Promise<StateFile> {
+    const table = await this.disk.openTable?.(name, {
+      create,
+      onDamage: (error) => this.damaged.emit(name, error),
+    });
+    if (table === undefined)
+      throw new Error(`${name} cannot be opened, because lmdb has no binary for this platform`);
+    this.#open.set(name, table);
+    return { name, table };
+  }
+
+  /** @throws NoSpaceError, StorageFailure */
+  create(): Promise<StateFile> {
+    const name = this.#nextName() + temporarySuffix;
+    return wrapErrorsExceptNoSpace(`the creation of ${name}`, () => this.open(name, true));
+  }
+
+  /** Gives a complete file its final name, and opens it again. @throws StorageFailure */
+  async publish(file: StateFile): Promise<StateFile> {
+    const name = this.#nextName();
+    await file.table.close();
+    this.trace?.('state-file-built');
+    await renameFile(this.disk, file.name, name);
+    this.trace?.('state-file-published');
+    await this.remove(file.name);
+    await syncDirectory(this.disk);
+    return wrapErrors(`opening ${name}`, () => this.open(name));
+  }
+
+  /** Removes the previous file. */
+  async replace(next: StateFiles['current']): Promise<void> {
+    const previous = this.current;
+    this.current = next;
+    if (previous !== undefined && previous.name !== next?.name) await this.remove(previous.name);
+  }
+
+  /** To be called after a commit. */
+  async removeOvertaken(): Promise<void> {
+    for (const [name, through] of this.overtaken) {
+      if (through > (this.current?.through ?? -1)) continue;
+      this.overtaken.delete(name);
+      await this.remove(name);
+    }
+  }
+
+  /** Also removes the further files of the table. @throws StorageFailure */
+  async remove(name: string): Promise<void> {
+    await this.#open.get(name)?.close();
+    this.#open.delete(name);
+    await this.#removeAll((await this.disk.list()).filter((other) => other.startsWith(name)));
+  }
+
+  /** Removes what earlier processes have left beside the current file. */
+  async removeUnused(): Promise<void> {
+    const isUnused = (name: string): boolean =>
+      name.startsWith(prefix) && (this.current === undefined || !name.startsWith(this.current.name));
+    for (const name of this.names.filter(isUnused)) await this.remove(name);
+  }
+
+  async close(): Promise<void> {
+    for (const table of this.#open.values()) await table.close();
+  }
+
+  async #removeAll(names: readonly string[]): Promise<void> {
+    for (const name of names) await removeIfExists(this.disk, name);
+    if (names.length > 0) await syncDirectory(this.disk);
+  }
+
+  #nextName(): string {
+    this.#lastNumber += 1;
+    return prefix + String(this.#lastNumber).padStart(16, '0');
+  }
+}

@@ -1,0 +1,173 @@
+import type { Mutant } from './mutant.js';
+
+const engine = 'omnipaxos';
+
+export const stateFileMutants: readonly Mutant[] = [
+  {
+    name: 'stale-version-cached',
+    rule: 'R13: a commit removes its keys from the cache',
+    engine,
+    edits: [{ file: 'state/mvcc/disk/commit.js', find: 'stored.forget(key);', replace: '' }],
+  },
+  {
+    name: 'commit-within-a-slot',
+    rule: 'R22: a commit to the state file covers whole slots',
+    engine,
+    detectedBy: 'replica/state-file/random',
+    edits: [
+      {
+        file: 'replica/state-file/keeper.js',
+        find: 'this.options.state.isBetweenSlots ||',
+        replace: 'true ||',
+      },
+    ],
+  },
+  {
+    name: 'state-file-of-the-last-commit-ignored',
+    rule: 'R5: a start continues after the last commit to the state file',
+    engine,
+    edits: [{ file: 'replica/directory/recovery.js', find: 'best?.builder.install();', replace: '' }],
+  },
+  {
+    name: 'state-file-name-not-synced',
+    rule: 'R5: a state file covers slots only when its name is durable',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [
+      {
+        file: 'storage/state-files.js',
+        find: 'await this.remove(file.name); await syncDirectory(this.disk);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'evicted-before-the-commit',
+    rule: 'R15: changes stay in memory until their commit has succeeded',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [
+      {
+        file: 'replica/state-file/keeper.js',
+        find: 'await file.table.commit(commit.batch);',
+        replace:
+          'await file.table.commit(commit.batch).catch((error) => { commit.complete(); throw error; });',
+      },
+    ],
+  },
+  {
+    name: 'records-deleted-under-a-reader',
+    rule: 'R12: compacted records stay while a snapshot reads them',
+    engine,
+    detectedBy: 'replica/state-file/random',
+    edits: [
+      { file: 'state/mvcc/disk/stored-versions.js', find: ', this.#held, this.#heldBefore)', replace: ')' },
+    ],
+  },
+  {
+    name: 'expired-reader-continues',
+    rule: 'R12: a reader whose records are deleted fails',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [
+      { file: 'state/mvcc/reader.js', find: 'if (!this.hold())', replace: 'if (!this.hold() && false)' },
+    ],
+  },
+  {
+    name: 'records-deleted-under-a-watcher',
+    rule: 'Watches: compacted records stay while a watcher needs them',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [{ file: 'api/etcd/watch-history.js', find: 'history.followers.add(this);', replace: '' }],
+  },
+  {
+    name: 'sweep-deletes-a-new-key',
+    rule: 'R13: a compacted deletion leaves a key that was created again',
+    engine,
+    detectedBy: 'replica/state-file/random',
+    edits: [
+      {
+        file: 'state/mvcc/disk/commit.js',
+        find: 'entry?.modRevision === change.modRevision && entry.number === change.number',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'tombstone-leaves-memory-early',
+    rule: 'R13: a deletion hides the stored version until it is stored itself',
+    engine,
+    detectedBy: 'replica/state-file/random',
+    edits: [{ file: 'state/mvcc/store.js', find: 'if (this.#unstored !== undefined) return;', replace: '' }],
+  },
+  {
+    name: 'imported-key-replaced-in-memory-only',
+    rule: 'R13: an import deletes the records that it replaces',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [
+      {
+        file: 'state/mvcc/disk/commit.js',
+        find: 'deleteVersion(batch, stored.addressOf(entry));',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'defragmentation-misses-commits',
+    rule: 'R13: a defragmentation receives the commits during its copy',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [{ file: 'replica/state-file/keeper.js', find: 'if (mirrored)', replace: 'if (false)' }],
+  },
+  {
+    name: 'scrub-ignores-the-digest',
+    rule: 'R13: a scrub compares the records with the digest',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [
+      { file: 'replica/state-file/scrub.js', find: 'sum.first !== 0 || sum.second !== 0', replace: 'false' },
+    ],
+  },
+  {
+    name: 'deletion-exceeds-memory',
+    rule: 'Limits: a request that does not fit into memory is rejected',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [{ file: 'state/request-memory.js', find: 'this.#bytes > this.limitBytes', replace: 'false' }],
+  },
+  {
+    name: 'kept-history-limited-again',
+    rule: 'R14: after a compaction, only compactions drop history',
+    engine,
+    detectedBy: 'state/kept-history',
+    edits: [
+      {
+        file: 'state/mvcc/history.js',
+        find: 'if (this.currentLimits.historyBytes === untilCompacted) return;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'last-deletion-fills-the-quota',
+    rule: 'R14: a compaction frees the quota',
+    engine,
+    detectedBy: 'state/kept-history',
+    edits: [{ file: 'state/mvcc/history.js', find: '- (this.#chunks[0]?.bytes ?? 0)', replace: '' }],
+  },
+  {
+    name: 'count-of-another-revision',
+    rule: 'Lists: a count is carried only within one revision',
+    engine,
+    detectedBy: 'api/etcd/page-counts',
+    edits: [{ file: 'api/etcd/page-counts.js', find: '${revision} ${key.length}', replace: '${key.length}' }],
+  },
+  {
+    name: 'congestion-ignored',
+    rule: 'Limits: applying waits while changes pile up in memory',
+    engine,
+    detectedBy: 'replicated-log/apply-loop',
+    edits: [{ file: 'replicated-log/apply-loop.js', find: '&& !this.#isCongested', replace: '' }],
+  },
+];

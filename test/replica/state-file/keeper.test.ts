@@ -1,0 +1,178 @@
+import { expect } from 'chai';
+import { WatchHistory } from '../../../src/api/etcd/watch-history.js';
+import { scrub } from '../../../src/replica/state-file/scrub.js';
+import { seededRandom } from '../../../src/runtime/random.js';
+import { ReadExpired, TableBatch } from '../../../src/runtime/table.js';
+import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
+import type { ImportAction } from '../../../src/state/import-steps.js';
+import { ReadView } from '../../../src/state/read-view.js';
+import { putting, transaction } from '../../state/driven-state.js';
+import { bytesOf, everything, instantClock, PairedStates } from './paired-states.js';
+
+const newDisk = (seed = 1) => new SimulatedDisk(seededRandom(seed));
+
+function putAll(pair: PairedStates, value: string, count = 20) {
+  for (let number = 0; number < count; number += 1) pair.run(transaction(putting(`key ${number}`, value)));
+}
+
+async function filled(disk = newDisk()) {
+  const pair = new PairedStates(disk);
+  putAll(pair, 'first');
+  await pair.keeper.commit();
+  return pair;
+}
+
+describe('a state in a state file', () => {
+  it('keeps the commits that are made during a defragmentation', async () => {
+    const pair = await filled();
+    const { name } = pair.files.current!;
+    const defragmented = pair.keeper.defragment();
+    let commits = 0;
+    for (; commits < 1000 && pair.files.current!.name === name; commits += 1) {
+      pair.run(transaction(putting(`key ${commits % 20}`, String(commits))));
+      await pair.keeper.commit();
+    }
+    await defragmented;
+    expect(commits).to.be.within(5, 999);
+    pair.expectSame();
+    await pair.expectNoLeak();
+  });
+
+  it('opens with a whole commit after a crash at any operation, and with every commit that had returned', async () => {
+    let crashes = 0;
+    for (let isComplete = false; !isComplete; crashes += 1) {
+      const disk = newDisk(crashes);
+      const pair = new PairedStates(disk, 4000);
+      let [operations, durable] = [0, -1];
+      let next: SimulatedDisk | undefined;
+      disk.beforeOperation = () => {
+        if (operations++ === crashes) next = disk.crash();
+      };
+      try {
+        for (const step of [
+          () => pair.keeper.commit(),
+          () => pair.keeper.commit(),
+          () => pair.transfer(),
+          () => pair.keeper.defragment(),
+        ]) {
+          putAll(pair, String(durable));
+          await step();
+          durable = pair.state.applied!;
+        }
+      } catch (error) {
+        expect(String(error)).to.include('without power');
+      }
+      isComplete = next === undefined;
+      expect(await pair.restart(next ?? disk.crash())).to.be.at.least(durable);
+      pair.expectSame();
+      expect((await pair.disk.list()).length).to.be.at.most(1);
+    }
+    expect(crashes).to.be.above(50);
+  });
+
+  it('keeps its changes in memory while the disk is full', async () => {
+    const disk = newDisk();
+    const pair = new PairedStates(disk);
+    for (const value of ['before the move', 'after the move']) {
+      putAll(pair, value, 60);
+      disk.capacityBytes = disk.usedBytes + 100;
+      expect(await pair.keeper.commit().catch(String)).to.include('NoSpaceError');
+      putAll(pair, 'more', 30);
+      pair.expectSame();
+      disk.capacityBytes = Infinity;
+      await pair.expectNoLeak();
+    }
+    expect(await pair.restart()).to.equal(pair.memory.applied);
+    pair.expectSame();
+  });
+
+  it('rejects a reader that has paused while its revision was deleted', async () => {
+    const pair = await filled();
+    const snapshot = pair.state.snapshot();
+    for (const value of ['a', 'b', 'c']) putAll(pair, value);
+    await pair.sweep();
+    expect(() => bytesOf(snapshot)).to.throw(ReadExpired);
+  });
+
+  it('keeps dropped changes as long as a watcher needs them', async () => {
+    const pair = await filled();
+    const history = new WatchHistory(pair.store.history, instantClock);
+    const first = pair.store.revision + 1;
+    for (const value of ['a', 'b', 'c']) {
+      putAll(pair, value);
+      await pair.sweep();
+    }
+    expect(pair.store.historyRevision).to.be.above(first);
+    const events = Array.from(
+      history.changes(first, 0),
+      ({ change, before }) => `${before?.value}>${change.value}`,
+    );
+    expect(events).to.deep.equal(['first>a', 'a>b', 'b>c'].flatMap((event) => Array<string>(20).fill(event)));
+    history.release(Infinity);
+    await pair.expectNoLeak();
+  });
+
+  it('takes an import whose keys share revisions, across commits and restarts', async () => {
+    const pair = new PairedStates(newDisk(), 1);
+    const step = (action: ImportAction) => {
+      const number = pair.memory.administration.importStep + 1;
+      expect(pair.apply({ kind: 'import', run: 'run', number, action })).to.deep.equal({
+        kind: 'administered',
+      });
+    };
+    for (const everySteps of [1, 2, 3]) {
+      step({ kind: 'begin', compactRevision: 10 });
+      const revisions = [
+        [2, 1, 'abcdef'],
+        [3, 2, 'ab'],
+        [4, 0, 'bc'],
+        [5, 2, 'f'],
+        [10, 2, 'd'],
+        [11, 3, 'ad'],
+        [12, 0, 'e'],
+      ] as const;
+      for (const [position, [modRevision, version, names]] of revisions.entries()) {
+        const shared = {
+          modRevision,
+          version,
+          createRevision: version && 2,
+          value: 'v'.repeat(1000 * version),
+          lease: version === 1 ? '7' : undefined,
+        };
+        step({
+          kind: 'changes',
+          isComplete: false,
+          changes: Array.from(names, (key) => ({ ...shared, key })),
+        });
+        if (position % everySteps === 0) await pair.keeper.commit();
+        if (position === 4) await pair.restart();
+        pair.expectSame();
+      }
+      step({ kind: 'changes', isComplete: true, changes: [] });
+      await pair.expectNoLeak();
+      pair.expectSame();
+    }
+  });
+
+  it('is found damaged by a scrub if a key has vanished', async () => {
+    const pair = await filled();
+    const check = () => scrub(pair.store.view(), instantClock, new AbortController().signal).catch(String);
+    expect(await check()).to.equal(undefined);
+    const batch = new TableBatch();
+    batch.delete('kkey 7');
+    await pair.files.current!.table.commit(batch);
+    expect(await check()).to.include('do not match the digest');
+  });
+
+  it('rejects a deletion that would not fit into memory', async () => {
+    const { state } = await filled();
+    const check = (range = everything) =>
+      new ReadView(state, instantClock, 1000).memoryCheck({
+        compares: [],
+        success: [],
+        failure: [{ kind: 'delete', range }],
+      })!().catch(String);
+    expect(await check()).to.include('covers more than 5 keys');
+    expect(await check({ key: 'key 2', end: 'key 5' })).to.equal(undefined);
+  });
+});

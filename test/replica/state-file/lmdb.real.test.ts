@@ -1,0 +1,96 @@
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { openDirectory } from '../../../src/nodejs/directory.js';
+import { nodeDisk, readOnlyDisk } from '../../../src/nodejs/disk.js';
+import { seededRandom } from '../../../src/runtime/random.js';
+import { ReadExpired, rowsOf, TableBatch, TableDamage } from '../../../src/runtime/table.js';
+import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
+import type { Disk } from '../../../src/storage/disk.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { seed as runSeed } from '../../support/run-settings.js';
+import { RandomRun } from './random-run.js';
+
+const open = (disk: Disk, create = false) => disk.openTable!('table', { create, onDamage: () => undefined });
+
+describe('a table', () => {
+  let directory: TemporaryDirectory;
+  beforeEach(async () => (directory = await temporaryDirectory()));
+  afterEach(() => directory.remove());
+
+  for (const kind of ['LMDB', 'the simulator']) {
+    it(`of ${kind} behaves as a sorted map, also when it is opened again`, async () => {
+      const random = seededRandom(runSeed);
+      const disk = kind === 'LMDB' ? nodeDisk(directory.path) : new SimulatedDisk(random);
+      const anyKey = () =>
+        String.fromCharCode(random.below(256)).padEnd([1, 2, 3, 1930][random.below(4)]!, '\0');
+      const model = new Map<string, string>();
+      let table = await open(disk, true);
+      for (let round = 1; round <= 20; round += 1) {
+        const batch = new TableBatch();
+        for (let change = 0; change < 100; change += 1) {
+          const bytes =
+            change === 0 && round % 8 === 0 ? 10 * 2 ** 20 : [0, 1, 200, 5000, 70_000][random.below(7)];
+          const key = anyKey();
+          if (bytes === undefined) {
+            model.delete(key);
+            batch.delete(key);
+          } else batch.put(key, model.set(key, ''.padEnd(bytes, random.hex(7))).get(key)!);
+        }
+        await table.commit(round % 2 === 0 ? batch : batch.copy());
+        if (round % 7 === 0) table = await table.close().then(() => open(disk));
+        const [from, to] = [anyKey(), anyKey()];
+        await Promise.all([table.prefetch(from), table.prefetch(to)]);
+        for (const key of [from, to, ...model.keys()])
+          expect(table.get(key)?.toString('latin1') === model.get(key)).to.equal(true);
+        const found = Array.from(
+          rowsOf({ table }, from, to),
+          ([key, value]) => value.toString('latin1') === model.get(key) && key,
+        );
+        expect(found).to.deep.equal([...model.keys()].filter((key) => key >= from && key < to).sort());
+      }
+      await table.close();
+      expect(() => table.get('a')).to.throw(ReadExpired);
+    });
+  }
+
+  it('of LMDB holds a state under random commands', async () => {
+    for (let run = 0; run < 2; run += 1)
+      await new RandomRun(
+        await openDirectory(join(directory.path, String(run))),
+        seededRandom(runSeed + run),
+      ).run(15);
+  });
+
+  const flipped = (text: string) => (file: Buffer) => {
+    file[file.lastIndexOf(text) + 1]! ^= 4;
+    return file;
+  };
+  const damages = {
+    'a bit of a value': flipped('value 1500'),
+    'a bit of a key': flipped('key 1500'),
+    'its header': (file: Buffer) => file.fill(0, 0, 512),
+    'all pages but the header': (file: Buffer) => file.subarray(0, 8192),
+    'all bytes': () => Buffer.alloc(0),
+  };
+  for (const [name, damage] of Object.entries(damages)) {
+    it(`of LMDB reports that it has lost ${name}, and does not open again`, async () => {
+      const disk = nodeDisk(directory.path);
+      const [table, batch] = [await open(disk, true), new TableBatch()];
+      for (let number = 1000; number < 2000; number += 1) batch.put(`key ${number}`, `value ${number}`);
+      await table.commit(batch);
+      await table.close();
+      const path = join(directory.path, 'table');
+      await writeFile(path, damage(await readFile(path)));
+      const read = (from: Disk) =>
+        open(from).then((damaged) =>
+          Promise.resolve()
+            .then(() => damaged.get('key 1500'))
+            .finally(() => damaged.close()),
+        );
+      for (const from of [readOnlyDisk(directory.path), disk])
+        expect(await read(from).catch((error: unknown) => error)).to.be.instanceOf(TableDamage);
+      expect(await open(disk).catch((error: unknown) => error)).to.be.instanceOf(TableDamage);
+    });
+  }
+});

@@ -1,0 +1,164 @@
+import { expect } from 'chai';
+import { loadNewestState } from '../../../src/replica/directory/recovery.js';
+import { IncomingState } from '../../../src/replica/state-file/incoming.js';
+import { StateKeeper } from '../../../src/replica/state-file/keeper.js';
+import type { Clock } from '../../../src/runtime/clock.js';
+import { silentLogger } from '../../../src/runtime/logger.js';
+import { rowsOf } from '../../../src/runtime/table.js';
+import { SliceBudget } from '../../../src/runtime/time-slices.js';
+import { encodeCommand } from '../../../src/state/codec/command.js';
+import { defaultSessionParameters } from '../../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../../src/state/machine.js';
+import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';
+import { after } from '../../../src/state/mvcc/disk/layout.js';
+import { withPrefix } from '../../../src/state/mvcc/key-range.js';
+import type { Version } from '../../../src/state/mvcc/version.js';
+import type { Command, SessionOperation } from '../../../src/state/operation.js';
+import type { Disk } from '../../../src/storage/disk.js';
+import { SnapshotFiles } from '../../../src/storage/snapshots/files.js';
+import { StateFiles } from '../../../src/storage/state-files.js';
+import { DrivenState } from '../../state/driven-state.js';
+
+export const instantClock: Clock = {
+  now: () => 0,
+  sleep: () => Promise.resolve(),
+  timer: () => ({ cancel: () => undefined }),
+};
+export const everything = withPrefix('');
+
+export const textOf = (version: Version | undefined) =>
+  version &&
+  [
+    version.key,
+    version.value,
+    version.modRevision,
+    version.index,
+    version.version,
+    version.createRevision,
+    version.lease,
+    version.first,
+  ].join();
+
+export const bytesOf = (snapshot: { chunks(): Iterable<Uint8Array> }) =>
+  Buffer.concat([...snapshot.chunks()]).toString('latin1');
+
+const newState = () =>
+  new KeyValueStateMachine({
+    sessionParameters: defaultSessionParameters,
+    historyLimits: { historyBytes: 6000, chunkBytes: 400 },
+    chunkLimitFragments: 5,
+  });
+
+/** Applies the same log to a state in memory and to one with a state file. */
+export class PairedStates {
+  readonly memory = newState();
+  keeper: StateKeeper;
+  readonly #log: Uint8Array[] = [];
+  readonly #issuer = new DrivenState();
+
+  constructor(
+    public disk: Disk,
+    private readonly memoryBytes = 1000,
+  ) {
+    this.keeper = this.#keeperOf(new StateFiles(disk, []));
+    this.#issuer.state = this.memory;
+    this.apply({ kind: 'open-session', idOffset: 0 });
+  }
+
+  get state() {
+    return this.keeper.options.state;
+  }
+
+  get files() {
+    return this.keeper.options.files;
+  }
+
+  get store() {
+    return this.state.versions!;
+  }
+
+  apply(command: Command | Uint8Array) {
+    const bytes = command instanceof Uint8Array ? command : encodeCommand(command);
+    const slot = this.#log.push(bytes) - 1;
+    const results = this.state.apply(slot, [bytes]);
+    expect(results).to.deep.equal(this.memory.apply(slot, [bytes]));
+    return results[0];
+  }
+
+  run(operation: SessionOperation) {
+    return this.apply(this.#issuer.issue(operation));
+  }
+
+  async runInSlices(operation: SessionOperation, between: () => Promise<void>) {
+    const bytes = this.#issuer.issue(operation);
+    const slot = this.#log.push(bytes) - 1;
+    const budget = new SliceBudget({ items: 2, bytes: 1e9, pauseMs: 0 });
+    const work = this.state.applyInSlices(slot, [bytes], budget);
+    while (!Array.isArray(work) && work.next().done !== true) {
+      budget.renew();
+      await between();
+    }
+    this.memory.apply(slot, [bytes]);
+  }
+
+  /** Loads the directory, and replays the log. Returns the slot that was loaded. */
+  async restart(disk = this.disk) {
+    await this.files.close();
+    this.disk = disk;
+    this.keeper = this.#keeperOf(new StateFiles(disk, await disk.list()));
+    const directory = { stateFiles: this.files, snapshots: await SnapshotFiles.open(disk) };
+    const { loadedThrough = -1 } = await loadNewestState({
+      directory,
+      state: this.state,
+      logger: silentLogger,
+    });
+    await this.files.removeUnused();
+    for (const [slot, bytes] of this.#log.entries())
+      if (slot > loadedThrough) this.state.apply(slot, [bytes]);
+    return loadedThrough;
+  }
+
+  async transfer() {
+    const incoming = new IncomingState(this.state, this.keeper.options, 0);
+    for (const chunk of this.state.snapshot().chunks()) await incoming.take(chunk);
+    await incoming.finish();
+    await incoming.install();
+  }
+
+  /** Commits until everything that is compacted is deleted. */
+  async sweep() {
+    for (let round = 0; round < 1000; round += 1) {
+      this.store.stored?.expireHolds();
+      this.store.stored?.expireHolds();
+      if (round > 1 && !this.keeper.hasGarbage) return;
+      await this.keeper.commit();
+    }
+    throw new Error('the garbage does not end');
+  }
+
+  /** Checks that the file has exactly the rows that the state needs. */
+  async expectNoLeak() {
+    await this.sweep();
+    const count = (section: string) => [...rowsOf(this.store.stored!, section, after(section))].length;
+    const view = this.memory.versions!.view();
+    const newest = [...view.newest()];
+    const long = [...newest, ...view.superseded()].filter(({ value }) => value.length > shortValueBytes);
+    expect(['c', 'k', 'l', 'r', 't', 'v'].map(count)).to.deep.equal([
+      ...[
+        this.memory.versions!.history.chunks().length,
+        newest.length,
+        newest.filter(({ lease }) => lease !== undefined).length,
+      ],
+      ...[view.versionCount, 0, long.length],
+    ]);
+    expect(this.store.unstored?.bytes).to.equal(0);
+  }
+
+  expectSame(read: (state: KeyValueStateMachine) => unknown = (state) => bytesOf(state.snapshot())) {
+    expect(read(this.state)).to.deep.equal(read(this.memory));
+  }
+
+  #keeperOf(files: StateFiles) {
+    return new StateKeeper({ state: newState(), files, memoryBytes: this.memoryBytes, clock: instantClock });
+  }
+}
