@@ -86,6 +86,12 @@ export interface Proposal {
   readonly preparesNext: boolean;
 }
 
+/** What the rounds of one proposal have seen. */
+interface Attempts {
+  lastAccept: Accept | undefined;
+  hasMetFullDisk: boolean;
+}
+
 /** Runs rounds with increasing ballots until the instance is decided or truncated, or `signal` aborts. */
 export async function propose(
   context: ProposerContext,
@@ -102,11 +108,20 @@ export async function propose(
   /** Reusable ballot: only Prepares were sent under it. */
   let reusable = early?.request.ballot;
   let highestRound = above;
+  const attempts: Attempts = { lastAccept: undefined, hasMetFullDisk: false };
   for (let attempt = 0; !isAborted(signal); attempt += 1) {
+    const { lastAccept, hasMetFullDisk } = attempts;
+    attempts.hasMetFullDisk = false;
+    if (hasMetFullDisk && lastAccept !== undefined) {
+      const isChosen = await repeatAccept(patient, proposal.epoch, lastAccept, signal);
+      if (isAborted(signal)) return;
+      if (isChosen) return context.onDecided(slot, lastAccept.value, lastAccept.ballot);
+    }
     const ballot: Ballot = reusable ?? { round: highestRound + 1, replica: context.registry.me };
     if (ballot !== reusable) {
       checkFreshBallot(slot, last, ballot);
       if (!(await context.recordRound(slot, ballot.round))) {
+        attempts.hasMetFullDisk = true;
         await context.clock.sleep(backoffMs(attempt, context.random), signal);
         continue;
       }
@@ -114,7 +129,7 @@ export async function propose(
       last = ballot;
     }
     const beganMs = context.clock.now();
-    const outcome = await runRound(patient, { ...proposal, early }, ballot, signal);
+    const outcome = await runRound(patient, { ...proposal, early }, ballot, attempts, signal);
     let collidedForMs = 0;
     context.trace('round', { slot, round: ballot.round, outcome: outcome.phase });
     if (isAborted(signal)) return;
@@ -154,6 +169,7 @@ async function runRound(
   context: ProposerContext,
   { slot, epoch, value, early, preparesNext }: Proposal,
   ballot: Ballot,
+  attempts: Attempts,
   signal: CancelSignal,
 ): Promise<Round> {
   const prepared = await broadcast<Prepare, PrepareReply>(context, {
@@ -163,10 +179,14 @@ async function runRound(
     call: (link) => link.prepare,
     sent: 'prepare-sent',
     fold: (round, replica, reply) => onPrepareReply(round, epoch, replica, reply, value),
+    onAnswer: (_, reply) => {
+      if (reply?.kind === 'refused' && reply.reason === 'no-space') attempts.hasMetFullDisk = true;
+    },
     early,
     signal,
   });
   if (prepared.phase !== 'accepting' || signal.aborted) return prepared;
+  attempts.lastAccept = { slot, ballot, value: prepared.value };
   const next = preparesNext ? context.prepareNext(context.links.size + 1) : undefined;
   const chosen = context.takeChosen();
   traceCompanions(context, next, chosen);
@@ -186,6 +206,29 @@ async function runRound(
     onAnswer: (replica, reply) => next?.add(replica, reply?.prepared),
     signal,
   });
+}
+
+/**
+ * Asks again for the votes of an earlier ballot, and returns whether a majority has cast them. A new ballot needs space for promises, but a
+ * vote is confirmed without a write. Otherwise a value that was chosen unnoticed would block all reads on full disks (R15).
+ */
+async function repeatAccept(
+  context: ProposerContext,
+  epoch: Epoch,
+  request: Accept,
+  signal: CancelSignal,
+): Promise<boolean> {
+  const { phase } = await broadcast<Accept, AcceptReply>(context, {
+    from: { phase: 'accepting', ballot: request.ballot, value: request.value, accepted: new Set() },
+    request,
+    local: context.localAccept,
+    call: (link) => link.accept,
+    sent: 'accept-sent',
+    fold: (round, replica, reply) =>
+      reply.kind === 'accept-ok' ? onAcceptReply(round, epoch, replica, reply) : round,
+    signal,
+  });
+  return phase === 'chosen';
 }
 
 /** Traces the messages that travel with an Accept. */

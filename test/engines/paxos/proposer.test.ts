@@ -52,6 +52,27 @@ describe('a proposing Paxos peer', () => {
     expect(new Set(rounds).size).to.equal(1);
   });
 
+  it('learns that its value was chosen although the responses were lost and full disks allow no further ballot', async () => {
+    agreeToAll(world);
+    for (const { answers } of world.others) answers.accept = () => 'lost';
+    peer.start(0, own);
+    await turns();
+    for (const { answers } of world.others) answers.prepare = () => ({ kind: 'refused', reason: 'no-space' });
+    world.two.answers.accept = () => ({ kind: 'reject', highestPromised: ballotOf(7, 3) });
+    const pass = async () => {
+      for (let round = 0; round < 5; round += 1) {
+        world.clock.advance(1000);
+        await turns();
+      }
+    };
+    await pass();
+    expect(peer.status(0), 'with its own vote alone').to.deep.equal({ kind: 'pending' });
+    world.three.answers.accept = () => ({ kind: 'accept-ok' });
+    await pass();
+    expect(decidedText(peer, 0)).to.equal('own');
+    expect(new Set(world.three.accepts.map(({ ballot }) => ballot.round))).to.deep.equal(new Set([1]));
+  });
+
   it('adopts the value of the highest vote among the promises', async () => {
     agreeToAll(world, { ballot: ballotOf(1, 1), value: valueOf('low') });
     world.three.answers.prepare = () => 'silence';
