@@ -110,7 +110,14 @@ describe('synod dev --in-memory', () => {
     await dev.printed('stderr', /3 replicas/);
     dev.pressCtrlC();
     const { exit, stderr } = await dev.exited;
-    expect(exit).to.equal(0);
+    expect(exit, stderr).to.equal(0);
     expect(stderr).not.to.match(/synod:/);
+  });
+
+  it('exits with code 0 if Ctrl-C reaches a starting replica first', async () => {
+    const interrupt = encodeURIComponent("if (process.send) process.kill(process.pid, 'SIGINT')");
+    const environment = { NODE_OPTIONS: `--import=data:text/javascript,${interrupt}` };
+    const { exit, stderr } = await runCommand(devFlags(await freePorts(3)), { environment });
+    expect(exit, stderr).to.equal(0);
   });
 });

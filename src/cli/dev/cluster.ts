@@ -186,10 +186,14 @@ const kindOfCode = new Map<number | undefined, FailureKind>([
   [exitCodes.directory, 'directory-refused'],
 ]);
 
-/** @throws CommandFailure if the first run of the process never listened */
+/** Ctrl-C has reached a child before it had left the process group. This process may see its own signal only later. */
+export class StartInterrupted extends Error {}
+
+/** @throws CommandFailure if the first run of the process never listened; StartInterrupted */
 async function requireStarted({ name, startFailure }: SupervisedProcess): Promise<void> {
   const exit = await startFailure;
   if (exit === undefined) return;
+  if (exit.description === 'killed by SIGINT') throw new StartInterrupted();
   const kind = kindOfCode.get(exit.exitCode) ?? 'internal';
   const remedy = kind === 'cannot-listen' ? '; choose other ports with --port' : '';
   throw new CommandFailure({

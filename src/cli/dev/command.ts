@@ -11,7 +11,7 @@ import type { LogLevel } from '../logger.js';
 import { policyCommand } from '../member/commands.js';
 import { readyLine, replicaLine, viewServiceLine } from '../serve/startup-lines.js';
 import { whenAborted, type Terminal } from '../terminal.js';
-import { DevCluster } from './cluster.js';
+import { DevCluster, StartInterrupted } from './cluster.js';
 import { certificateDirectory, existingSpares, openDevDirectory, type DevDirectory } from './directory.js';
 import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
 import { serveDevPage } from './page/serve.js';
@@ -108,6 +108,9 @@ async function runCluster(plan: DevPlan, terminal: Terminal): Promise<ExitCode> 
       whenAborted(terminal.interrupted).then(() => exitCodes.done),
       startAndWait(cluster, plan, terminal, () => (announced = true)),
     ]);
+  } catch (error) {
+    if (error instanceof StartInterrupted) return exitCodes.done;
+    throw error;
   } finally {
     await cluster.stop();
   }
