@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, linkSync, mkdtempSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Clerk, ClerkError } from '../../src/index.js';
@@ -81,6 +81,13 @@ describe('a cluster on a full disk', () => {
     throw new Error('the full disk accepted 100 MiB');
   }
 
+  const untilReserved = (cluster: ProcessCluster): Promise<true> =>
+    until('the reserve is claimed', hangLimitMs, () =>
+      cluster.ids.every((id) => readdirSync(cluster.dataDirectory(id)).includes('reserve-4'))
+        ? true
+        : undefined,
+    );
+
   /** The replicas that report a full disk; at least a majority. */
   const fullReplicas = (cluster: ProcessCluster): Promise<readonly number[]> =>
     until('a majority reports a full disk', hangLimitMs, async () => {
@@ -124,6 +131,11 @@ describe('a cluster on a full disk', () => {
           hangLimitMs,
           () => cluster.pointCounts()['state-file-published'] >= 3 || undefined,
         );
+        await untilReserved(cluster);
+        // The replicas share this disk, so one would take the space that another releases for its commit, and not stay full.
+        for (const id of cluster.ids)
+          for (const name of ['reserve-1', 'reserve-2', 'reserve-3', 'reserve-4'])
+            linkSync(join(cluster.dataDirectory(id), name), join(mount, `${id}-${name}`));
         fill(join(mount, 'filler'));
         const written = await writeUntilRefused(clerk);
         await fullReplicas(cluster);
@@ -131,6 +143,7 @@ describe('a cluster on a full disk', () => {
         await cluster.kill(...cluster.ids);
         for (const id of cluster.ids) cluster.start(id);
         await fullReplicas(cluster);
+        await expectAll(clerk, written);
         rmSync(join(mount, 'filler'));
         run('mount', '-o', 'remount,size=400m', mount);
         await clerk.put('after', 'accepted', limits);
@@ -143,11 +156,7 @@ describe('a cluster on a full disk', () => {
   it('refuses writes, serves reads, can restart, and accepts writes again once there is space', () =>
     inCluster(async (cluster, clerk) => {
       await clerk.put('before', 'kept', limits);
-      await until('the reserve is claimed', hangLimitMs, () =>
-        cluster.ids.every((id) => readdirSync(cluster.dataDirectory(id)).includes('reserve-4'))
-          ? true
-          : undefined,
-      );
+      await untilReserved(cluster);
       const filler = join(mount, 'filler');
       expect(fill(filler)).to.be.greaterThan(10 * mebibyte);
       const written = await writeUntilRefused(clerk);

@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs';
-import { open, statfs } from 'node:fs/promises';
+import { existsSync, statfsSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { TableDamage } from '../../runtime/table.js';
 
@@ -37,7 +37,7 @@ export async function checkFile(path: string, readOnly: boolean): Promise<void> 
 
 const leastFreeBytes = 1024 * 1024;
 
-export async function isNearlyFull(path: string): Promise<boolean> {
-  const { bavail, bsize } = await statfs(dirname(path));
+export function isNearlyFull(path: string): boolean {
+  const { bavail, bsize } = statfsSync(dirname(path));
   return bavail * bsize < leastFreeBytes;
 }

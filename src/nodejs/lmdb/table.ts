@@ -155,9 +155,7 @@ class LmdbTable implements Table {
     if (failure === null) return;
     const { code, message } = failure;
     if (damageCodes.includes(code)) throw this.damaged(message);
-    // LMDB reports a short write as EIO.
-    const isFull =
-      code === constants.errno.ENOSPC || code === constants.errno.EDQUOT || (await isNearlyFull(this.path));
+    const isFull = code === constants.errno.ENOSPC || code === constants.errno.EDQUOT;
     throw isFull ? new NoSpaceError(this.path) : new StorageFailure(`a commit to ${this.path}`, message);
   }
 
@@ -188,7 +186,7 @@ export async function openLmdbTable(
 ): Promise<Table> {
   const { create, readOnly } = options;
   if (!create) await checkFile(path, readOnly);
-  else if (await isNearlyFull(path)) throw new NoSpaceError(path);
+  else if (isNearlyFull(path)) throw new NoSpaceError(path);
   const database = openDatabase(path, readOnly);
   if (!readOnly) await extend(path, database);
   else if ((await stat(path)).size < mappedBytes(database)) {

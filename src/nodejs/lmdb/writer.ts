@@ -1,10 +1,14 @@
+import { writeSync } from 'node:fs';
 import { parentPort, workerData } from 'node:worker_threads';
 import { checksumBytes, forEachChange } from '../../runtime/table.js';
 import { checksumOf, openDatabase, type WriterRequest, type WriterResponse } from './database.js';
+import { isNearlyFull } from './file-check.js';
+import { withoutShortWrites } from './short-writes.js';
 
 // This worker commits batches. The library's asynchronous writes would need all puts of a commit in one turn of the main thread.
 
-const database = openDatabase(String(workerData), false);
+const path = String(workerData);
+const database = openDatabase(path, false);
 
 function write(key: string, value: Buffer | undefined): void {
   if (value === undefined) {
@@ -24,14 +28,28 @@ function commit(parts: readonly Uint8Array[]): WriterResponse {
     });
     return null;
   } catch (error) {
-    return {
-      code: error instanceof Error && 'code' in error ? Number(error.code) : 0,
-      message: String(error),
-    };
+    const message = String(error);
+    if (message.includes('Attempting to write page')) endLibraryLine();
+    return { code: error instanceof Error && 'code' in error ? Number(error.code) : 0, message };
+  }
+}
+
+/** The library prints a failed write to standard error without a newline, which would spoil the next line of the log. */
+function endLibraryLine(): void {
+  try {
+    writeSync(2, '\n');
+  } catch {
+    // Nobody reads the log.
   }
 }
 
 parentPort?.on('message', (request: WriterRequest) => {
   if (request === null) void database.close().then(() => parentPort?.close());
-  else parentPort?.postMessage(commit(request));
+  else {
+    const response = withoutShortWrites(
+      () => commit(request),
+      () => isNearlyFull(path),
+    );
+    parentPort?.postMessage(response);
+  }
 });

@@ -80,9 +80,13 @@ export class LogCompactor {
     this.#schedule(checkIntervalMs);
   }
 
-  /** Waiting for a commit that does not fit would also block the deletions that make room. The full disk bounds the log then. */
+  /**
+   * On a full disk, the next commit may not fit, or may follow a truncation that waits for space. Waiting for it would block reads, and the
+   * deletions that make room. The full disk bounds the log then.
+   */
   get isCongested(): boolean {
-    return !this.#lacksSpace && this.#options.keeper?.isCongested === true;
+    const { keeper, storage } = this.#options;
+    return keeper?.isCongested === true && !this.#lacksSpace && storage?.log.hasSpace === true;
   }
 
   /** Resolves when no write is in progress. */

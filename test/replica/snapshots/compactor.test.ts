@@ -3,6 +3,7 @@ import { encodeCommand } from '../../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { LogCompactor, type CompactorStorage } from '../../../src/replica/snapshots/compactor.js';
+import type { StateKeeper } from '../../../src/replica/state-file/keeper.js';
 import type { LogStatus } from '../../../src/replicated-log/replicated-log.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { seededRandom } from '../../../src/runtime/random.js';
@@ -35,7 +36,7 @@ class CompactorFixture {
   snapshots: SnapshotFiles | undefined;
 
   async open(
-    options: { readonly inMemory?: boolean; readonly recoveredBytes?: number } = {},
+    options: { readonly inMemory?: boolean; readonly recoveredBytes?: number; readonly keeper?: object } = {},
   ): Promise<LogCompactor> {
     this.snapshots = await SnapshotFiles.open(this.disk);
     const storage: CompactorStorage = {
@@ -56,6 +57,7 @@ class CompactorFixture {
     Object.defineProperty(log, 'applied', { get: () => this.state.applied });
     const compactor = new LogCompactor({
       state: this.state,
+      keeper: options.keeper as StateKeeper | undefined,
       log,
       storage: options.inMemory === true ? undefined : storage,
       limits,
@@ -111,6 +113,13 @@ describe('the log compactor', () => {
 
   beforeEach(() => {
     fixture = new CompactorFixture();
+  });
+
+  it('does not pause applying while the log is full, because the next commit may wait for a truncation', async () => {
+    const compactor = await fixture.open({ keeper: { isCongested: true } });
+    expect(compactor.isCongested).to.equal(true);
+    fixture.writeAheadLog.hasSpace = false;
+    expect(compactor.isCongested).to.equal(false);
   });
 
   describe('writes a snapshot', () => {
