@@ -86,9 +86,13 @@ export interface Proposal {
   readonly preparesNext: boolean;
 }
 
+interface SentAccept extends Accept {
+  readonly accepted: Set<ReplicaId>;
+}
+
 /** What the rounds of one proposal have seen. */
 interface Attempts {
-  lastAccept: Accept | undefined;
+  lastAccept: SentAccept | undefined;
   hasMetFullDisk: boolean;
 }
 
@@ -186,7 +190,8 @@ async function runRound(
     signal,
   });
   if (prepared.phase !== 'accepting' || signal.aborted) return prepared;
-  attempts.lastAccept = { slot, ballot, value: prepared.value };
+  const accepted = new Set<ReplicaId>();
+  attempts.lastAccept = { slot, ballot, value: prepared.value, accepted };
   const next = preparesNext ? context.prepareNext(context.links.size + 1) : undefined;
   const chosen = context.takeChosen();
   traceCompanions(context, next, chosen);
@@ -203,7 +208,10 @@ async function runRound(
     call: (link) => link.accept,
     sent: 'accept-sent',
     fold: (round, replica, reply) => onAcceptReply(round, epoch, replica, reply),
-    onAnswer: (replica, reply) => next?.add(replica, reply?.prepared),
+    onAnswer: (replica, reply) => {
+      if (reply?.kind === 'accept-ok' && epoch.voters.includes(replica)) accepted.add(replica);
+      next?.add(replica, reply?.prepared);
+    },
     signal,
   });
 }
@@ -215,11 +223,11 @@ async function runRound(
 async function repeatAccept(
   context: ProposerContext,
   epoch: Epoch,
-  request: Accept,
+  { accepted, ...request }: SentAccept,
   signal: CancelSignal,
 ): Promise<boolean> {
   const { phase } = await broadcast<Accept, AcceptReply>(context, {
-    from: { phase: 'accepting', ballot: request.ballot, value: request.value, accepted: new Set() },
+    from: { phase: 'accepting', ballot: request.ballot, value: request.value, accepted },
     request,
     local: context.localAccept,
     call: (link) => link.accept,
