@@ -101,7 +101,9 @@ export function nodeDisk(directory: string, access = constants.O_RDWR): Disk {
     syncDirectory: () => syncNodeDirectory(directory),
     ...(hasBinary() && {
       openTable: (name, options) =>
-        openLmdbTable(join(directory, name), { ...options, readOnly: access === constants.O_RDONLY }),
+        orNoSpaceError(join(directory, name), () =>
+          openLmdbTable(join(directory, name), { ...options, readOnly: access === constants.O_RDONLY }),
+        ),
     }),
   };
 }

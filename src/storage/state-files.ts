@@ -69,6 +69,9 @@ export class StateFiles {
     const name = this.#nextName();
     await file.table.close();
     this.trace?.('state-file-built');
+    // The lock file moves along, because a new one might not fit on the disk.
+    const { lockSuffix } = file.table;
+    if (lockSuffix !== undefined) await renameFile(this.disk, file.name + lockSuffix, name + lockSuffix);
     await renameFile(this.disk, file.name, name);
     this.trace?.('state-file-published');
     await this.remove(file.name);

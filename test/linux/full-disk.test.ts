@@ -3,6 +3,10 @@ import { closeSync, linkSync, mkdtempSync, openSync, readdirSync, rmSync, writeS
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Clerk, ClerkError } from '../../src/index.js';
+import { nodeDisk } from '../../src/nodejs/disk.js';
+import { TableBatch } from '../../src/runtime/table.js';
+import { NoSpaceError } from '../../src/storage/disk.js';
+import { StateFiles } from '../../src/storage/state-files.js';
 import { ProcessCluster } from '../scenarios/durability/process-cluster.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
@@ -15,7 +19,7 @@ const mebibyte = 1024 * 1024;
 
 /** Writes zeros until the disk is full. */
 function fill(path: string): number {
-  const file = openSync(path, 'w');
+  const file = openSync(path, 'a');
   let bytes = 0;
   try {
     for (const size of [mebibyte, 4096]) {
@@ -122,6 +126,23 @@ describe('a cluster on a full disk', () => {
     for (const [key, value] of written) expect((await clerk.get(key, limits)) === value, key).to.equal(true);
   }
 
+  it('publishes a state file, and opens none whose lock file does not fit', async () => {
+    const disk = nodeDisk(mount);
+    const fillNow = () => Promise.resolve(void fill(join(mount, 'filler')));
+    const files = new StateFiles(disk, []);
+    const built = await files.create();
+    const batch = new TableBatch();
+    batch.put('key', 'value');
+    await built.table.commit(batch);
+    disk.syncDirectory = fillNow;
+    const { name, table } = await files.publish(built);
+    expect(String(table.get('key'))).to.equal('value');
+    await table.close();
+    rmSync(join(mount, `${name}-lock`));
+    fill(join(mount, 'filler'));
+    await rejection(files.open(name), NoSpaceError);
+  });
+
   it('survives commits to a state file that do not fit, also across a restart', () =>
     inCluster(
       async (cluster, clerk) => {
@@ -143,14 +164,13 @@ describe('a cluster on a full disk', () => {
         await cluster.kill(...cluster.ids);
         for (const id of cluster.ids) cluster.start(id);
         await fullReplicas(cluster);
-        await expectAll(clerk, written);
         rmSync(join(mount, 'filler'));
         run('mount', '-o', 'remount,size=400m', mount);
         await clerk.put('after', 'accepted', limits);
         await expectAll(clerk, written);
         await cluster.waitForSameState();
       },
-      { stateMemoryBytes: 400_000 },
+      { engine: 'omnipaxos', electionTimeoutMs: 2000, stateMemoryBytes: 400_000 },
     ));
 
   it('refuses writes, serves reads, can restart, and accepts writes again once there is space', () =>

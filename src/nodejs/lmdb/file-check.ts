@@ -41,3 +41,18 @@ export function isNearlyFull(path: string): boolean {
   const { bavail, bsize } = statfsSync(dirname(path));
   return bavail * bsize < leastFreeBytes;
 }
+
+export const lockSuffix = '-lock';
+/** Enough for the library's default of 126 readers. */
+const lockFileBytes = 12 * 1024;
+
+/** LMDB would map a sparse lock file, and the first access to it on a full disk would raise SIGBUS. */
+export async function allocateLockFile(path: string): Promise<void> {
+  const file = await open(path + lockSuffix, 'a', 0o600);
+  try {
+    const { size } = await file.stat();
+    await file.appendFile(Buffer.alloc(Math.max(0, lockFileBytes - size)));
+  } finally {
+    await file.close();
+  }
+}

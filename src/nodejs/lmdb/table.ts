@@ -15,7 +15,7 @@ import {
 import { NoSpaceError, type TableOptions } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
 import { checksumOf, openDatabase, type Database, type WriterResponse } from './database.js';
-import { checkFile, damagedSuffix, isNearlyFull } from './file-check.js';
+import { allocateLockFile, checkFile, damagedSuffix, isNearlyFull, lockSuffix } from './file-check.js';
 
 const pageLimitBytes = 256 * 1024;
 const readsPerSample = 256;
@@ -48,6 +48,7 @@ async function extend(path: string, database: Database): Promise<number> {
 class LmdbTable implements Table {
   fileBytes: number;
   isCold = true;
+  readonly lockSuffix = lockSuffix;
   #writer: Worker | undefined;
   #committed: Promise<unknown> = Promise.resolve();
   #closed: Promise<void> | undefined;
@@ -187,6 +188,7 @@ export async function openLmdbTable(
   const { create, readOnly } = options;
   if (!create) await checkFile(path, readOnly);
   else if (isNearlyFull(path)) throw new NoSpaceError(path);
+  if (!readOnly) await allocateLockFile(path);
   const database = openDatabase(path, readOnly);
   if (!readOnly) await extend(path, database);
   else if ((await stat(path)).size < mappedBytes(database)) {
