@@ -106,7 +106,10 @@ describe('synod check', () => {
     expect(stdout)
       .to.match(/^linearizable: /)
       .and.match(/^duration +\S+, interrupted by Ctrl-C$/m);
-    expect(stderr).to.match(/^interrupted, checking the responses so far \(Ctrl-C again exits\): reading/);
+    // A slow run reports its progress first.
+    expect(stderr).to.match(
+      /^(\S+ of 10m: .*\n)*interrupted, checking the responses so far \(Ctrl-C again exits\): reading/,
+    );
   });
 
   it('does not report an unreachable store as linearizable', async () => {
