@@ -182,6 +182,15 @@ export const agreementMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'repeated-accept-assumed-chosen',
+    rule: 'R15: on full disks too, a value is chosen only by the votes of a majority',
+    engine,
+    detectedBy: 'engines/paxos/proposer',
+    edits: [
+      { file: 'engines/paxos/proposer.js', find: "if (phase !== 'chosen') return false;", replace: '' },
+    ],
+  },
+  {
     name: 'hole-never-filled',
     rule: 'Paxos: gaps are filled by proposing a no-op',
     engine,

@@ -114,13 +114,7 @@ export async function propose(
   let highestRound = above;
   const attempts: Attempts = { lastAccept: undefined, hasMetFullDisk: false };
   for (let attempt = 0; !isAborted(signal); attempt += 1) {
-    const { lastAccept, hasMetFullDisk } = attempts;
-    attempts.hasMetFullDisk = false;
-    if (hasMetFullDisk && lastAccept !== undefined) {
-      const isChosen = await repeatAccept(patient, proposal.epoch, lastAccept, signal);
-      if (isAborted(signal)) return;
-      if (isChosen) return context.onDecided(slot, lastAccept.value, lastAccept.ballot);
-    }
+    if (attempts.hasMetFullDisk && (await repeatAccept(patient, proposal.epoch, attempts, signal))) return;
     const ballot: Ballot = reusable ?? { round: highestRound + 1, replica: context.registry.me };
     if (ballot !== reusable) {
       checkFreshBallot(slot, last, ballot);
@@ -217,15 +211,19 @@ async function runRound(
 }
 
 /**
- * Asks again for the votes of an earlier ballot, and returns whether a majority has cast them. A new ballot needs space for promises, but a
+ * Asks again for the votes of an earlier ballot, and decides if a majority has cast them. A new ballot needs space for promises, but a
  * vote is confirmed without a write. Otherwise a value that was chosen unnoticed would block all reads on full disks (R15).
+ * @returns whether the proposal is over
  */
 async function repeatAccept(
   context: ProposerContext,
   epoch: Epoch,
-  { accepted, ...request }: SentAccept,
+  attempts: Attempts,
   signal: CancelSignal,
 ): Promise<boolean> {
+  attempts.hasMetFullDisk = false;
+  if (attempts.lastAccept === undefined) return false;
+  const { accepted, ...request } = attempts.lastAccept;
   const { phase } = await broadcast<Accept, AcceptReply>(context, {
     from: { phase: 'accepting', ballot: request.ballot, value: request.value, accepted },
     request,
@@ -236,7 +234,10 @@ async function repeatAccept(
       reply.kind === 'accept-ok' ? onAcceptReply(round, epoch, replica, reply) : round,
     signal,
   });
-  return phase === 'chosen';
+  if (signal.aborted) return true;
+  if (phase !== 'chosen') return false;
+  context.onDecided(request.slot, request.value, request.ballot);
+  return true;
 }
 
 /** Traces the messages that travel with an Accept. */
