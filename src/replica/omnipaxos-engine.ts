@@ -48,6 +48,9 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     trace,
     onFatalError: fatal,
   });
+  // The peer has its own lists. These live as long as the options, and would keep the values after a truncation.
+  recovered?.log.values.splice(0);
+  recovered?.unapplied.clear();
   const log = new OmnipaxosLog({
     peer,
     stateMachine: options.stateMachine,

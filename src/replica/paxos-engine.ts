@@ -44,6 +44,9 @@ function open(options: EngineOptions<PaxosLink, RecoveredPaxos>): PaxosEngine {
     trace,
     onFatalError: fatal,
   });
+  // The peer has its own lists. These live as long as the options, and would keep the values after a truncation.
+  recovered?.instances.clear();
+  recovered?.unapplied.clear();
   peer.onPeerCompacted((replica, _slot, floor) => options.onSnapshotRequired(replica, floor));
   const log = new PaxosLog({
     peer,

@@ -121,6 +121,7 @@ export class Replica<Opened extends Engine = Engine> {
       divergenceDetector,
       missingThrough: recovery?.recovered.missingThrough,
     });
+    if (directory !== undefined) directory.recovered = { ...directory.recovered, records: [] };
     await replica.engine.replay();
     if (rebuild && recovery?.recovered.missingThrough === undefined) await directory?.quarantine.clear();
     return replica;

@@ -8,9 +8,9 @@ import { omnipaxosRecordFromLog } from './records.js';
 
 /** The state that a replica starts from after a restart. */
 export interface RecoveredOmnipaxos {
-  readonly log: LogState;
+  readonly log: LogState & { readonly values: Uint8Array[] };
   /** Decided values below the floor that no snapshot covers. Only the state machine needs them. */
-  readonly unapplied: ReadonlyMap<Slot, Uint8Array>;
+  readonly unapplied: Map<Slot, Uint8Array>;
   /**
    * State through this slot cannot be rebuilt from the local disk and must be fetched from a peer; undefined if it can.
    */

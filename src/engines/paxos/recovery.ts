@@ -18,9 +18,9 @@ export interface RecoveredPaxos {
   /** New ballots use higher rounds only (R4). */
   readonly highestRound: number;
   /** Acceptor states of the slots at or above the floor. */
-  readonly instances: ReadonlyMap<Slot, AcceptorState>;
+  readonly instances: Map<Slot, AcceptorState>;
   /** Decided values below the floor that no snapshot covers. Only the state machine needs them. */
-  readonly unapplied: ReadonlyMap<Slot, Uint8Array>;
+  readonly unapplied: Map<Slot, Uint8Array>;
   /**
    * The peer does not vote on slots up to `last` until all of these are decided here: damage may have removed votes
    * (R6).

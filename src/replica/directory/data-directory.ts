@@ -50,7 +50,8 @@ export interface DataDirectory extends Pick<
   'clusterId' | 'directoryId' | 'initialStateVersion'
 > {
   readonly log: WriteAheadLog;
-  readonly recovered: RecoveredLog;
+  /** A replica drops the records once it is open, so that a truncation frees their memory. */
+  recovered: RecoveredLog;
   readonly snapshots: SnapshotFiles;
   readonly stateFiles: StateFiles;
   readonly quarantine: QuarantineMarker;

@@ -139,7 +139,10 @@ export async function recoverLog(options: LogSettings): Promise<OpenedLog> {
   const settings = { ...options, segmentBytes: chain.last.header.segmentBytes };
   checkLastFrame(chain.segments);
   const reader = new LogReader();
-  for (const segment of chain.segments) reader.readSegment(segment);
+  const lastFrame = chain.segments.findLast(({ scan }) => scan.frames.length > 0)?.scan.frames.at(-1);
+  // Records are copies, so each segment is released when it is decoded. Otherwise the log would be in memory twice.
+  for (let segment = chain.segments.shift(); segment !== undefined; segment = chain.segments.shift())
+    reader.readSegment(segment);
   const start = copyStart(chain.last, reader.last?.frame, settings.segmentBytes);
   const header = nextHeader(settings, chain, reader.last, start);
   const frames = chain.lastBytes.subarray(start, chain.last.scan.end);
@@ -149,7 +152,6 @@ export async function recoverLog(options: LogSettings): Promise<OpenedLog> {
   await createSegment(settings, header, frames, chain.preallocated);
   const copied = start === sectorBytes ? [chain.last.header.number] : [];
   await removeSegments(settings, [...chain.truncated, ...copied]);
-  const lastFrame = chain.segments.flatMap(({ scan }) => scan.frames).at(-1);
   const lastLsn = lastFrame?.header.lsn ?? header.firstLsn - 1;
   const sealed = copied.length > 0 ? reader.segments.slice(0, -1) : reader.segments;
   return {

@@ -15,7 +15,7 @@ export interface ChainSegment {
 
 /** The segments of a log. Each continues at the valid end of its predecessor. */
 export interface SegmentChain {
-  readonly segments: readonly ChainSegment[];
+  readonly segments: ChainSegment[];
   readonly last: ChainSegment;
   /** Content of the last segment. */
   readonly lastBytes: Uint8Array;

@@ -221,7 +221,13 @@ describe('the Done value of OmnipaxosLog', () => {
 describe('OmnipaxosLog after a restart', () => {
   const revived = (log: Partial<LogState>, unapplied = new Map<number, Uint8Array>(), through?: number) =>
     new OmnipaxosLogFixture({
-      peer: { recovered: { log: { ...emptyLog, ...log }, unapplied, missingThrough: undefined } },
+      peer: {
+        recovered: {
+          log: { ...emptyLog, ...log, values: [...(log.values ?? [])] },
+          unapplied,
+          missingThrough: undefined,
+        },
+      },
       log: through === undefined ? {} : { recoveredThrough: through },
     });
   const settledReplay = async (fixture: OmnipaxosLogFixture): Promise<void> => {
