@@ -102,17 +102,22 @@ describe('a cluster with more data than heap', () => {
     await expectKeys(client, 40);
   });
 
-  it('exits when it reads a damaged record, and fetches its state at the next start', async () => {
+  async function readDamaged(number: number) {
     const path = await stateFileOf(2);
-    const file = await open(path, 'r+');
-    await file.write('!', (await readFile(path)).indexOf('<start of 7>'));
+    const [file, content] = [await open(path, 'r+'), await readFile(path)];
+    const text = `<start of ${number}>`;
+    for (let at = content.indexOf(text); at >= 0; at = content.indexOf(text, at + 1))
+      await file.write('!', at);
     await file.close();
-    expect(await failure(cluster.client(2).range(range(keyOf(7))))).to.match(/^UNAVAILABLE/);
-    const { exit, stderr } = await cluster.exitOf(2);
-    expect(exit).to.equal(70);
-    expect(stderr).to.include('a record has a wrong checksum. Start the replica again');
-    await cluster.kill([2]);
-    await cluster.start([2]);
+    expect(await failure(cluster.client(2).range(range(keyOf(number))))).to.match(/^UNAVAILABLE/);
+  }
+
+  it('fetches its state again when it reads a damaged record', async () => {
+    await readDamaged(7);
+    await until('the state is fetched', hangLimitMs, async () => {
+      const isBack = /wrong checksum[^]*snapshot-installed/.test(cluster.logOf(2));
+      return (isBack && (await failure(cluster.client(2).range(range('any')))) === 'no error') || undefined;
+    });
     await expectKeys(cluster.client(2), 40);
   });
 });

@@ -200,12 +200,12 @@ function replicaServer(
   // A replica that joins learns its id only when it starts.
   const id = cluster.kind === 'founder' ? cluster.me : undefined;
   const peerAddress = formatAddress(config.peerAddress);
+  const peerInterceptors = parentProcess && linkSwitch(parentProcess);
   return {
     name: id === undefined ? `replica at ${peerAddress}` : `replica ${id}`,
     config,
     start: async (onFailure) => {
       const logger = pinoLogger(logLevel, { replica: id ?? peerAddress });
-      const peerInterceptors = parentProcess && linkSwitch(parentProcess);
       const server = await runReplica({ ...config, logger, onFailure, peerInterceptors });
       return {
         server,

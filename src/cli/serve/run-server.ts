@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TableDamage } from '../../runtime/table.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { whenAborted, type Terminal } from '../terminal.js';
 import { startFailure, stopFailure } from './failure.js';
@@ -31,6 +32,10 @@ interface RunningServer {
 /** The command has 2 seconds to exit after Ctrl-C. */
 const closeLimitMs = 1500;
 
+/** A replica that finds its state file damaged again within this time exits. */
+const repairIntervalMs = 10 * 60_000;
+const repairCloseLimitMs = 30_000;
+
 /** Runs a server until it fails, a signal arrives or the parent process exits. @throws CommandFailure */
 export async function runServer(server: ServerDefinition, terminal: Terminal): Promise<ExitCode> {
   const { parentProcess } = terminal;
@@ -41,7 +46,11 @@ export async function runServer(server: ServerDefinition, terminal: Terminal): P
     ]),
   );
   try {
-    await runUntilStopped(stopped, server, terminal);
+    let lastRepairMs = -Infinity;
+    // The limit ends a loop if the damage is found again, for instance because a full disk had no room to mark the file.
+    const mayRepair = (): boolean => performance.now() - lastRepairMs > repairIntervalMs;
+    while ((await runUntilStopped(stopped, server, terminal, mayRepair)) === 'damaged')
+      lastRepairMs = performance.now();
     return exitCodes.done;
   } catch (error) {
     if (parentProcess === undefined || !(error instanceof CommandFailure)) throw error;
@@ -54,19 +63,24 @@ export async function runServer(server: ServerDefinition, terminal: Terminal): P
 const notifyParent = async ({ parentProcess }: Terminal, message: ServerMessage): Promise<void> =>
   parentProcess?.send(message);
 
-/** If stopped during the start, returns without cleanup: the process exits as after a kill. @throws CommandFailure */
+/**
+ * If stopped during the start, returns without cleanup: the process exits as after a kill.
+ * @returns `damaged` if the server has closed, and a new start will fetch its state from a peer
+ * @throws CommandFailure
+ */
 async function runUntilStopped(
   stopped: Promise<void>,
   { name, start }: ServerDefinition,
   terminal: Terminal,
-): Promise<void> {
+  mayRepair: () => boolean,
+): Promise<'stopped' | 'damaged'> {
   let onFailure: (error: unknown) => void = () => undefined;
   const failure = new Promise<unknown>((resolve) => (onFailure = resolve));
   const starting = start(onFailure).catch((error: unknown) => {
     throw startFailure(error);
   });
   const started = await Promise.race([starting, stopped]);
-  if (started === undefined) return;
+  if (started === undefined) return 'stopped';
   const { server, notice, line } = started;
   // If `dev` has started the server, it prints its own messages.
   if (terminal.parentProcess === undefined) {
@@ -75,10 +89,19 @@ async function runUntilStopped(
   }
   await notifyParent(terminal, { kind: 'listening', address: server.address, id: server.id });
   const error = await Promise.race([stopped, failure.then(stopFailure)]);
-  await Promise.race([server.close(), sleep(closeLimitMs)]);
-  if (error !== undefined) {
-    throw terminal.parentProcess === undefined ? withServerName(name, error) : error;
+  const closed = server.close();
+  if (error !== undefined && (await failure) instanceof TableDamage && mayRepair()) {
+    // The next start needs the ports and the lock of the directory.
+    const next = await Promise.race([
+      closed.then(() => 'damaged' as const),
+      stopped.then(() => 'stopped' as const),
+      sleep(repairCloseLimitMs, undefined, { ref: false }),
+    ]);
+    if (next !== undefined) return next;
   }
+  await Promise.race([closed, sleep(closeLimitMs)]);
+  if (error === undefined) return 'stopped';
+  throw terminal.parentProcess === undefined ? withServerName(name, error) : error;
 }
 
 const withServerName = (name: string, { details }: CommandFailure): CommandFailure =>

@@ -39,7 +39,7 @@ export interface SnapshotManagerOptions {
 /** This is no `StorageDamage`, whose exit code keeps a supervisor from restarting the replica. */
 const repairableDamage = (name: string, { message }: Error): TableDamage =>
   new TableDamage(
-    `${name}: ${message}. Start the replica again: it keeps its votes, and fetches its state from a peer`,
+    `${name}: ${message}. At its next start, the replica keeps its votes, and fetches its state from a peer`,
   );
 
 /** Writes snapshots to disk, serves them to lagging peers, fetches them from peers, and truncates the log they cover. */
