@@ -67,6 +67,8 @@ export interface ApplyLoopOptions<Result> {
 /** Longest time that `replay` blocks the event loop. */
 const replaySliceMs = 5;
 const congestionPauseMs = 5;
+/** A prefetch only saves time, so a slot does not wait for it forever. */
+const prefetchLimitMs = 5000;
 
 /** A command is decoded, recorded in its session and answered, so it costs more than the key that it writes. */
 const itemsPerCommand = 3;
@@ -90,6 +92,7 @@ export class ApplyLoop<Result> {
   #pause: Timer | undefined;
   #longSlot: LongSlot<Result> | undefined;
   #applied: Slot | undefined;
+  #prefetchedSlot: Slot | undefined;
   #awaitsReplay: boolean;
   #closed = false;
 
@@ -184,25 +187,34 @@ export class ApplyLoop<Result> {
   }
 
   #applySlice(): void {
-    const { clock, onProgress } = this.#options;
+    const { onProgress } = this.#options;
     const budget = this.#budget;
     const before = this.#applied;
     while (!this.#closed && !budget.isSpent && !this.#isCongested && this.#step());
-    if ((budget.isSpent || this.#isCongested) && !this.#closed) {
-      this.#pause ??= clock.timer(this.#isCongested ? congestionPauseMs : budget.limits.pauseMs, () => {
-        this.#pause = undefined;
-        budget.renew();
-        this.advance();
-      });
-    }
+    if ((budget.isSpent || this.#isCongested) && !this.#closed)
+      this.#pauseFor(this.#isCongested ? congestionPauseMs : budget.limits.pauseMs);
     if (this.#applied !== before) onProgress();
+  }
+
+  /** @param until ends the pause early */
+  #pauseFor(ms: number, until?: Promise<unknown>): void {
+    if (this.#pause !== undefined) return;
+    const resume = (): void => {
+      if (this.#pause !== timer) return;
+      timer.cancel();
+      this.#pause = undefined;
+      this.#budget.renew();
+      this.advance();
+    };
+    const timer = (this.#pause = this.#options.clock.timer(ms, resume));
+    void until?.then(resume);
   }
 
   get #isCongested(): boolean {
     return this.#longSlot === undefined && this.#options.stateMachine.isCongested?.() === true;
   }
 
-  /** Applies the next slot or a part of it. Returns false if it is not decided. */
+  /** Applies the next slot or a part of it. Returns false if it is not decided, or waits for its keys. */
   #step(): boolean {
     if (this.#longSlot !== undefined) {
       const { batch, work } = this.#longSlot;
@@ -216,6 +228,12 @@ export class ApplyLoop<Result> {
     if (value === undefined) return false;
     const batch = decodeBatch(value);
     const { commands } = batch;
+    const loading = this.#prefetchedSlot === slot ? undefined : stateMachine.prefetch?.(commands);
+    if (loading !== undefined) {
+      this.#prefetchedSlot = slot;
+      this.#pauseFor(prefetchLimitMs, loading);
+      return false;
+    }
     this.#budget.spend(1 + itemsPerCommand * commands.length, value.length);
     const work =
       stateMachine.applyInSlices?.(slot, commands, this.#budget) ?? stateMachine.apply(slot, commands);

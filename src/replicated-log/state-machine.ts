@@ -16,6 +16,8 @@ export interface StateMachine<Result> {
    * a part of a command. Work that is given up leaves a state that only a snapshot can continue.
    */
   applyInSlices?(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result>;
+  /** If applying these commands is likely to wait for the disk, returns a promise after which it will not. Changes nothing, and never rejects. */
+  prefetch?(commands: readonly Uint8Array[]): Promise<unknown> | undefined;
   /** Whether the next slot must wait until earlier changes are on disk. */
   isCongested?: () => boolean;
   /**

@@ -2,7 +2,8 @@ import type { Clock } from './clock.js';
 
 /** Longest time that a long list blocks the event loop. */
 const sliceMs = 5;
-const itemsPerCheck = 256;
+/** Few, because each item can wait for a page of a state file. */
+const itemsPerCheck = 16;
 
 /** Divides long work, so that the replica can vote and answer others meanwhile. */
 export class TimeSlices {

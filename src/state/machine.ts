@@ -53,6 +53,7 @@ import {
 } from './quota.js';
 import { QuotaGuard } from './quota-guard.js';
 import { Sessions } from './sessions.js';
+import { prefetchSlot } from './slot-prefetch.js';
 import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.js';
 import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
 import type { StateStore } from './store.js';
@@ -70,8 +71,6 @@ import { storeWriteIdentity } from './write-identity.js';
 import { WriteLedger } from './write-ledger.js';
 
 export type { ApplyObserver, KeyValueStateOptions } from './machine-options.js';
-
-const rightsChanged: Result = { kind: 'refused', refusal: 'rights-changed', detail: 'permissions changed' };
 
 /**
  * The replicated state: store, sessions, membership, limits, users and state version. Deterministic; changes only by `apply` and by installing a
@@ -184,6 +183,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#applied = slot;
     const results = commands.map((bytes, index) => this.#runAndClearAlarm(slot, bytes, decoded[index]));
     return this.#endSlot(slot, commands, results);
+  }
+
+  prefetch(commands: readonly Uint8Array[]): Promise<unknown> | undefined {
+    return prefetchSlot(this.versions, commands);
   }
 
   applyInSlices(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result> {
@@ -311,14 +314,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const write = decoded === undefined ? decodeBytesWrite(bytes) : undefined;
     // For a store that holds only text, `decodeCommand` replaces bytes that are not valid UTF-8.
     if (write !== undefined && this.#store.canHold(write))
-      return this.#fenced(issued) ?? this.#write(write.session, write);
+      return this.#ledger.fenced(issued) ?? this.#write(write.session, write);
     return this.#execute(slot, decoded ?? decodeCommand(bytes), issued);
-  }
-
-  /** Rejects a write whose permissions may have been withdrawn since they were checked (R23). A copy that ran before keeps its result. */
-  #fenced(issued: Uint8Array): Result | undefined {
-    if (issuerOf(issued).fence >= this.#administration.fence) return undefined;
-    return this.recordedResult(issued) ?? rightsChanged;
   }
 
   #execute(slot: Slot, command: Command, bytes: Uint8Array): Result {
@@ -329,7 +326,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       case 'write': {
         const requestId = version.hasRequestIds ? command.requestId : undefined;
         return (
-          this.#fenced(bytes) ?? this.#write(command.session, bytesWriteOf(command.operation), requestId)
+          this.#ledger.fenced(bytes) ??
+          this.#write(command.session, bytesWriteOf(command.operation), requestId)
         );
       }
       case 'open-session': {
@@ -388,7 +386,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const keepsHistory = operation.kind === 'compact' && this.#version.hasLargeStores;
     store.raiseHistoryLimit(keepsHistory ? untilCompacted : this.#usedHistoryLimitBytes);
     return (
-      this.#fenced(issued) ??
+      this.#ledger.fenced(issued) ??
       this.#ledger.repeated(session, identity) ??
       this.#ledger.runOnce(session, requestId, identity, write)
     );
@@ -406,7 +404,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (operation.kind === 'change-auth') return this.#executeOnStore(store, command, issued);
     const identity = storeWriteIdentity(withoutIssuer(issued));
     store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
-    const earlier = this.#fenced(issued) ?? this.#ledger.repeated(session, identity);
+    const earlier = this.#ledger.fenced(issued) ?? this.#ledger.repeated(session, identity);
     if (earlier !== undefined) return earlier;
     let result = requestId === undefined ? undefined : this.#ledger.requests.recorded(requestId, identity);
     result ??= leaseDenial(this.#administration, issuerOf(issued), operation, store);

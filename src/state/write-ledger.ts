@@ -1,5 +1,6 @@
+import type { Administration } from './administration.js';
 import { decodeCommand } from './codec/command.js';
-import { withoutIssuer } from './codec/issuer.js';
+import { issuerOf, withoutIssuer } from './codec/issuer.js';
 import { bytesWriteOf, type BytesWrite } from './codec/write-decoder.js';
 import { textHashOf } from './legacy/write-hash.js';
 import type { Result, Session, WriteResult } from './operation.js';
@@ -8,10 +9,12 @@ import type { Sessions } from './sessions.js';
 import type { StateVersion } from './versions.js';
 import { BytesWriteIdentity, identityOf, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
 
+const rightsChanged: Result = { kind: 'refused', refusal: 'rights-changed', detail: 'permissions changed' };
+
 /** Makes each write run once, by its session and by its request id (R8). */
 export class WriteLedger {
   constructor(
-    private readonly state: { readonly version: StateVersion },
+    private readonly state: { readonly version: StateVersion; readonly administration: Administration },
     readonly sessions: Sessions,
     readonly requests = new RecentRequests(),
   ) {}
@@ -27,6 +30,12 @@ export class WriteLedger {
         : this.identityOf(bytesWriteOf(decoded.operation));
     const decision = this.sessions.decideRepeated(decoded.session, identity);
     return decision?.kind === 'duplicate' ? decision.result : decision;
+  }
+
+  /** Rejects a write whose permissions may have been withdrawn since they were checked (R23). A copy that ran before keeps its result. */
+  fenced(issued: Uint8Array): Result | undefined {
+    if (issuerOf(issued).fence >= this.state.administration.fence) return undefined;
+    return this.recordedResult(issued) ?? rightsChanged;
   }
 
   /** Begins a write. Returns the recorded result of an earlier copy or a refusal, and undefined if the write is to run. */

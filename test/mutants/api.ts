@@ -101,8 +101,8 @@ export const apiMutants: readonly Mutant[] = [
     detectedBy: 'sim/permissions',
     edits: [
       {
-        file: 'state/machine.js',
-        find: 'issuerOf(issued).fence >= this.#administration.fence',
+        file: 'state/write-ledger.js',
+        find: 'issuerOf(issued).fence >= this.state.administration.fence',
         replace: 'true',
       },
     ],

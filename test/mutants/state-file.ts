@@ -170,4 +170,47 @@ export const stateFileMutants: readonly Mutant[] = [
     detectedBy: 'replicated-log/apply-loop',
     edits: [{ file: 'replicated-log/apply-loop.js', find: '&& !this.#isCongested', replace: '' }],
   },
+  {
+    name: 'applying-waits-for-a-full-log',
+    rule: 'R15: a replica with a full disk goes on applying',
+    engine,
+    detectedBy: 'replica/snapshots/compactor',
+    edits: [
+      { file: 'replica/snapshots/compactor.js', find: '&& storage?.log.hasSpace === true', replace: '' },
+    ],
+  },
+  {
+    name: 'cold-slot-not-prefetched',
+    rule: 'R22: a slot does not wait for the disk while it is applied',
+    engine,
+    detectedBy: 'replica/state-file/cold-reads',
+    edits: [{ file: 'state/machine.js', find: 'return prefetchSlot(this.versions, commands);', replace: '' }],
+  },
+  {
+    name: 'cold-keys-in-long-slices',
+    rule: 'R22: a deletion of keys outside the page cache runs in short slices',
+    engine,
+    detectedBy: 'replica/state-file/cold-reads',
+    edits: [{ file: 'state/mvcc/sliced.js', find: 'reader.isCold ? coldKeyItems : 1', replace: '1' }],
+  },
+  {
+    name: 'cold-snapshot-in-long-steps',
+    rule: 'R22: a snapshot of keys outside the page cache is read in short steps',
+    engine,
+    detectedBy: 'replica/state-file/cold-reads',
+    edits: [{ file: 'state/snapshot/packing.js', find: 'isCold?.() === true', replace: 'false' }],
+  },
+  {
+    name: 'cold-list-in-long-slices',
+    rule: 'R22: a list of keys outside the page cache runs in short slices',
+    engine,
+    detectedBy: 'replica/state-file/cold-reads',
+    edits: [
+      {
+        file: 'runtime/time-slices.js',
+        find: 'const itemsPerCheck = 16;',
+        replace: 'const itemsPerCheck = 256;',
+      },
+    ],
+  },
 ];

@@ -61,6 +61,29 @@ describe('ApplyLoop', () => {
     expect(loop.applied).to.equal(4);
   });
 
+  it('applies a slot when its keys are loaded, or when that takes too long', async () => {
+    const clock = new FakeClock();
+    const loads: ((value: unknown) => void)[] = [];
+    const stateMachine = {
+      apply: () => [''],
+      prefetch: () => new Promise((resolve) => loads.push(resolve)),
+      recordedResult: () => undefined,
+    };
+    const { loop } = loopOver(3, { clock, stateMachine });
+    const finish = async (slot: number) => {
+      loads[slot]!(undefined);
+      await turns();
+      return [loop.applied, loads.length];
+    };
+    loop.advance();
+    loop.advance();
+    expect([loop.applied, loads.length]).to.deep.equal([undefined, 1]);
+    expect(await finish(0)).to.deep.equal([0, 2]);
+    clock.advance(5000);
+    expect(await finish(1), 'a late load ends no later pause').to.deep.equal([1, 3]);
+    expect(await finish(2)).to.deep.equal([2, 3]);
+  });
+
   it('reports progress when the replay begins and after the replayed slots', async () => {
     const { loop, progress } = loopOver(5, { recoveredThrough: 3, awaitsReplay: true });
     loop.advance();

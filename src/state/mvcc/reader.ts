@@ -39,6 +39,11 @@ export class VersionReader {
     this.hold();
   }
 
+  /** Whether reads are likely to wait for the disk. It differs between replicas, so no result may depend on it. */
+  get isCold(): boolean {
+    return this.stored?.table.isCold === true;
+  }
+
   /** Keeps the reader usable, as each read does. Returns false if it has expired. */
   hold(): boolean {
     const { stored, heldRevision } = this;

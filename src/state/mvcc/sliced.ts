@@ -30,6 +30,11 @@ const comparedBytes = (compare: Compare): number => (compare.target === 'value' 
 const writtenBytes = (operation: Taken): number =>
   operation.kind === 'put' ? operation.key.length + (operation.value?.length ?? 0) : 0;
 
+/** A key whose pages come from the disk takes as long as this many in memory. */
+const coldKeyItems = 32;
+
+const itemsPerKey = ({ reader }: VersionedStore): number => (reader.isCold ? coldKeyItems : 1);
+
 /** Spends the work for the keys of a range, but stops counting when the budget is spent. */
 function spendOnRange(
   store: VersionedStore,
@@ -41,7 +46,7 @@ function spendOnRange(
   if (range.end === undefined) return;
   for (const [key] of store.reader.newest(range)) {
     if (budget.isSpent) return;
-    budget.spend(1, key.length + bytesPerKey);
+    budget.spend(itemsPerKey(store), key.length + bytesPerKey);
   }
 }
 
@@ -69,7 +74,7 @@ export function spendOnTransaction(
 export function spendOnLease(store: VersionedStore, id: LeaseId, budget: SliceBudget): void {
   for (const key of store.leases.keys(id)) {
     if (budget.isSpent) return;
-    budget.spend(1, key.length);
+    budget.spend(itemsPerKey(store), key.length);
   }
 }
 
@@ -91,7 +96,7 @@ function* everyKey(
         next = { key, end: range.end };
         break;
       }
-      budget.spend(1, key.length + bytesPerKey);
+      budget.spend(itemsPerKey(store), key.length + bytesPerKey);
       if (version !== undefined) versions.push(version);
     }
     if (!versions.every(visit)) return false;
@@ -171,7 +176,7 @@ function* revokeLease(
   store.beginDraft();
   for (const key of sorted.keys()) {
     if (budget.isSpent) yield;
-    budget.spend(1, key.length);
+    budget.spend(itemsPerKey(store), key.length);
     store.delete(oneKey(key));
   }
   const changes = store.commit();

@@ -164,13 +164,16 @@ export class VersionedStore implements StoreCounters {
     return live(this.#reader.visibleAt(at, this.#newestOf(key, true)));
   }
 
-  /** If `get` is likely to wait for the disk, returns a promise after which it will not. */
-  prefetch(key: string): Promise<void> | undefined {
+  /**
+   * If `get` is likely to wait for the disk, returns a promise after which it will not.
+   * @param needsValue false for `put` and `delete`, which leave a long value on disk
+   */
+  prefetch(key: string, needsValue = true): Promise<void> | undefined {
     const { stored } = this;
     if (stored?.table.isCold !== true || this.#newest.has(key) || stored.cache.get(key) !== undefined)
       return undefined;
     // The read that follows reports any failure.
-    return stored.prefetch(key).catch(() => undefined);
+    return stored.prefetch(key, needsValue).catch(() => undefined);
   }
 
   /** Returns the versions of all keys in a range, in order of their keys. The store must not change meanwhile. */
@@ -261,9 +264,9 @@ export class VersionedStore implements StoreCounters {
     this.compact(this.#revision);
   }
 
-  /** For an import whose source has no change in the revision at which it was compacted. */
-  skipToCompaction(): void {
-    this.#revision = Math.max(this.#revision, this.#compactRevision);
+  /** Skips the revisions through this one, which then have no changes. Must not be called between a change and its `commit`. */
+  advance(revision: number): void {
+    this.#revision = Math.max(this.#revision, revision);
   }
 
   /**

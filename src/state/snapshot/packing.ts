@@ -11,13 +11,24 @@ export interface Sized<Item> {
 }
 
 const idleStepsPerPause = 1024;
+const coldStepsPerPause = 32;
 
-/** Groups items into chunks, in order and as few as possible. An empty group stands for many steps without an item. */
-export function* pack<Item>(items: Steps<Sized<Item>>, limit: number): Generator<Item[]> {
+/**
+ * Groups items into chunks, in order and as few as possible. An empty group stands for long work without a complete chunk.
+ * @param isCold whether each step is likely to wait for the disk
+ */
+export function* pack<Item>(
+  items: Steps<Sized<Item>>,
+  limit: number,
+  isCold?: () => boolean,
+): Generator<Item[]> {
   let chunk: Item[] = [];
   let chunkBytes = 0;
   let idleSteps = 0;
+  let steps = 0;
   for (const step of items) {
+    steps += 1;
+    if (steps % coldStepsPerPause === 0 && isCold?.() === true) yield [];
     if (step === undefined) {
       idleSteps += 1;
       if (idleSteps % idleStepsPerPause === 0) yield [];

@@ -71,6 +71,6 @@ function* sizedLeases(leases: LeasesView): Generator<Sized<Lease>> {
 export function* storeChunks(store: StoreView, limit: number): Steps<ChunkContent> {
   for (const leases of pack(sizedLeases(store.leases), limit)) yield { kind: 'leases', leases };
   for (const kind of ['newest', 'superseded'] as const)
-    for (const items of pack(versionFragments(store.steps(kind)), limit))
+    for (const items of pack(versionFragments(store.steps(kind)), limit, () => store.reader.isCold))
       yield items.length === 0 ? undefined : versionChunk(kind, items);
 }

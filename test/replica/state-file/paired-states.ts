@@ -85,8 +85,12 @@ export class PairedStates {
     return results[0];
   }
 
+  issue(operation: SessionOperation) {
+    return this.#issuer.issue(operation);
+  }
+
   run(operation: SessionOperation) {
-    return this.apply(this.#issuer.issue(operation));
+    return this.apply(this.issue(operation));
   }
 
   async runInSlices(operation: SessionOperation, between: () => Promise<void>) {

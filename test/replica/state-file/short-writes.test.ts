@@ -8,7 +8,7 @@ const { EIO, ENOSPC, EACCES } = constants.errno;
 function outcomeOf(codes: readonly (number | null)[], isFull: readonly boolean[]) {
   let commits = 0;
   const commit = () => {
-    const code = codes[Math.min(commits++, codes.length - 1)]!;
+    const code = codes[Math.min(commits++, codes.length - 1)] ?? null;
     return code === null ? null : { code, message: '' };
   };
   const response = withoutShortWrites(commit, () => isFull[Math.min(commits, isFull.length) - 1]!);

@@ -142,13 +142,13 @@ export class StoredVersions implements LongValues {
   }
 
   /** Loads the pages that `newest` will need, on another thread. */
-  async prefetch(key: string): Promise<void> {
+  async prefetch(key: string, needsValue: boolean): Promise<void> {
     await this.table.prefetch(indexPrefix(key));
     const entry = this.index.get(key);
     if (entry === undefined) return;
     const address = this.addressOf(entry);
     await this.table.prefetch(sections.records + address);
-    const bytes = this.table.get(sections.records + address);
+    const bytes = needsValue ? this.table.get(sections.records + address) : undefined;
     if (bytes !== undefined && new StoredVersion(bytes, this).valueBytes > shortValueBytes)
       await this.table.prefetch(sections.values + address);
   }

@@ -1,0 +1,115 @@
+import { expect } from 'chai';
+import { seededRandom } from '../../../src/runtime/random.js';
+import { defaultSliceLimits, SliceBudget } from '../../../src/runtime/time-slices.js';
+import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
+import { encodeCommand } from '../../../src/state/codec/command.js';
+import { oneKey } from '../../../src/state/mvcc/key-range.js';
+import { clientId, type SessionOperation } from '../../../src/state/operation.js';
+import { ReadView } from '../../../src/state/read-view.js';
+import { storeChunks } from '../../../src/state/snapshot/store-chunks.js';
+import { putting, transaction } from '../../state/driven-state.js';
+import { everything, PairedStates } from './paired-states.js';
+
+const keyCount = 1500;
+const faultMs = 0.1;
+
+/** A state file in which each row causes a page fault, unless it was read or prefetched before. */
+async function coldState() {
+  const pair = new PairedStates(new SimulatedDisk(seededRandom(1)), 100_000);
+  pair.run({ kind: 'grant-lease', id: '1', ttlSeconds: 5 });
+  const puts = Array.from({ length: keyCount }, (_, number) => putting(`key ${number}`, 'short', '1'));
+  pair.run(transaction(...puts, putting('long', 'x'.repeat(5000))));
+  await pair.keeper.commit();
+  await pair.restart();
+  const { table } = pair.store.stored!;
+  const get = table.get.bind(table);
+  const cached = new Set<string>();
+  const cold = { pair, cached, faults: 0 };
+  Object.defineProperty(table, 'isCold', { value: true });
+  table.prefetch = (key) => Promise.resolve(void cached.add(key));
+  table.get = (key) => {
+    if (!cached.has(key)) cold.faults += 1;
+    cached.add(key);
+    return get(key);
+  };
+  return cold;
+}
+
+/** The longest wait for the disk between two pauses. */
+function longestStepMs(cold: { faults: number }, work: Iterable<unknown>, budget?: SliceBudget) {
+  let faults = 0;
+  const steps = work[Symbol.iterator]();
+  for (let isDone = false; !isDone; budget?.renew()) {
+    cold.faults = 0;
+    isDone = steps.next().done === true;
+    faults = Math.max(faults, cold.faults);
+  }
+  return faults * faultMs;
+}
+
+describe('a state file outside the page cache', () => {
+  it('causes no page fault when a prefetched slot is applied', async () => {
+    const cold = await coldState();
+    const { state, store } = cold.pair;
+    const nested = {
+      compares: [{ range: oneKey('long'), relation: 'equal', target: 'value', operand: 'other' }],
+      success: [],
+      failure: [{ kind: 'delete', range: oneKey('key 2') }, putting('new')],
+    } as const;
+    const writes = (['put', 'append'] as const).map((kind, at) =>
+      encodeCommand({
+        kind: 'write',
+        session: { clientId: clientId(1), sequence: 10 + at, acknowledgedThrough: 0 },
+        operation: { kind, key: `key 1${at}`, value: 'é' },
+      }),
+    );
+    const commands = [
+      cold.pair.issue(transaction(putting('key 1', 'new'), { kind: 'transaction', transaction: nested })),
+      encodeCommand({ kind: 'get', key: 'key 3' }),
+      ...writes,
+    ];
+    await state.prefetch(commands);
+    const { revision } = store;
+    cold.faults = 0;
+    state.apply(state.applied! + 1, commands);
+    expect([store.revision - revision, cold.faults]).to.deep.equal([3, 0]);
+  });
+
+  it('leaves a long value on disk that a put replaces', async () => {
+    const { pair, cached } = await coldState();
+    await pair.state.prefetch([pair.issue(transaction(putting('long')))]);
+    expect([...cached].map((key) => key[0])).to.deep.equal(['k', 'r']);
+  });
+
+  const deletions: Record<string, SessionOperation> = {
+    'a range': transaction({ kind: 'delete', range: { key: 'a', end: 'z' } }),
+    'the keys of a lease': { kind: 'revoke-lease', id: '1' },
+  };
+  for (const [name, operation] of Object.entries(deletions)) {
+    it(`deletes ${name} in short slices`, async () => {
+      const cold = await coldState();
+      const { state, store } = cold.pair;
+      const budget = new SliceBudget(defaultSliceLimits);
+      const work = (function* () {
+        yield* state.applyInSlices(state.applied! + 1, [cold.pair.issue(operation)], budget);
+      })();
+      expect(longestStepMs(cold, work, budget)).to.be.below(20);
+      expect(store.keyCount).to.be.below(2);
+    });
+  }
+
+  it('writes a snapshot in short steps', async () => {
+    const cold = await coldState();
+    expect(longestStepMs(cold, storeChunks(cold.pair.store.view(), 1024))).to.be.within(1, 10);
+  });
+
+  it('lists keys in short slices', async () => {
+    const cold = await coldState();
+    const pausesMs = [0];
+    const now = () => cold.faults * faultMs;
+    const sleep = () => Promise.resolve(void pausesMs.push(now()));
+    const clock = { now, sleep, timer: () => ({ cancel: () => undefined }) };
+    await new ReadView(cold.pair.state, clock).scan(everything, () => undefined);
+    expect(Math.max(...pausesMs.map((ms, at) => (pausesMs[at + 1] ?? now()) - ms))).to.be.within(5, 10);
+  });
+});
