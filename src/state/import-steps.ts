@@ -96,7 +96,7 @@ function importChanges(
     if (problem !== undefined) return problem;
     start = end;
   }
-  if (isComplete) store.skipToCompaction();
+  if (isComplete) store.advance(store.compactRevision);
   return changes.slice(start);
 }
 

@@ -17,7 +17,7 @@ import {
   type Transaction,
   type TransactionReply,
 } from './mvcc/transaction.js';
-import type { Version } from './mvcc/version.js';
+import { liveBytesOf, type Version } from './mvcc/version.js';
 import { entryBytes } from './quota.js';
 import { rangesHeldBy, RequestMemory } from './request-memory.js';
 import type { VersionReader } from './mvcc/reader.js';
@@ -28,6 +28,14 @@ export class StoreRefused extends Error {
     super(`the store rejected the request: ${refusal}`);
     this.name = 'StoreRefused';
   }
+}
+
+export interface RangeSize {
+  readonly keyCount: number;
+  /** Of the keys and their values, without history. */
+  readonly bytes: number;
+  /** The first key of the upper half, by bytes; undefined with fewer than two keys. */
+  readonly middleKey: string | undefined;
 }
 
 export interface ViewSource {
@@ -187,6 +195,22 @@ export class ReadView {
       if (slices.isOver()) await slices.pause();
     }
     return 0;
+  }
+
+  /** Reads the keys of a range one and a half times, but no long value. */
+  async sizeOf(range: KeyRange): Promise<RangeSize> {
+    let [keyCount, bytes, lowerBytes] = [0, 0, 0];
+    await this.scan(range, (version) => {
+      keyCount += 1;
+      bytes += liveBytesOf(version);
+    });
+    let middleKey: string | undefined;
+    const visit = (version: Version): void => {
+      if (lowerBytes > 0 && 2 * lowerBytes + liveBytesOf(version) >= bytes) middleKey = version.key;
+      lowerBytes += liveBytesOf(version);
+    };
+    await this.scan(range, visit, this.revision, () => middleKey !== undefined && 0);
+    return { keyCount, bytes, middleKey };
   }
 
   /**

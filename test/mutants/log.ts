@@ -40,7 +40,7 @@ export const logMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/mvcc/restore.js',
-        find: 'history.begin(this.historyRevision + position);',
+        find: 'if (change.index === 0) history.begin(change.modRevision);',
         replace: '',
       },
     ],

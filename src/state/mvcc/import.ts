@@ -72,7 +72,7 @@ export function importRevision(
       for (const change of changes) adopt(store, change);
       return undefined;
     }
-    if (revision > store.compactRevision) store.skipToCompaction();
+    if (revision > store.compactRevision) store.advance(store.compactRevision);
     // If a key changes twice, its first change determines the predecessor.
     else for (const change of changes.toReversed()) adoptPredecessor(store, change);
   }

@@ -2,11 +2,8 @@ import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js';
 import { History } from './history.js';
 import type { Leases } from './leases.js';
 import { compareKeys, VersionedStore, type StoreRevisions } from './store.js';
-import { follows, StoreTally, type VersionSink } from './tally.js';
+import { checkOrder, follows, StoreTally, type VersionSink } from './tally.js';
 import type { Version } from './version.js';
-
-/** More revisions than any heap can hold. */
-const historyLimitRevisions = 2 ** 27;
 
 /** Entries of a node in the B-tree. */
 const nodeSize = 32;
@@ -16,17 +13,14 @@ export class StoreBuilder extends StoreTally implements VersionSink {
   readonly #keys: string[] = [];
   readonly #newest: Version[] = [];
   readonly #superseded: Version[] = [];
-  /** The changes of each revision from `historyRevision` on. Most revisions have one. */
-  readonly #changes: (Version | Version[] | undefined)[];
+  /** The versions from `historyRevision` on. */
+  readonly #changes: Version[] = [];
 
   constructor(revisions: StoreRevisions, leases: Leases) {
     super(revisions, leases);
     const { revision, historyRevision } = revisions;
-    const count = revision - historyRevision + 1;
-    if (count < 0 || count > historyLimitRevisions) {
+    if (historyRevision > revision + 1)
       throw new RangeError(`there cannot be a history from revision ${historyRevision} to ${revision}`);
-    }
-    this.#changes = new Array<Version | undefined>(count);
   }
 
   override add(kind: 'newest' | 'superseded', version: Version): void {
@@ -38,7 +32,7 @@ export class StoreBuilder extends StoreTally implements VersionSink {
     } else {
       this.#superseded.push(version);
     }
-    if (version.modRevision >= this.historyRevision) this.#addChange(version);
+    if (version.modRevision >= this.historyRevision) this.#changes.push(version);
   }
 
   /** @throws Error if the versions do not belong together */
@@ -51,37 +45,20 @@ export class StoreBuilder extends StoreTally implements VersionSink {
     });
   }
 
-  #addChange(version: Version): void {
-    const { modRevision, index } = version;
-    const position = modRevision - this.historyRevision;
-    const present = this.#changes[position];
-    if (present === undefined && index === 0) {
-      this.#changes[position] = version;
-      return;
-    }
-    const changes = Array.isArray(present) ? present : present === undefined ? [] : [present];
-    changes[index] = version;
-    this.#changes[position] = changes;
-  }
-
   /** Repeats the changes in order, and assigns to each the version that it superseded. */
   #history(): History {
     const history = new History(this.historyRevision, this.limits);
     let next = 0;
-    const add = (change: Version | undefined) => {
-      if (change === undefined) throw new Error('a change is missing');
+    let last: Version | undefined;
+    this.#changes.sort((one, other) => one.modRevision - other.modRevision || one.index - other.index);
+    for (const change of this.#changes) {
+      checkOrder(last, change);
+      if (change.index === 0) history.begin(change.modRevision);
       const candidate = this.#superseded[next];
       const isSuperseded = follows(change, candidate);
       if (isSuperseded) next += 1;
       history.add(change, isSuperseded ? candidate : undefined);
-    };
-    for (let position = 0; position < this.#changes.length; position += 1) {
-      const changes = this.#changes[position];
-      if (changes === undefined) continue;
-      history.begin(this.historyRevision + position);
-      // A for-of loop also visits missing changes.
-      if (Array.isArray(changes)) for (const change of changes) add(change);
-      else add(changes);
+      last = change;
     }
     if (next < this.#superseded.length) throw new Error('a version has no successor');
     return history;

@@ -45,6 +45,12 @@ export interface VersionSink extends StoreTally {
   finish(): VersionedStore;
 }
 
+/** Revisions can have gaps, but the changes of one revision cannot. @throws Error unless `change` can be the next after `last` */
+export function checkOrder(last: Version | undefined, change: Version): void {
+  if (change.index !== (change.modRevision === last?.modRevision ? last.index + 1 : 0))
+    throw new Error('a change is missing');
+}
+
 /** Whether a change has superseded the next version of `StoreView.superseded`. @throws Error if it must have, and has not */
 export function follows(change: Version, candidate: Version | undefined): boolean {
   // Deletions and further puts end a version. The first put of a key follows a tombstone or nothing.

@@ -3,7 +3,7 @@ import type { TimeSlices } from '../../../runtime/time-slices.js';
 import { Chunk } from '../chunk.js';
 import type { Leases } from '../leases.js';
 import type { StoreRevisions, VersionedStore } from '../store.js';
-import { follows, StoreTally, type VersionSink } from '../tally.js';
+import { checkOrder, follows, StoreTally, type VersionSink } from '../tally.js';
 import { isTombstone, type Version } from '../version.js';
 import { putCounters, storeOver } from './counters.js';
 import { IndexEntry } from './key-index.js';
@@ -94,8 +94,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
     this.#chunks.push(chunk);
     let last: Version | undefined;
     for (const change of this.stored.changes(this.stored.progress.swept, this.revision)) {
-      if (change.index !== (change.modRevision === last?.modRevision ? last.index + 1 : 0))
-        throw new Error('a change is missing');
+      checkOrder(last, change);
       if (change.index === 0 && !chunk.hasRoom(this.limits.chunkBytes)) {
         chunk = new Chunk(change.modRevision);
         this.#chunks.push(chunk);
