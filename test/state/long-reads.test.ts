@@ -42,7 +42,7 @@ describe('the ranges of a transaction', () => {
   const read = { kind: 'read', range, revision: undefined } as const;
   const compare = { range, relation: 'equal', target: 'version', operand: 1 } as const;
 
-  /** 2,560 keys, which are deleted and compacted in the first pause. A slice ends whenever the time is checked, after 256 keys. */
+  /** 2,560 keys, which are deleted and compacted in the first pause. A slice ends whenever the time is checked, after 16 keys. */
   function changingStore() {
     const store = new WatchedStore();
     const revision = store.put(...Array.from({ length: 2560 }, (_, index) => [`k${index}`, 'v'] as const));
@@ -68,7 +68,7 @@ describe('the ranges of a transaction', () => {
     expect([reply.succeeded, reply.operations[0]?.versions.length, counts.pauses]).to.deep.equal([
       true,
       2560,
-      20,
+      320,
     ]);
   });
 
@@ -81,7 +81,7 @@ describe('the ranges of a transaction', () => {
       outcome,
       clock,
     );
-    expect([reply?.operations[0]?.versions.length, counts.pauses]).to.deep.equal([2560, 10]);
+    expect([reply?.operations[0]?.versions.length, counts.pauses]).to.deep.equal([2560, 160]);
   });
 
   it('are found in compares, in both branches and in nested transactions', () => {

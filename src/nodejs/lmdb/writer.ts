@@ -39,7 +39,7 @@ function endLibraryLine(): void {
   try {
     writeSync(2, '\n');
   } catch {
-    // Nobody reads the log.
+    // Standard error is closed or full.
   }
 }
 
