@@ -80,9 +80,10 @@ $(INSTALLED): package.json package-lock.json .npmrc
 
 # Folders are prerequisites too, so that a deleted source file takes its output with it. `make lint` checks the types.
 # The libraries and fonts of the pages are copied, so that the package does not depend on them.
-$(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.json)
+$(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.json) bundle.js
 	@rm -rf build/src build/gen $@
 	$(TSC) --noCheck -p tsconfig.build.json
+	node bundle.js
 	$(TSC) --noCheck -p src/page/browser
 	$(TSC) --noCheck -p src/diagram/browser
 	$(BIN)/buf build --as-file-descriptor-set -o build/descriptors.binpb

@@ -176,5 +176,8 @@ describe('the package', () => {
     expect(names.filter((name) => /\btest\b|\.map$/.test(name))).to.deep.equal([]);
     const needed = filesIn('build/src', '').filter((name) => /\.(m?js|css|html|woff2|svg)$/.test(name));
     expect(names).to.include.members(needed);
+    expect(await readFile(join(installed, 'build/src/cli/LICENSES.txt'), 'utf8'))
+      .to.include('==> zod')
+      .and.include('Buf Technologies');
   });
 });
