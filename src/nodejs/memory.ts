@@ -1,5 +1,5 @@
 import { totalmem } from 'node:os';
-import { getHeapStatistics } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 /** V8 reports its limit with the young generation, which holds no lasting data and can be larger than a small old one. */
 function oldSpaceFlagBytes(): number {
@@ -12,4 +12,13 @@ function oldSpaceFlagBytes(): number {
 export function usableHeapBytes(): number {
   const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
   return Math.floor(Math.min(getHeapStatistics().heap_size_limit, oldSpaceFlagBytes(), memoryBytes / 2));
+}
+
+/**
+ * Lets the heap grow to four times its live data between full collections, which is the most that V8 would choose. It counts buffers
+ * against that room, so with its own choice, large writes cause several full collections a second. The heap limit still applies.
+ */
+export function spaceOutCollections(): void {
+  if (!process.execArgv.some((flag) => /^--heap.growing.percent/.test(flag)))
+    setFlagsFromString('--heap-growing-percent=300');
 }

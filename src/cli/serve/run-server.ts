@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { spaceOutCollections } from '../../nodejs/memory.js';
 import { TableDamage } from '../../runtime/table.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { whenAborted, type Terminal } from '../terminal.js';
@@ -81,6 +82,8 @@ async function runUntilStopped(
   });
   const started = await Promise.race([starting, stopped]);
   if (started === undefined) return 'stopped';
+  // Node.js cannot use the code cache of its own modules once a flag has changed, so this follows the start.
+  spaceOutCollections();
   const { server, notice, line } = started;
   // If `dev` has started the server, it prints its own messages.
   if (terminal.parentProcess === undefined) {
