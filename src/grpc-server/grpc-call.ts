@@ -26,6 +26,9 @@ import { statusFields, toFields } from './metadata.js';
 import { statusCode } from './status-code.js';
 import { callBytes, Stream, type StreamHost } from './stream.js';
 
+/** Parts can come from the disk, and a fast client would take a whole response in one turn of the event loop. */
+const partsPerTurnBytes = 256 * 1024;
+
 /** What the headers of a request define. Calls with the same headers share it. */
 export interface CallHead {
   readonly path: string;
@@ -402,11 +405,18 @@ export class GrpcCall extends Stream implements ServerCall, FlowControl {
   /** Takes the next part when the client has taken the one before, so only one needs memory. */
   private replyInParts({ length, parts }: MessageInParts, trailers: readonly MetadataEntry[] = []): void {
     const iterator = parts[Symbol.iterator]();
+    let turnBytes = 0;
     const sendNext = () => {
       if (this.isFinished) return;
+      if (turnBytes >= partsPerTurnBytes) {
+        turnBytes = 0;
+        setImmediate(sendNext);
+        return;
+      }
       try {
         const part = iterator.next();
         if (part.done !== true) {
+          turnBytes += part.value.length;
           this.queueData(part.value, sendNext);
           return;
         }

@@ -77,6 +77,31 @@ describe('a connection of the gRPC server', () => {
     expect([...codes, client.fieldsOf(9)['grpc-status']]).to.deep.equal(['0', '0', '0', '12', '12']);
   });
 
+  it('lets other work run between the parts of a response that the client takes at once', async () => {
+    const server = echoServer();
+    let [partsInTurn, mostParts] = [0, 0];
+    function* parts() {
+      for (let count = 0; count < 40; count += 1) {
+        mostParts = Math.max(mostParts, (partsInTurn += 1));
+        setImmediate(() => (partsInTurn = 0));
+        yield Buffer.alloc(65_536);
+      }
+    }
+    server.add('/parts', {
+      request: 'single',
+      handle: (_, call) => call.reply({ length: 40 * 65_536, parts: parts() }),
+    });
+    const client = new FrameClient(server, [
+      preface,
+      settings(setting.initialWindowSize, 1e8),
+      frame(frameType.windowUpdate, 0, 0, uint32(1e8)),
+      unaryRequest(1, '/parts', hello),
+    ]);
+    await client.statusOf(1);
+    expect(client.dataOf(1).length).to.equal(5 + 40 * 65_536);
+    expect(mostParts).to.be.within(1, 4);
+  });
+
   it('sends no more than the windows of stream and connection', async () => {
     const client = new FrameClient(echoServer(), [
       preface,

@@ -86,7 +86,11 @@ export class KeyValueApi {
   /** Returns encoded messages RangeStreamResponse. */
   async *rangeStream(request: RangeRequest, caller: Caller): AsyncGenerator<Buffer> {
     checkStreamedRange(request);
-    yield* encodeRangeStream(await this.#read(request, caller));
+    const slices = new TimeSlices(this.clock);
+    for (const message of encodeRangeStream(await this.#read(request, caller))) {
+      yield message;
+      if (slices.isOver(message.length)) await slices.pause();
+    }
   }
 
   async #read(request: RangeRequest, caller: Caller): Promise<RangeReply> {
