@@ -53,7 +53,7 @@ export interface ApplyLoopOptions<Result> {
   readonly recoveredThrough: Slot | undefined;
   /** Defers all applies until `replay`. True after a restart with recovered state. */
   readonly awaitsReplay: boolean;
-  /** Returns the decided batch of a slot, or undefined if none is known. Called for `nextSlot` only. */
+  /** Returns the decided batch of a slot, or undefined if none is known. It need not return a batch twice. */
   readonly decidedValue: (slot: Slot) => Uint8Array | undefined;
   /** Called when `replay` begins, and once after each run of consecutive applies, in the same turn. */
   readonly onProgress: () => void;
@@ -72,6 +72,14 @@ const prefetchLimitMs = 5000;
 
 /** A command is decoded, recorded in its session and answered, so it costs more than the key that it writes. */
 const itemsPerCommand = 3;
+
+interface SizedBatch {
+  readonly batch: Batch;
+  readonly bytes: number;
+}
+
+const spendOn = ({ batch, bytes }: SizedBatch, budget: SliceBudget): void =>
+  budget.spend(1 + itemsPerCommand * batch.commands.length, bytes);
 
 /** A slot whose commands take several slices. */
 interface LongSlot<Result> {
@@ -92,7 +100,8 @@ export class ApplyLoop<Result> {
   #pause: Timer | undefined;
   #longSlot: LongSlot<Result> | undefined;
   #applied: Slot | undefined;
-  #prefetchedSlot: Slot | undefined;
+  /** The batches from `nextSlot` on whose keys are loaded, or being loaded. */
+  readonly #prefetched = new Map<Slot, SizedBatch>();
   #awaitsReplay: boolean;
   #closed = false;
 
@@ -222,23 +231,42 @@ export class ApplyLoop<Result> {
       if (step.done === true) this.#complete(batch, step.value);
       return true;
     }
-    const { decidedValue, stateMachine } = this.#options;
+    const { stateMachine } = this.#options;
     const slot = this.nextSlot;
-    const value = decidedValue(slot);
-    if (value === undefined) return false;
-    const batch = decodeBatch(value);
+    const next = this.#prefetched.get(slot) ?? this.#decided(slot);
+    if (next === undefined) return false;
+    if (!this.#prefetched.delete(slot) && this.#prefetchFrom(next)) return false;
+    const { batch } = next;
     const { commands } = batch;
-    const loading = this.#prefetchedSlot === slot ? undefined : stateMachine.prefetch?.(commands);
-    if (loading !== undefined) {
-      this.#prefetchedSlot = slot;
-      this.#pauseFor(prefetchLimitMs, loading);
-      return false;
-    }
-    this.#budget.spend(1 + itemsPerCommand * commands.length, value.length);
+    spendOn(next, this.#budget);
     const work =
       stateMachine.applyInSlices?.(slot, commands, this.#budget) ?? stateMachine.apply(slot, commands);
     if (Array.isArray(work)) this.#complete(batch, work);
     else this.#longSlot = { batch, work };
+    return true;
+  }
+
+  #decided(slot: Slot): SizedBatch | undefined {
+    const value = this.#options.decidedValue(slot);
+    return value && { batch: decodeBatch(value), bytes: value.length };
+  }
+
+  /** Loads the keys of a whole slice, so that short slots share one wait. Returns false if the first batch needs none. */
+  #prefetchFrom(first: SizedBatch): boolean {
+    const { stateMachine } = this.#options;
+    const loading = stateMachine.prefetch?.(first.batch.commands);
+    if (loading === undefined) return false;
+    const [loads, budget] = [[loading], new SliceBudget(this.#budget.limits)];
+    this.#prefetched.set(this.nextSlot, first);
+    spendOn(first, budget);
+    for (let slot = this.nextSlot + 1; !budget.isSpent; slot += 1) {
+      const next = this.#decided(slot);
+      if (next === undefined) break;
+      this.#prefetched.set(slot, next);
+      spendOn(next, budget);
+      loads.push(stateMachine.prefetch?.(next.batch.commands) ?? loading);
+    }
+    this.#pauseFor(prefetchLimitMs, Promise.all(loads));
     return true;
   }
 
@@ -257,6 +285,7 @@ export class ApplyLoop<Result> {
     const { stateMachine, inflight, trace, onProgress } = this.#options;
     if (this.#closed || through < this.nextSlot) return;
     this.#longSlot = undefined;
+    for (const slot of this.#prefetched.keys()) if (slot <= through) this.#prefetched.delete(slot);
     install();
     this.#applied = through;
     trace('installed', { through });

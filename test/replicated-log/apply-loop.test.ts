@@ -69,10 +69,11 @@ describe('ApplyLoop', () => {
       prefetch: () => new Promise((resolve) => loads.push(resolve)),
       recordedResult: () => undefined,
     };
-    const { loop } = loopOver(3, { clock, stateMachine });
+    const { loop } = loopOver(3, { clock, stateMachine, sliceLimits: { items: 1, bytes: 1e6, pauseMs: 0 } });
     const finish = async (slot: number) => {
       loads[slot]!(undefined);
       await turns();
+      clock.advance(0);
       return [loop.applied, loads.length];
     };
     loop.advance();
@@ -83,6 +84,33 @@ describe('ApplyLoop', () => {
     expect(await finish(1), 'a late load ends no later pause').to.deep.equal([1, 3]);
     expect(await finish(2)).to.deep.equal([2, 3]);
   });
+
+  for (const installed of [undefined, 1]) {
+    it(`loads the keys of several slots at once, and takes each batch once${installed ? ', across a snapshot' : ''}`, async () => {
+      const taken = new Set<number>();
+      const applied: string[] = [];
+      let loads = 0;
+      const { loop } = loopOver(0, {
+        // An engine forgets a recovered batch below its floor when it returns it.
+        decidedValue: (slot) => {
+          if (slot > 3 || taken.has(slot)) return undefined;
+          taken.add(slot);
+          return encodeBatch(batchOf(2, slot + 1, String(slot)));
+        },
+        stateMachine: {
+          apply: (slot, [command]) => [String(applied.push(`${slot}=${textOf(command!)}`))],
+          prefetch: () => Promise.resolve((loads += 1)),
+          recordedResult: () => undefined,
+        },
+      });
+      loop.advance();
+      const loadsAtOnce = loads;
+      if (installed !== undefined) loop.installSnapshot(installed, () => undefined);
+      await turns();
+      expect(applied).to.deep.equal(['0=0', '1=1', '2=2', '3=3'].slice((installed ?? -1) + 1));
+      expect([loadsAtOnce, loads]).to.deep.equal([4, 4]);
+    });
+  }
 
   it('reports progress when the replay begins and after the replayed slots', async () => {
     const { loop, progress } = loopOver(5, { recoveredThrough: 3, awaitsReplay: true });
