@@ -311,6 +311,11 @@ export class Writer {
     return text === '' ? this : this.string(tag, text, text.length);
   }
 
+  /** Like `binaryString`, but does not read the value to measure the message. */
+  lazyBinaryString(tag: number, source: { readonly value: string }, length: number): this {
+    return length === 0 ? this : this.string(tag, this.#target === undefined ? '' : source.value, length);
+  }
+
   /** Like `binaryString`, but writes an empty string and omits undefined. */
   optionalBinaryString(tag: number, text: string | undefined): this {
     return text === undefined ? this : this.string(tag, text, text.length);

@@ -1,3 +1,5 @@
+import { writeBinaryString } from './bytes.js';
+
 /** Keys have one code unit for each byte, and at most 1,978 of them. */
 export type Row = readonly [key: string, value: Buffer];
 
@@ -10,8 +12,19 @@ export interface Table {
   readonly isCold: boolean;
   /** The result is valid until the next read of any table. */
   get(key: string): Buffer | undefined;
-  /** Returns the first rows from `from` up to, but without, `to`. They can be fewer than `limit` if they are long. */
-  rows(from: string, to: string, limit: number): Row[];
+  /** Faster than `get` for a missing row, because it does not check for damage. No result may depend on it. */
+  seemsToHave(key: string): boolean;
+  /**
+   * Visits the first rows from `from` up to, but without, `to`. They can be fewer than `limit` if they are long.
+   * @param visit must neither keep the value nor read from a table
+   * @returns the `from` for the next rows; undefined if the range has ended
+   */
+  scan(
+    from: string,
+    to: string,
+    limit: number,
+    visit: (key: string, value: Buffer) => void,
+  ): string | undefined;
   /** Brings a row into the page cache without blocking the event loop. */
   prefetch(key: string): Promise<void>;
   /** Atomic and durable. Reads can see the batch before this resolves. Calls must not overlap. @throws NoSpaceError */
@@ -38,15 +51,23 @@ export class ReadExpired extends Error {
 
 const pageLimitRows = 256;
 
-/** Reads a range in growing pages, and holds nothing in the table between them. */
-export function* rowsOf(source: { readonly table: Table }, from: string, to: string): Generator<Row> {
-  for (let start = from, limit = 4; ; limit = Math.min(4 * limit, pageLimitRows)) {
-    const rows = source.table.rows(start, to, limit);
-    const last = rows.at(-1);
-    if (last === undefined) return;
-    yield* rows;
-    start = `${last[0]}\0`;
+/** Reads a range in growing pages, and holds nothing in the table between them. @param decode as `visit` of `Table.scan` */
+export function* pagesOf<Item>(
+  source: { readonly table: Table },
+  from: string,
+  to: string,
+  decode: (key: string, value: Buffer) => Item,
+): Generator<Item[]> {
+  let start: string | undefined = from;
+  for (let limit = 4; start !== undefined; limit = Math.min(4 * limit, pageLimitRows)) {
+    const page: Item[] = [];
+    start = source.table.scan(start, to, limit, (key, value) => void page.push(decode(key, value)));
+    yield page;
   }
+}
+
+export function* rowsOf(source: { readonly table: Table }, from: string, to: string): Generator<Row> {
+  for (const page of pagesOf<Row>(source, from, to, (key, value) => [key, Buffer.from(value)])) yield* page;
 }
 
 /** A change has the lengths of its key and its value, the key, the value, and room for a checksum. */
@@ -74,7 +95,7 @@ export class TableBatch {
     const start = this.#end;
     this.buffer.writeUInt16LE(key.length, start);
     this.buffer.writeInt32LE(valueBytes, start + 2);
-    this.buffer.write(key, start + headBytes, 'latin1');
+    writeBinaryString(this.buffer, key, start + headBytes);
     this.#end += bytes;
     this.bytes += bytes;
     return start + headBytes + key.length;

@@ -9,7 +9,7 @@ type Access = readonly [key: string, needsValue: boolean];
 const accessOf = ({ kind, key }: BytesWrite): Access => [key.text, kind !== 'put'];
 
 function* accessesOfTransaction({ compares, success, failure }: Transaction): Generator<Access> {
-  for (const { range } of compares) yield [range.key, true];
+  for (const { range, target } of compares) yield [range.key, target === 'value'];
   for (const operation of [...success, ...failure]) {
     if (operation.kind === 'transaction') yield* accessesOfTransaction(operation.transaction);
     else if (operation.kind === 'put')

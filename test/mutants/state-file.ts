@@ -10,6 +10,41 @@ export const stateFileMutants: readonly Mutant[] = [
     edits: [{ file: 'state/mvcc/disk/commit.js', find: 'stored.forget(key);', replace: '' }],
   },
   {
+    name: 'stale-lookup-reused',
+    rule: 'R13: a commit ends the reuse of the last lookup',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [
+      { file: 'state/mvcc/disk/stored-versions.js', find: 'key === this.#last?.key', replace: 'false' },
+    ],
+  },
+  {
+    name: 'change-during-a-commit-evicted',
+    rule: 'R13: a change during a commit stays in memory',
+    engine,
+    edits: [
+      {
+        file: 'state/mvcc/unstored.js',
+        find: 'this.#remainder?.newest.set(change.key, change);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'small-changes-outrun-a-commit',
+    rule: 'Limits: a slow commit slows down applying',
+    engine,
+    detectedBy: 'replica/state-file/commit-pace',
+    edits: [{ file: 'replica/state-file/keeper.js', find: 'excess > 0 &&', replace: 'false &&' }],
+  },
+  {
+    name: 'prefetched-batch-taken-again',
+    rule: 'R22: a batch is kept while its keys are loaded',
+    engine,
+    detectedBy: 'replicated-log/apply-loop',
+    edits: [{ file: 'replicated-log/apply-loop.js', find: 'this.#prefetched.get(slot) ??', replace: '' }],
+  },
+  {
     name: 'commit-within-a-slot',
     rule: 'R22: a commit to the state file covers whole slots',
     engine,

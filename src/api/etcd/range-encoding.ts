@@ -1,4 +1,4 @@
-import type { Version } from '../../state/mvcc/version.js';
+import { valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import { TooManyKeys } from '../../state/request-memory.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Selected } from './range.js';
@@ -38,7 +38,10 @@ const noBytes = Buffer.alloc(0);
 export function writeKeyValue(writer: Writer, tag: number, version: Version, keysOnly = false): void {
   writer.begin(tag).binaryString(tags.key, version.key).number(tags.createRevision, version.createRevision);
   writer.number(tags.modRevision, version.modRevision).number(tags.version, version.version);
-  if (!keysOnly) writer.binaryString(tags.value, version.value).optionalNumber(tags.lease, version.lease);
+  if (!keysOnly)
+    writer
+      .lazyBinaryString(tags.value, version, valueBytesOf(version))
+      .optionalNumber(tags.lease, version.lease);
   writer.end();
 }
 
@@ -89,7 +92,7 @@ export async function withKeyValues(
   for (const [count, version] of keyValues.versions.entries()) {
     length += keyValueBytes(version, keyValues.keysOnly);
     if (length > messageLimitBytes) throw new TooManyKeys(count);
-    if (slices.isOver(version.valueBytes)) await slices.pause();
+    if (slices.isOver()) await slices.pause();
   }
   const parts = function* () {
     yield rest;

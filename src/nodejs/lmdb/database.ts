@@ -2,6 +2,7 @@ import { createRequire } from 'node:module';
 import { crc32 } from 'node:zlib';
 import shortCrc32 from 'crc-32';
 import type * as Lmdb from 'lmdb';
+import { writeBinaryString } from '../../runtime/bytes.js';
 
 export type Database = Lmdb.RootDatabase<Buffer, string>;
 
@@ -25,9 +26,12 @@ export function hasBinary(): boolean {
 /** Keys are strings with one code unit for each byte. For the open end of a range, the library passes its own value. */
 const keyEncoder = {
   writeKey: (key: unknown, target: Buffer, start: number): number =>
-    start + (typeof key === 'string' ? target.write(key, start, 'latin1') : 0),
+    typeof key === 'string' ? writeBinaryString(target, key, start) : start,
   readKey: (source: Buffer, start: number, end: number): string => source.toString('latin1', start, end),
 };
+
+/** With an encoder, a range passes on the buffer of the library instead of copying each value. */
+const encoder = { encode: (value: Buffer): Buffer => value, decode: (value: Buffer): Buffer => value };
 
 /** The CRC-32 of key and value. For few bytes, JavaScript is faster than a native call. */
 export const checksumOf = (key: string, value: Buffer): number =>
@@ -37,7 +41,7 @@ export const checksumOf = (key: string, value: Buffer): number =>
 
 export function openDatabase(path: string, readOnly: boolean): Database {
   const options = {
-    ...{ path, readOnly, noSubdir: true, permissionsMode: 0o600, keyEncoder },
+    ...{ path, readOnly, noSubdir: true, permissionsMode: 0o600, keyEncoder, encoder },
     // Otherwise a commit would return before it is durable.
     overlappingSync: false,
     // In a file that exceeds the memory, reading ahead evicts more than it finds.

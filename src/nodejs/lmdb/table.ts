@@ -4,14 +4,7 @@ import { stat, truncate } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { errorMessage } from '../../runtime/errors.js';
-import {
-  checksumBytes,
-  ReadExpired,
-  TableDamage,
-  type Row,
-  type Table,
-  type TableBatch,
-} from '../../runtime/table.js';
+import { checksumBytes, ReadExpired, TableDamage, type Table, type TableBatch } from '../../runtime/table.js';
 import { NoSpaceError, type TableOptions } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
 import { checksumOf, openDatabase, type Database, type WriterResponse } from './database.js';
@@ -24,10 +17,21 @@ const warmReads = 4096;
 /** MDB_PAGE_NOTFOUND and MDB_CORRUPTED. */
 const damageCodes = [-30_797, -30_796];
 
+const reusedViewBytes = 2048;
+let viewed: Buffer | undefined;
+let views: (Buffer | undefined)[] = [];
+
+/** The library returns all short rows in one buffer, and a new view of it costs as much as the read. */
+function startOf(stored: Buffer, length: number): Buffer {
+  if (length > reusedViewBytes) return Buffer.from(stored.buffer, stored.byteOffset, length);
+  if (stored !== viewed) [viewed, views] = [stored, []];
+  return (views[length] ??= Buffer.from(stored.buffer, stored.byteOffset, length));
+}
+
 /** LMDB has no checksums, so each value ends with the CRC-32 of its row. */
 function checked(key: string, stored: Buffer): Buffer {
   const length = stored.length - checksumBytes;
-  const value = Buffer.from(stored.buffer, stored.byteOffset, Math.max(0, length));
+  const value = startOf(stored, Math.max(0, length));
   if (length >= 0 && checksumOf(key, value) === stored.readUInt32LE(length)) return value;
   throw new RangeError('a record has a wrong checksum');
 }
@@ -78,24 +82,35 @@ class LmdbTable implements Table {
     }
   }
 
-  rows(from: string, to: string, limit: number): Row[] {
+  seemsToHave(key: string): boolean {
     this.#beginRead();
-    const rows: Row[] = [];
-    let bytes = 0;
+    return this.database.getBinaryFast(key) !== undefined;
+  }
+
+  scan(
+    from: string,
+    to: string,
+    limit: number,
+    visit: (key: string, value: Buffer) => void,
+  ): string | undefined {
+    this.#beginRead();
+    let [last, count, bytes] = [from, 0, 0];
     try {
       this.#checkNeighbour(from, true);
-      for (const { key, value } of this.database.getRange({ start: from, limit })) {
-        const row: Row = [key, checked(key, value)];
-        if (row[0] < (rows.at(-1)?.[0] ?? from)) throw new RangeError('records are out of order');
-        if (row[0] >= to) break;
-        rows.push(row);
+      for (const { key, value: stored } of this.database.getRange({ start: from })) {
+        const value = checked(key, stored);
+        if (key < last) throw new RangeError('records are out of order');
+        if (key >= to) break;
+        visit(key, value);
+        last = key;
+        count += 1;
         bytes += value.length;
-        if (bytes >= pageLimitBytes) break;
+        if (count >= limit || bytes >= pageLimitBytes) return `${key}\0`;
       }
+      return undefined;
     } catch (error) {
       throw this.damaged(errorMessage(error));
     }
-    return rows;
   }
 
   /** One request runs at a time, because the log needs the same pool of threads for its syncs. */
@@ -173,9 +188,10 @@ class LmdbTable implements Table {
 
   /** A damaged key misleads the search, which then ends beside it or on the wrong side of an intact one. */
   #checkNeighbour(start: string, reverse: boolean): void {
-    for (const { key, value } of this.database.getRange({ start, reverse, limit: 1 })) {
+    for (const { key, value } of this.database.getRange({ start, reverse })) {
       checked(key, value);
       if (reverse ? key > start : key <= start) throw new RangeError('records are out of order');
+      return;
     }
   }
 }

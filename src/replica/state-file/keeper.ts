@@ -18,8 +18,11 @@ export interface KeeperOptions extends StateFileOptions {
 
 /** Applying pauses when this many commits' worth of changes wait in memory. */
 const congestionFactor = 4;
-/** Relates the number of compacted changes that a commit deletes to the size of a commit. */
-const sweptChangeBytes = 1024;
+/** However small a change is, a start must replay it, and its commit can hold a page of the index in memory. */
+const commitBytesPerChange = 1024;
+const leastCommitChanges = 16_384;
+/** Beyond one commit's worth, changes during a commit are limited to this rate. A full stop would last as long as the commit. */
+const pacedChangesPerMs = 4;
 
 /** A defragmentation in progress. It receives every commit, so the rows that it has copied stay current. */
 interface Copy {
@@ -36,6 +39,7 @@ export class StateKeeper {
   #afterSlot: (() => void) | undefined;
   #copy: Copy | undefined;
   #defragmented: Promise<void> | undefined;
+  #running: { readonly beganMs: number; readonly changeCount: number } | undefined;
   #isClosed = false;
 
   constructor(readonly options: KeeperOptions) {
@@ -56,7 +60,10 @@ export class StateKeeper {
   /** Whether the changes in memory call for a commit. */
   get isDue(): boolean {
     const stored = this.options.state.versions?.stored;
-    return this.isInCharge && (stored === undefined || this.#waitingCommits >= 1);
+    return (
+      this.isInCharge &&
+      (stored === undefined || this.#waitingCommits >= 1 || this.#waitingChanges >= this.#commitChanges)
+    );
   }
 
   /** Whether a commit would free space in the file. */
@@ -69,7 +76,11 @@ export class StateKeeper {
   }
 
   get isCongested(): boolean {
-    return this.options.state.versions?.stored !== undefined && this.#waitingCommits > congestionFactor;
+    const { state, clock } = this.options;
+    if (state.versions?.stored !== undefined && this.#waitingCommits > congestionFactor) return true;
+    if (this.#running === undefined) return false;
+    const excess = this.#waitingChanges - this.#running.changeCount - this.#commitChanges;
+    return excess > 0 && excess > pacedChangesPerMs * (clock.now() - this.#running.beganMs);
   }
 
   /** Runs work during which no commit begins. */
@@ -81,12 +92,17 @@ export class StateKeeper {
 
   /** Makes the present state durable, if it is in charge. @throws NoSpaceError, StorageFailure, TableDamage */
   commit(): Promise<void> {
-    const { state, files } = this.options;
+    const { state, files, clock } = this.options;
     return this.exclusively(() =>
       this.#betweenSlots(async () => {
         const store = state.versions;
         if (store === undefined || !this.isInCharge) return;
-        await (store.stored === undefined ? this.#move(store) : this.#commit(store, store.stored));
+        this.#running = { beganMs: clock.now(), changeCount: this.#waitingChanges };
+        try {
+          await (store.stored === undefined ? this.#move(store) : this.#commit(store, store.stored));
+        } finally {
+          this.#running = undefined;
+        }
         await files.removeOvertaken();
       }),
     );
@@ -112,6 +128,14 @@ export class StateKeeper {
     return (this.options.state.versions?.unstored?.bytes ?? 0) / this.#commitBytes;
   }
 
+  get #commitChanges(): number {
+    return Math.max(leastCommitChanges, this.#commitBytes / commitBytesPerChange);
+  }
+
+  get #waitingChanges(): number {
+    return this.options.state.versions?.unstored?.changeCount ?? 0;
+  }
+
   /** A commit covers whole slots (R22). Under load, the end of one slot and the start of the next are in the same turn. */
   #betweenSlots(work: () => Promise<void> | void): Promise<void> {
     const run = async (): Promise<void> => {
@@ -127,7 +151,7 @@ export class StateKeeper {
     const { state, files, clock } = this.options;
     const file = files.current;
     if (file?.table !== stored.table) throw new Error('the store does not read from the current state file');
-    const commit = new StoreCommit(store, stored, Math.ceil(this.#commitBytes / sweptChangeBytes));
+    const commit = new StoreCommit(store, stored, Math.ceil(this.#commitBytes / commitBytesPerChange));
     const snapshot = stored.withoutHolds(() => state.snapshot());
     this.restBytes = await addRest(commit.batch, file, snapshot, clock);
     await new TimeSlices(clock).run(commit.encode());

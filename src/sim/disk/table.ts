@@ -5,7 +5,6 @@ import {
   forEachChange,
   ReadExpired,
   TableDamage,
-  type Row,
   type Table,
   type TableBatch,
 } from '../../runtime/table.js';
@@ -50,9 +49,21 @@ export class SimulatedTable implements Table {
     return this.#rows.get(key);
   }
 
-  rows(from: string, to: string, limit: number): Row[] {
+  seemsToHave(key: string): boolean {
+    return this.#rows.has(key);
+  }
+
+  scan(
+    from: string,
+    to: string,
+    limit: number,
+    visit: (key: string, value: Buffer) => void,
+  ): string | undefined {
     if (this.#isClosed) throw new ReadExpired();
-    return this.#rows.getRange(from, to, false, limit).slice(0, limit);
+    const rows = this.#rows.getRange(from, to, false, limit).slice(0, limit);
+    for (const [key, value] of rows) visit(key, value);
+    const last = rows[limit - 1];
+    return last && `${last[0]}\0`;
   }
 
   prefetch(): Promise<void> {

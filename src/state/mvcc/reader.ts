@@ -1,11 +1,11 @@
-import type sortedBTree from 'sorted-btree';
+import sortedBTree from 'sorted-btree';
 import { ReadExpired } from '../../runtime/table.js';
 import { resultsOf, type Steps } from '../../runtime/time-slices.js';
 import { changesIn, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
 import { IndexEntry } from './disk/key-index.js';
 import { StoredVersion } from './disk/record.js';
 import type { StoredVersions } from './disk/stored-versions.js';
-import { endOf, type KeyRange } from './key-range.js';
+import { compareKeys, endOf, type KeyRange } from './key-range.js';
 import { isTombstone, live, type Version } from './version.js';
 
 /** A point in the order of all changes: behind the first `index` changes of a revision. Default: behind all of them. */
@@ -15,6 +15,8 @@ export interface Position {
 }
 
 export type Tree = sortedBTree.default<string, Version>;
+
+export const emptyTree = (): Tree => new sortedBTree.default<string, Version>(undefined, compareKeys);
 
 /** The versions in memory. */
 export interface RecentVersions {

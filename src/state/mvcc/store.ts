@@ -1,13 +1,13 @@
-import sortedBTree from 'sorted-btree';
 import { HashSum, type Hash64 } from '../../runtime/hash.js';
 import { hashesOutside, type ContentHash } from './content-hash.js';
-import { Chunk, memoryBytesOf, type StoreEvent } from './chunk.js';
+import { Chunk, type StoreEvent } from './chunk.js';
 import type { StoredVersions } from './disk/stored-versions.js';
 import { FollowedHistory } from './followed-history.js';
 import { History, type HistoryLimits } from './history.js';
 import { compareKeys, type KeyRange } from './key-range.js';
 import { Leases } from './leases.js';
-import { VersionReader, type Position, type Tree } from './reader.js';
+import { emptyTree, VersionReader, type Position, type Tree } from './reader.js';
+import { emptyRemainder, Unstored } from './unstored.js';
 import { viewOf, type StoreCounters, type StoreTotals, type StoreView } from './view.js';
 import {
   hashBytes,
@@ -21,12 +21,10 @@ import {
   type Version,
 } from './version.js';
 
-export { compareKeys, type Position, type StoreCounters, type StoreView };
+export { compareKeys, emptyTree, type Position, type StoreCounters, type StoreView };
 export type { StoreRevisions } from './view.js';
 
 export const initialCounters = { revision: 1, compactRevision: 0, historyRevision: 0 } as const;
-
-export const emptyTree = (): Tree => new sortedBTree.default<string, Version>(undefined, compareKeys);
 
 /** Dropped tombstones that `sweep` removes at once. */
 const sweepLimit = 1024;
@@ -57,14 +55,6 @@ interface Draft {
     readonly keyCount: number;
     readonly liveBytes: number;
   };
-}
-
-/** What the state file lacks. */
-export interface Unstored {
-  /** See `VersionedStore.adopt`. */
-  readonly adopted: Version[];
-  /** Approximate memory. */
-  bytes: number;
 }
 
 /**
@@ -164,9 +154,14 @@ export class VersionedStore implements StoreCounters {
     return live(this.#reader.visibleAt(at, this.#newestOf(key, true)));
   }
 
+  /** As `get` of the present version, but leaves a long value on disk until it is used. */
+  peek(key: string): Version | undefined {
+    return live(this.#reader.visibleAt(this.#draft?.shown.at, this.#newestOf(key, false)));
+  }
+
   /**
    * If `get` is likely to wait for the disk, returns a promise after which it will not.
-   * @param needsValue false for `put` and `delete`, which leave a long value on disk
+   * @param needsValue false for `peek`, `put` and `delete`, which leave a long value on disk
    */
   prefetch(key: string, needsValue = true): Promise<void> | undefined {
     const { stored } = this;
@@ -251,10 +246,8 @@ export class VersionedStore implements StoreCounters {
     if (!isTombstone(version)) this.#sum.add(version);
     if (lease !== undefined) this.leases.attach(lease, key);
     this.#newest.set(key, version);
-    if (this.#unstored !== undefined) {
-      this.#unstored.adopted.push(version);
-      this.#unstored.bytes += memoryBytesOf(version);
-    } else if (isTombstone(version)) this.#newest.delete(key);
+    if (this.#unstored !== undefined) this.#unstored.adopt(version);
+    else if (isTombstone(version)) this.#newest.delete(key);
   }
 
   /** Raises the revision, and compacts all earlier ones. Neither memory nor snapshots depend on the size of the bump. */
@@ -356,22 +349,17 @@ export class VersionedStore implements StoreCounters {
 
   /** Begins or ends keeping what a state file that is built from the present view will lack. */
   trackUnstored(isTracked: boolean): void {
-    this.#unstored = isTracked ? { adopted: [], bytes: 0 } : undefined;
+    this.#unstored = isTracked ? new Unstored() : undefined;
+    this.#unstored?.beginCommit();
     this.#history.keepDropped(isTracked);
   }
 
-  /**
-   * Releases the versions that a state file holds, and reads them from there. Must not be called during a draft.
-   * @param written the part of `unstored` that the file has received
-   */
-  evict(stored: StoredVersions, written: Readonly<Unstored> = { adopted: [], bytes: 0 }): void {
-    const adopted = this.#unstored?.adopted.slice(written.adopted.length) ?? [];
-    this.#unstored = { adopted, bytes: (this.#unstored?.bytes ?? 0) - written.bytes };
+  /** Releases the versions that a state file has received, and reads them from there. Must not be called during a draft. */
+  evict(stored: StoredVersions): void {
+    const { unstored, newest } = this.#unstored?.remainder ?? emptyRemainder();
+    this.#unstored = unstored;
     this.#history.evict(stored.progress.revision);
     this.#dropped.length = 0;
-    const newest = emptyTree();
-    for (const changes of [adopted, ...this.#history.inMemory.map((chunk) => chunk.changes)])
-      for (const change of changes) newest.set(change.key, change);
     this.#newest = newest;
     this.#reader = this.#readerOf(stored);
     stored.neededRevision = () => this.history.neededRevision;
@@ -410,9 +398,7 @@ export class VersionedStore implements StoreCounters {
     this.#sum.add(change);
     (draft ?? this.#history).add(change, newest);
     const leaseBefore = newest?.lease;
-    if (this.#unstored !== undefined)
-      this.#unstored.bytes +=
-        memoryBytesOf(change) + (newest?.valueBytes === undefined ? 0 : memoryBytesOf(newest));
+    this.#unstored?.add(change, newest);
     // The key of a stored version is not attached in memory yet.
     if (leaseBefore !== lease || this.#unstored !== undefined) {
       if (leaseBefore !== undefined) this.leases.detach(leaseBefore, name);

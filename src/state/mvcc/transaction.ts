@@ -122,8 +122,9 @@ function versionsOf(store: VersionedStore, range: KeyRange, at?: Position): Iter
 }
 
 function holds(store: VersionedStore, compare: Compare): boolean {
+  if (compare.range.end === undefined) return holdsFor(compare, store.peek(compare.range.key));
   let isEmpty = true;
-  for (const version of versionsOf(store, compare.range)) {
+  for (const version of store.range(compare.range)) {
     isEmpty = false;
     if (!holdsFor(compare, version)) return false;
   }

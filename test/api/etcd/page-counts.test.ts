@@ -17,9 +17,13 @@ describe('paging through a range', () => {
     for (let key = 1000; key < 3000; key += 1) pair.run(transaction(putting(String(key))));
     await pair.keeper.commit();
     const { table } = pair.files.current!;
-    const rows = table.rows.bind(table);
+    const scan = table.scan.bind(table);
     let rowsRead = 0;
-    table.rows = (...request) => rows(...request).filter(() => (rowsRead += 1));
+    table.scan = (from, to, limit, visit) =>
+      scan(from, to, limit, (key, value) => {
+        rowsRead += 1;
+        visit(key, value);
+      });
     const view = () => new ReadView(pair.state, instantClock);
     const api = new KeyValueApi(
       { view, identity: { clusterId: 'test', replica: replicaId(1), round: 1 } },

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
+import { encodeRange } from '../../../src/api/etcd/range-encoding.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { defaultSliceLimits, SliceBudget } from '../../../src/runtime/time-slices.js';
+import { defaultSliceLimits, SliceBudget, TimeSlices } from '../../../src/runtime/time-slices.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { encodeCommand } from '../../../src/state/codec/command.js';
 import { oneKey } from '../../../src/state/mvcc/key-range.js';
@@ -8,7 +9,7 @@ import { clientId, type SessionOperation } from '../../../src/state/operation.js
 import { ReadView } from '../../../src/state/read-view.js';
 import { storeChunks } from '../../../src/state/snapshot/store-chunks.js';
 import { putting, transaction } from '../../state/driven-state.js';
-import { everything, PairedStates } from './paired-states.js';
+import { everything, instantClock, PairedStates } from './paired-states.js';
 
 const keyCount = 1500;
 const faultMs = 0.1;
@@ -24,10 +25,11 @@ async function coldState() {
   const { table } = pair.store.stored!;
   const get = table.get.bind(table);
   const cached = new Set<string>();
-  const cold = { pair, cached, faults: 0 };
+  const cold = { pair, cached, faults: 0, sectionsRead: '' };
   Object.defineProperty(table, 'isCold', { value: true });
   table.prefetch = (key) => Promise.resolve(void cached.add(key));
   table.get = (key) => {
+    cold.sectionsRead += key.charAt(0);
     if (!cached.has(key)) cold.faults += 1;
     cached.add(key);
     return get(key);
@@ -79,6 +81,35 @@ describe('a state file outside the page cache', () => {
     const { pair, cached } = await coldState();
     await pair.state.prefetch([pair.issue(transaction(putting('long')))]);
     expect([...cached].map((key) => key[0])).to.deep.equal(['k', 'r']);
+  });
+
+  it('reads a key once, and not its long value, for a put that compares its revision', async () => {
+    const cold = await coldState();
+    const { pair } = cold;
+    const { revision } = pair.store;
+    const compares = [
+      { range: oneKey('long'), relation: 'equal', target: 'mod', operand: revision },
+    ] as const;
+    const update = pair.issue({
+      kind: 'transaction',
+      transaction: { compares, success: [putting('long')], failure: [] },
+    });
+    await pair.state.prefetch([update]);
+    cold.sectionsRead = '';
+    pair.apply(update);
+    expect([cold.sectionsRead, cold.cached.size, pair.store.revision]).to.deep.equal(['kr', 2, revision + 1]);
+  });
+
+  it('reads each long value of a list once', async () => {
+    const cold = await coldState();
+    const versions = [...cold.pair.store.range(oneKey('long'))];
+    cold.sectionsRead = '';
+    const reply = { versions, header: Buffer.alloc(0), more: false, count: 1, keysOnly: false };
+    const { length, parts } = await encodeRange(reply, new TimeSlices(instantClock));
+    expect(Buffer.concat([...parts]).toString('latin1'))
+      .to.have.lengthOf(length)
+      .and.include('x'.repeat(5000));
+    expect(cold.sectionsRead).to.equal('v');
   });
 
   const deletions: Record<string, SessionOperation> = {

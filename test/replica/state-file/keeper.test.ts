@@ -23,6 +23,16 @@ async function filled(disk = newDisk()) {
 }
 
 describe('a state in a state file', () => {
+  it('reads the version of the last commit when one key is written again and again', async () => {
+    const pair = await filled();
+    for (const value of ['one', 'two', 'three']) {
+      pair.run(transaction(putting('new', value)));
+      await pair.keeper.commit();
+      expect(pair.store.get('new')?.value).to.equal(value);
+    }
+    pair.expectSame();
+  });
+
   it('keeps the commits that are made during a defragmentation', async () => {
     const pair = await filled();
     const { name } = pair.files.current!;

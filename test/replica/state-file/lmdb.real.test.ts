@@ -43,6 +43,8 @@ describe('a table', () => {
         await Promise.all([table.prefetch(from), table.prefetch(to)]);
         for (const key of [from, to, ...model.keys()])
           expect(table.get(key)?.toString('latin1') === model.get(key)).to.equal(true);
+        for (const key of [from, to, ...model.keys()])
+          expect(table.seemsToHave(key)).to.equal(model.has(key));
         const found = Array.from(
           rowsOf({ table }, from, to),
           ([key, value]) => value.toString('latin1') === model.get(key) && key,

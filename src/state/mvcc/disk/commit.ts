@@ -1,6 +1,6 @@
 import { rowsOf, TableBatch } from '../../../runtime/table.js';
 import type { Chunk } from '../chunk.js';
-import type { Unstored, VersionedStore } from '../store.js';
+import type { VersionedStore } from '../store.js';
 import { isTombstone, liveBytesOf, type Version } from '../version.js';
 import type { StoreTotals } from '../view.js';
 import { putCounters } from './counters.js';
@@ -22,7 +22,7 @@ export class StoreCommit {
   readonly batch = new TableBatch();
   readonly #totals: StoreTotals;
   readonly #chunks: readonly Chunk[];
-  readonly #unstored: Unstored;
+  readonly #adopted: readonly Version[];
   readonly #heads = new Map<string, Head>();
   #swept: Place;
   #nextNumber: number;
@@ -38,18 +38,19 @@ export class StoreCommit {
     this.#chunks = store.history
       .chunks()
       .map((chunk, position, { length }) => (position === length - 1 ? chunk.after(0) : chunk));
-    this.#unstored = { adopted: [...(store.unstored?.adopted ?? [])], bytes: store.unstored?.bytes ?? 0 };
+    this.#adopted = [...(store.unstored?.adopted ?? [])];
+    store.unstored?.beginCommit();
     this.#swept = stored.progress.swept;
     this.#nextNumber = stored.progress.nextNumber;
     stored.floor = stored.unneededBelow;
-    if (this.#unstored.adopted.length > 0) stored.adoptions += 1;
+    if (this.#adopted.length > 0) stored.adoptions += 1;
   }
 
   /** Fills the batch, and yields the bytes of each step. */
   *encode(): Generator<number> {
     const { batch } = this;
     yield* this.#sweep();
-    for (const version of this.#unstored.adopted) yield this.#adopt(version);
+    for (const version of this.#adopted) yield this.#adopt(version);
     for (const chunk of this.#chunks) {
       if (chunk.firstRevision >= this.#totals.historyRevision) putChunk(batch, chunk);
       for (const [position, change] of chunk.changes.entries())
@@ -62,7 +63,7 @@ export class StoreCommit {
   /** To be called when the batch is committed, and not during a draft. */
   complete(): void {
     this.stored.progress = this.#progress;
-    this.store.evict(this.stored, this.#unstored);
+    this.store.evict(this.stored);
   }
 
   get #progress(): FileProgress {

@@ -1,4 +1,4 @@
-import { rowsOf, type Row, type Table, type TableBatch } from '../../../runtime/table.js';
+import { pagesOf, type Table, type TableBatch } from '../../../runtime/table.js';
 import { compareKeys } from '../key-range.js';
 import { hashBytes } from '../version.js';
 import { addressOf, after, placeBytes, sections, writePlace, type Place } from './layout.js';
@@ -36,8 +36,13 @@ const rowKeyOf = ({ key, modRevision, number }: IndexEntry): string =>
 const decode = (key: string, value: Buffer): IndexEntry =>
   new IndexEntry(key, value.readDoubleLE(0), value.readUInt32LE(8), value[placeBytes] === 1);
 
-const decodeLong = ([name, value]: Row): IndexEntry =>
-  decode(name.slice(1, 1 + startBytes) + value.toString('latin1', tailOffset), value);
+const decodeRow = (name: string, value: Buffer): IndexEntry =>
+  decode(
+    value.length === tailOffset
+      ? name.slice(1)
+      : name.slice(1, 1 + startBytes) + value.toString('latin1', tailOffset),
+    value,
+  );
 
 /** The keys of a state file in their order. */
 export class KeyIndex {
@@ -49,21 +54,27 @@ export class KeyIndex {
     return value && decode(key, value);
   }
 
+  /** See `Table.seemsToHave`. */
+  seemsToHave(key: string): boolean {
+    return key.length > startBytes || this.source.table.seemsToHave(sections.keys + key);
+  }
+
   /** @param end undefined for all keys from `first` on */
   *entries(first: string, end: string | undefined): Generator<IndexEntry> {
     const to =
       end === undefined ? after(sections.keys) : indexPrefix(end) + (end.length > startBytes ? highest : '');
     const isInRange = ({ key }: IndexEntry): boolean => key >= first && (end === undefined || key < end);
     let lastGroup = '';
-    for (const [name, value] of rowsOf(this.source, indexPrefix(first), to)) {
-      if (value.length === tailOffset) {
-        const entry = decode(name.slice(1), value);
-        if (entry.key >= first) yield entry;
-      } else if (lastGroup === '' || !name.startsWith(lastGroup)) {
-        lastGroup = name.slice(0, 1 + startBytes);
-        yield* this.#longKeys(lastGroup)
-          .filter(isInRange)
-          .sort((one, other) => compareKeys(one.key, other.key));
+    for (const page of pagesOf(this.source, indexPrefix(first), to, decodeRow)) {
+      for (const entry of page) {
+        if (entry.key.length <= startBytes) {
+          if (first.length <= startBytes || entry.key >= first) yield entry;
+        } else if (indexPrefix(entry.key) !== lastGroup) {
+          lastGroup = indexPrefix(entry.key);
+          yield* this.#longKeys(lastGroup)
+            .filter(isInRange)
+            .sort((one, other) => compareKeys(one.key, other.key));
+        }
       }
     }
   }
@@ -88,6 +99,6 @@ export class KeyIndex {
   }
 
   #longKeys(prefix: string): IndexEntry[] {
-    return Array.from(rowsOf(this.source, `${prefix}\0`, prefix + highest), decodeLong);
+    return [...pagesOf(this.source, `${prefix}\0`, prefix + highest, decodeRow)].flat();
   }
 }

@@ -1,3 +1,4 @@
+import { writeBinaryString } from '../../../runtime/bytes.js';
 import type { TableBatch } from '../../../runtime/table.js';
 import { shortValueBytes } from '../chunk.js';
 import { valueBytesOf, type LeaseId, type Version } from '../version.js';
@@ -45,8 +46,8 @@ export function putRecord(batch: TableBatch, address: string, version: Version, 
   buffer.writeUInt32LE(valueBytes, start + at.valueBytes);
   buffer.writeUInt32LE(key.length, start + at.keyBytes);
   buffer.writeUInt8(lease.length, start + at.leaseBytes);
-  buffer.write(key + lease, start + at.key, 'latin1');
-  buffer.write(value, start + at.key + key.length + lease.length, 'latin1');
+  const leaseEnd = writeBinaryString(buffer, key + lease, start + at.key);
+  writeBinaryString(buffer, value, leaseEnd);
 }
 
 export function putVersion(batch: TableBatch, address: string, version: Version, links: Links = {}): void {

@@ -32,8 +32,8 @@ export class StoredVersions implements LongValues {
   neededRevision: () => number = () => this.floor;
   #held = Infinity;
   #heldBefore = Infinity;
-  /** A transaction looks up a new key several times, and a miss costs more than a hit. */
-  #missingKey: string | undefined;
+  /** A transaction looks up its key several times. */
+  #last: { readonly key: string; readonly version: StoredVersion | undefined } | undefined;
 
   constructor(
     public table: Table,
@@ -61,6 +61,8 @@ export class StoredVersions implements LongValues {
   }
 
   expireHolds(): void {
+    // A version holds its long value from the time of its lookup.
+    this.#last = undefined;
     [this.#heldBefore, this.#held] = [this.#held, Infinity];
   }
 
@@ -72,7 +74,7 @@ export class StoredVersions implements LongValues {
   /** Must be called for each key of a commit, while its version in memory still hides the stored one. */
   forget(key: string): void {
     this.cache.delete(key);
-    if (key === this.#missingKey) this.#missingKey = undefined;
+    if (key === this.#last?.key) this.#last = undefined;
   }
 
   addressOf({ modRevision, number }: Place): string {
@@ -82,10 +84,12 @@ export class StoredVersions implements LongValues {
   /** Can return a tombstone. @param needsValue the result is cached, with its value in memory */
   newest(key: string, needsValue: boolean): Version | undefined {
     const cached = this.cache.get(key);
-    if (cached !== undefined || key === this.#missingKey) return cached;
-    const entry = this.index.get(key);
-    if (entry === undefined) this.#missingKey = key;
-    const stored = entry && this.of(entry);
+    if (cached !== undefined) return cached;
+    if (key !== this.#last?.key) {
+      const entry = this.index.get(key);
+      this.#last = { key, version: entry && this.of(entry) };
+    }
+    const stored = this.#last.version;
     if (stored === undefined || !needsValue) return stored;
     const version = stored.inMemory();
     this.cache.add(version);
@@ -144,7 +148,7 @@ export class StoredVersions implements LongValues {
   /** Loads the pages that `newest` will need, on another thread. */
   async prefetch(key: string, needsValue: boolean): Promise<void> {
     await this.table.prefetch(indexPrefix(key));
-    const entry = this.index.get(key);
+    const entry = this.index.seemsToHave(key) ? this.index.get(key) : undefined;
     if (entry === undefined) return;
     const address = this.addressOf(entry);
     await this.table.prefetch(sections.records + address);

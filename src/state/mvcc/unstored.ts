@@ -1,0 +1,45 @@
+import { memoryBytesOf } from './chunk.js';
+import { emptyTree, type Tree } from './reader.js';
+import type { Version } from './version.js';
+
+/** What the state file lacks. */
+export class Unstored {
+  /** See `VersionedStore.adopt`. */
+  readonly adopted: Version[] = [];
+  /** Approximate memory. */
+  bytes = 0;
+  changeCount = 0;
+  #remainder: Remainder | undefined;
+
+  add(change: Version, superseded: Version | undefined): void {
+    this.changeCount += 1;
+    this.bytes +=
+      memoryBytesOf(change) + (superseded?.valueBytes === undefined ? 0 : memoryBytesOf(superseded));
+    this.#remainder?.unstored.add(change, superseded);
+    this.#remainder?.newest.set(change.key, change);
+  }
+
+  adopt(version: Version): void {
+    this.adopted.push(version);
+    this.#remainder?.unstored.adopted.push(version);
+    this.add(version, undefined);
+  }
+
+  /** Collects what follows a commit that begins now. Sorting it at the end of the commit would block the event loop. */
+  beginCommit(): void {
+    this.#remainder = emptyRemainder();
+  }
+
+  /** What the file lacks after the commit that began last. */
+  get remainder(): Remainder {
+    if (this.#remainder === undefined) throw new Error('no commit has begun');
+    return this.#remainder;
+  }
+}
+
+export interface Remainder {
+  readonly unstored: Unstored;
+  readonly newest: Tree;
+}
+
+export const emptyRemainder = (): Remainder => ({ unstored: new Unstored(), newest: emptyTree() });

@@ -1,0 +1,74 @@
+import { expect } from 'chai';
+import { StateKeeper } from '../../../src/replica/state-file/keeper.js';
+import { seededRandom } from '../../../src/runtime/random.js';
+import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
+import { emptyTree } from '../../../src/state/mvcc/store.js';
+import { putting, transaction } from '../../state/driven-state.js';
+import { turns } from '../../support/fake-clock.js';
+import { instantClock, PairedStates } from './paired-states.js';
+
+/** A state file with commits of the default size, which end when the test releases them. */
+async function slowState() {
+  const pair = new PairedStates(new SimulatedDisk(seededRandom(1)), 1);
+  let next = 0;
+  const put = (count: number) =>
+    pair.run(transaction(...Array.from({ length: count }, () => putting(`key ${next++}`))));
+  put(1);
+  await pair.keeper.commit();
+  const time = { ms: 0 };
+  const clock = { ...instantClock, now: () => time.ms };
+  const keeper = new StateKeeper({ ...pair.keeper.options, memoryBytes: 32 * 2 ** 20, clock });
+  const { table } = pair.files.current!;
+  const commit = table.commit.bind(table);
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  table.commit = (batch) => commit(batch).then(() => released);
+  return { pair, keeper, put, time, release };
+}
+
+describe('commits of small keys', () => {
+  it('are due after a number of changes, which bounds the replay at a start', async () => {
+    const { keeper, put } = await slowState();
+    put(16_383);
+    expect(keeper.isDue).to.equal(false);
+    put(1);
+    expect([keeper.isDue, keeper.isCongested]).to.deep.equal([true, false]);
+  });
+
+  it('slow down the changes that outrun them, and do not stop them', async () => {
+    const { keeper, put, time, release } = await slowState();
+    put(1000);
+    const committed = keeper.commit();
+    await turns();
+    put(16_384);
+    expect(keeper.isCongested).to.equal(false);
+    for (let round = 0; round < 3; round += 1) {
+      put(40);
+      expect(keeper.isCongested).to.equal(true);
+      time.ms += 10;
+      expect(keeper.isCongested).to.equal(false);
+    }
+    put(40);
+    release();
+    await committed;
+    expect([keeper.isDue, keeper.isCongested]).to.deep.equal([true, false]);
+  });
+
+  it('end without sorting the keys that were written meanwhile', async () => {
+    const { pair, keeper, put, release } = await slowState();
+    const committed = keeper.commit();
+    await turns();
+    put(1000);
+    const trees = Object.getPrototypeOf(emptyTree()) as { set: (...entry: unknown[]) => boolean };
+    const { set } = trees;
+    let insertions = 0;
+    trees.set = function (...entry) {
+      insertions += 1;
+      return set.apply(this, entry);
+    };
+    release();
+    await committed.finally(() => (trees.set = set));
+    expect(insertions).to.be.below(10);
+    pair.expectSame();
+  });
+});
