@@ -49,6 +49,8 @@ export interface StateSnapshot {
   steps?(): Steps<Uint8Array>;
   /** Keeps a snapshot of a state on disk readable for a while, as reading it does. */
   hold?(): void;
+  /** If the next steps would wait for the disk, returns a promise after which they will not. */
+  takeLoad?(): Promise<void> | undefined;
 }
 
 /** Builds a state from snapshot chunks. The current state keeps serving until `install`. */

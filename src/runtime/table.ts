@@ -27,6 +27,8 @@ export interface Table {
   ): string | undefined;
   /** Brings a row into the page cache without blocking the event loop. */
   prefetch(key: string): Promise<void>;
+  /** As `prefetch`, for the rows of a long read. It does not delay `prefetch`. */
+  readAhead(keys: string[]): Promise<void>;
   /** Atomic and durable. Reads can see the batch before this resolves. Calls must not overlap. @throws NoSpaceError */
   commit(batch: TableBatch): Promise<void>;
   /** Records damage that the caller has found, so that the file is not opened again. Returns the error to throw. */

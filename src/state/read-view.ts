@@ -2,6 +2,7 @@ import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
+import { ReadAhead } from './mvcc/disk/read-ahead.js';
 import type { FollowedHistory } from './mvcc/followed-history.js';
 import type { StoreEvent } from './mvcc/history.js';
 import { evaluateInSlices, replyInSlices } from './long-reads.js';
@@ -172,6 +173,7 @@ export class ReadView {
    * Visits the versions of a range in key order. A long range is read in slices, between which other requests run.
    * @param countsRest is asked after each visit, and returns true to end the visits and only count the keys that follow, or their
    * number if it is known
+   * @param needsValues whether long values should be loaded from disk too
    * @returns the number of keys that were not visited
    */
   async scan(
@@ -179,12 +181,14 @@ export class ReadView {
     visit: (version: Version) => void,
     revision = this.revision,
     countsRest?: () => boolean | number,
+    needsValues = false,
   ): Promise<number> {
     const store = this.#at(revision);
     const slices = new TimeSlices(this.clock);
     // A single key needs no pause.
     const reader = range.end === undefined ? store.reader : store.frozen();
-    for (const version of reader.liveSteps(range, { revision })) {
+    const ahead = new ReadAhead(needsValues);
+    for (const version of reader.liveSteps(range, { revision }, ahead)) {
       if (version !== undefined) {
         visit(version);
         const rest = range.end === undefined ? 0 : countsRest?.();
@@ -192,6 +196,8 @@ export class ReadView {
         if (rest === true)
           return countKeys(reader, { key: `${version.key}\0`, end: range.end }, revision, slices);
       }
+      const load = ahead.takeLoad();
+      if (load !== undefined) await load;
       if (slices.isOver()) await slices.pause();
     }
     return 0;

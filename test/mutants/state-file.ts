@@ -222,6 +222,13 @@ export const stateFileMutants: readonly Mutant[] = [
     edits: [{ file: 'state/machine.js', find: 'return prefetchSlot(this.versions, commands);', replace: '' }],
   },
   {
+    name: 'cold-read-outruns-its-loads',
+    rule: 'R22: a long read waits for its pages without blocking',
+    engine,
+    detectedBy: 'replica/state-file/cold-reads',
+    edits: [{ file: 'state/mvcc/disk/read-ahead.js', find: 'return due;', replace: '' }],
+  },
+  {
     name: 'cold-keys-in-long-slices',
     rule: 'R22: a deletion of keys outside the page cache runs in short slices',
     engine,

@@ -110,7 +110,7 @@ export class KeyValueApi {
     };
     const countsRest = (): boolean | number =>
       selection.isComplete && (known === undefined || known - selection.count);
-    const rest = await view.scan(range, visit, revision, countsRest);
+    const rest = await view.scan(range, visit, revision, countsRest, !request.keysOnly);
     if (rest > 0) counts.set({ ...range, key: lastKey }, revision, rest + 1);
     return {
       ...selection.finish(),

@@ -60,6 +60,7 @@ class LmdbTable implements Table {
   #pageFaults = 0;
   readonly #wanted: string[] = [];
   #prefetched: Promise<void> = Promise.resolve();
+  #readAhead: Promise<void> = Promise.resolve();
 
   constructor(
     private readonly path: string,
@@ -113,11 +114,17 @@ class LmdbTable implements Table {
     }
   }
 
-  /** One request runs at a time, because the log needs the same pool of threads for its syncs. */
+  /** One request of each kind runs at a time, because the log needs the same pool of threads for its syncs. */
   prefetch(key: string): Promise<void> {
     if (this.#wanted.push(key) > 1) return this.#prefetched;
     return (this.#prefetched = this.#prefetched.then(async () => {
       const keys = this.#wanted.splice(0);
+      if (this.#closed === undefined) await this.database.prefetch(keys);
+    }));
+  }
+
+  readAhead(keys: string[]): Promise<void> {
+    return (this.#readAhead = this.#readAhead.then(async () => {
       if (this.#closed === undefined) await this.database.prefetch(keys);
     }));
   }
@@ -145,7 +152,7 @@ class LmdbTable implements Table {
   }
 
   async #close(): Promise<void> {
-    await Promise.all([this.#committed, this.#prefetched]);
+    await Promise.all([this.#committed, this.#prefetched, this.#readAhead]);
     if (this.#writer !== undefined) {
       this.#writer.postMessage(null);
       await once(this.#writer, 'exit');

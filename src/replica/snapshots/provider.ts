@@ -68,6 +68,9 @@ export interface SnapshotProviderOptions {
 const unavailable = (message: string): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message });
 
+const pauseAfterStep = (snapshot: StateSnapshot, clock: Clock): Promise<void> =>
+  snapshot.takeLoad?.()?.then(() => clock.sleep(0)) ?? clock.sleep(0);
+
 /** Waits until the local state includes every write that completed before this call. @throws LogError */
 export async function readyToSave(
   log: ProposableLog,
@@ -86,7 +89,7 @@ export async function* snapshotChunks(state: Snapshotable, clock: Clock): AsyncI
   if (through === undefined) throw unavailable('nothing has been applied yet, so there is nothing to save');
   for (const chunk of numberedSteps(snapshot)) {
     if (chunk !== undefined) yield { through, chunk };
-    await clock.sleep(0);
+    await pauseAfterStep(snapshot, clock);
   }
 }
 
@@ -135,7 +138,7 @@ export class SnapshotProvider {
         next += 1;
         yield registry.envelope(header.from, { through: transfer.through, chunk });
       }
-      await clock.sleep(0);
+      await pauseAfterStep(transfer.snapshot, clock);
     }
   }
 

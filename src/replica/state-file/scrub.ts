@@ -22,6 +22,7 @@ export async function scrub(view: StoreView, clock: Clock, signal: CancelSignal)
       if (version !== undefined) sum.add(version);
       if (!slices.isOver(version?.value.length)) continue;
       await clock.sleep(pauseMs, signal);
+      await view.ahead.takeLoad();
       if (signal.aborted) throw new ReadExpired();
       slices = new TimeSlices(clock);
     }

@@ -70,6 +70,10 @@ export class SimulatedTable implements Table {
     return Promise.resolve();
   }
 
+  readAhead(): Promise<void> {
+    return Promise.resolve();
+  }
+
   async commit(batch: TableBatch): Promise<void> {
     if (this.#isClosed) throw new ReadExpired();
     const frame = Buffer.concat([Buffer.alloc(headBytes), ...batch.parts()]);

@@ -3,6 +3,7 @@ import { ReadExpired } from '../../runtime/table.js';
 import { resultsOf, type Steps } from '../../runtime/time-slices.js';
 import { changesIn, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
 import { IndexEntry } from './disk/key-index.js';
+import type { ReadAhead } from './disk/read-ahead.js';
 import { StoredVersion } from './disk/record.js';
 import type { StoredVersions } from './disk/stored-versions.js';
 import { compareKeys, endOf, type KeyRange } from './key-range.js';
@@ -80,8 +81,8 @@ export class VersionReader {
   }
 
   /** For each key of a range, what `visibleAt` returns. */
-  *steps(range: KeyRange, at: Position | undefined): Generator<Version | undefined> {
-    for (const head of this.#heads(range)) yield this.#resolve(head, at);
+  *steps(range: KeyRange, at: Position | undefined, ahead?: ReadAhead): Generator<Version | undefined> {
+    for (const head of this.#loadedHeads(range, ahead)) yield this.#resolve(head, at);
   }
 
   /** The newest version of each key of a range, or only its key if that is deleted. */
@@ -90,8 +91,8 @@ export class VersionReader {
   }
 
   /** As `steps`, without tombstones. */
-  *liveSteps(range: KeyRange, at: Position | undefined): Generator<Version | undefined> {
-    for (const head of this.#heads(range)) yield live(this.#resolve(head, at));
+  *liveSteps(range: KeyRange, at: Position | undefined, ahead?: ReadAhead): Generator<Version | undefined> {
+    for (const head of this.#loadedHeads(range, ahead)) yield live(this.#resolve(head, at));
   }
 
   range(range: KeyRange, at: Position | undefined): Generator<Version> {
@@ -113,10 +114,15 @@ export class VersionReader {
       : this.#changesFromFile(revision, skipped, compactRevision);
   }
 
-  /** The versions that the changes from one revision through another have superseded, in that order. */
-  *superseded(first: number, last: number): Steps<Version> {
-    for (const { change } of this.changes(first, 0, Infinity)) {
-      if (change.modRevision > last) return;
+  /** The version that each of the changes has superseded. */
+  *superseded(changes: Iterable<Version>, ahead: ReadAhead): Steps<Version> {
+    const loaded =
+      this.stored &&
+      ahead.over(changes, this.stored, (change) =>
+        change instanceof StoredVersion ? change.previous : undefined,
+      );
+    for (const change of loaded ?? changes) {
+      this.#check();
       yield this.before(change);
     }
   }
@@ -134,6 +140,12 @@ export class VersionReader {
   #resolve(head: Version | IndexEntry, at: Position | undefined): Version | undefined {
     this.#check();
     return this.visibleAt(at, head instanceof IndexEntry ? this.stored?.of(head) : head);
+  }
+
+  #loadedHeads(range: KeyRange, ahead: ReadAhead | undefined): Iterable<Version | IndexEntry> {
+    const heads = this.#heads(range);
+    if (ahead === undefined || this.stored === undefined) return heads;
+    return ahead.over(heads, this.stored, (head) => (head instanceof IndexEntry ? head : undefined));
   }
 
   /** The newest version of each key. One in memory hides the stored one. */

@@ -1,6 +1,7 @@
 import type { Hash64 } from '../../runtime/hash.js';
 import { resultsOf, type Steps } from '../../runtime/time-slices.js';
 import type { Chunk } from './chunk.js';
+import { ReadAhead } from './disk/read-ahead.js';
 import type { HistoryLimits } from './history.js';
 import { withPrefix } from './key-range.js';
 import type { LeasesView } from './leases.js';
@@ -40,6 +41,8 @@ export interface StoreView extends StoreCounters {
   superseded(): Iterable<Version>;
   /** As the two above, for a caller that must not block the event loop. */
   steps(kind: 'newest' | 'superseded'): Steps<Version>;
+  /** For the caller of `steps`. */
+  readonly ahead: ReadAhead;
   /** Also returns changes after `revision`. */
   readonly reader: VersionReader;
 }
@@ -50,14 +53,23 @@ export function viewOf(
   chunks: readonly Chunk[],
 ): StoreView {
   const { revision, historyRevision } = counters;
-  function* superseded(): Steps<Version> {
+  const ahead = new ReadAhead(true);
+  function* superseding(): Generator<Version> {
     for (const [position, { firstRevision, supersededCount }] of chunks.entries()) {
       const end = chunks[position + 1]?.firstRevision ?? revision + 1;
-      if (supersededCount > 0) yield* reader.superseded(firstRevision, end - 1);
+      if (supersededCount === 0) continue;
+      for (const { change } of reader.changes(firstRevision, 0, Infinity)) {
+        if (change.modRevision >= end) break;
+        yield change;
+      }
     }
   }
   function* steps(kind: 'newest' | 'superseded'): Steps<Version> {
-    for (const version of kind === 'newest' ? reader.steps(withPrefix(''), { revision }) : superseded())
+    const versions =
+      kind === 'newest'
+        ? reader.steps(withPrefix(''), { revision }, ahead)
+        : reader.superseded(superseding(), ahead);
+    for (const version of versions)
       yield version !== undefined && isTombstone(version) && version.modRevision < historyRevision
         ? undefined
         : version;
@@ -65,6 +77,7 @@ export function viewOf(
   return {
     ...counters,
     reader,
+    ahead,
     steps,
     newest: () => resultsOf(steps('newest')),
     superseded: () => resultsOf(steps('superseded')),

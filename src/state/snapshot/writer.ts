@@ -171,5 +171,6 @@ export function createSnapshot(view: StateView): ViewSnapshot {
   const digest = digestOf({ ...view, store: view.store.counters });
   const steps = (): Steps<Uint8Array> => encodeState(view, digest);
   const hold = (): void => void view.store.versions?.reader.hold();
-  return { view, through: view.through, digest, steps, hold, chunks: () => resultsOf(steps()) };
+  const takeLoad = (): Promise<void> | undefined => view.store.versions?.ahead.takeLoad();
+  return { view, through: view.through, digest, steps, hold, takeLoad, chunks: () => resultsOf(steps()) };
 }

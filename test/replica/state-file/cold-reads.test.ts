@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { encodeRange } from '../../../src/api/etcd/range-encoding.js';
+import { snapshotChunks } from '../../../src/replica/snapshots/provider.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { defaultSliceLimits, SliceBudget, TimeSlices } from '../../../src/runtime/time-slices.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
@@ -9,7 +10,7 @@ import { clientId, type SessionOperation } from '../../../src/state/operation.js
 import { ReadView } from '../../../src/state/read-view.js';
 import { storeChunks } from '../../../src/state/snapshot/store-chunks.js';
 import { putting, transaction } from '../../state/driven-state.js';
-import { everything, instantClock, PairedStates } from './paired-states.js';
+import { bytesOf, everything, instantClock, PairedStates } from './paired-states.js';
 
 const keyCount = 1500;
 const faultMs = 0.1;
@@ -133,6 +134,52 @@ describe('a state file outside the page cache', () => {
     const cold = await coldState();
     expect(longestStepMs(cold, storeChunks(cold.pair.store.view(), 1024))).to.be.within(1, 10);
   });
+
+  /** Every key has two long versions, and a load takes one turn. */
+  async function coldHistory() {
+    const cold = await coldState();
+    const { pair, cached } = cold;
+    pair.run({ kind: 'compact', revision: pair.store.revision });
+    for (const letter of 'ab')
+      for (let number = 0; number < keyCount; number += 1)
+        pair.run(transaction(putting(`key ${number}`, letter.repeat(2000))));
+    await pair.keeper.commit();
+    pair.store.stored!.table.readAhead = async (keys) => {
+      await new Promise(setImmediate);
+      for (const key of keys) cached.add(key);
+    };
+    cached.clear();
+    cold.faults = 0;
+    return cold;
+  }
+
+  it('loads the versions and the history of a transfer on another thread', async () => {
+    const cold = await coldHistory();
+    const chunks: Uint8Array[] = [];
+    for await (const { chunk } of snapshotChunks(cold.pair.state, instantClock)) chunks.push(chunk.content);
+    expect(bytesOf({ chunks: () => chunks }) === bytesOf(cold.pair.memory.snapshot())).to.equal(true);
+    expect(cold.faults).to.be.below(cold.cached.size / 10);
+  });
+
+  for (const needsValues of [true, false]) {
+    it(`loads the versions of a list on another thread, ${needsValues ? 'with' : 'without'} their values`, async () => {
+      const cold = await coldHistory();
+      const keys: string[] = [];
+      await new ReadView(cold.pair.state, instantClock).scan(
+        everything,
+        ({ key }) => keys.push(key),
+        undefined,
+        undefined,
+        needsValues,
+      );
+      expect(keys).to.deep.equal(Array.from(cold.pair.memory.versions!.range(everything), ({ key }) => key));
+      expect(cold.faults).to.be.below(keyCount / 10);
+      expect([...cold.cached].filter((key) => key.startsWith('v')).length).to.be.closeTo(
+        needsValues ? keyCount : 0,
+        keyCount / 10,
+      );
+    });
+  }
 
   it('lists keys in short slices', async () => {
     const cold = await coldState();

@@ -40,7 +40,7 @@ describe('a table', () => {
         await table.commit(round % 2 === 0 ? batch : batch.copy());
         if (round % 7 === 0) table = await table.close().then(() => open(disk));
         const [from, to] = [anyKey(), anyKey()];
-        await Promise.all([table.prefetch(from), table.prefetch(to)]);
+        await Promise.all([table.prefetch(from), table.prefetch(to), table.readAhead([...model.keys()])]);
         for (const key of [from, to, ...model.keys()])
           expect(table.get(key)?.toString('latin1') === model.get(key)).to.equal(true);
         for (const key of [from, to, ...model.keys()])

@@ -60,6 +60,12 @@ export function deleteVersion(batch: TableBatch, address: string): void {
   batch.delete(sections.values + address);
 }
 
+/** Returns 0 if the value is in the record. */
+export function longValueBytesIn(record: Buffer): number {
+  const bytes = record.readUInt32LE(at.valueBytes);
+  return bytes > shortValueBytes ? bytes : 0;
+}
+
 export interface LongValues {
   /** Returns a function that reads the value. */
   longValue(place: Place): () => string;

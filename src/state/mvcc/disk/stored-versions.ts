@@ -1,10 +1,9 @@
 import { ReadExpired, rowsOf, type Table } from '../../../runtime/table.js';
-import { shortValueBytes } from '../chunk.js';
 import type { LeaseId, Version } from '../version.js';
 import { VersionCache } from './cache.js';
 import { indexPrefix, KeyIndex, type IndexEntry } from './key-index.js';
 import { addressOf, after, leasePrefix, sections, type Place } from './layout.js';
-import { StoredVersion, type LongValues } from './record.js';
+import { longValueBytesIn, StoredVersion, type LongValues } from './record.js';
 
 /** What each commit records about the file itself. It differs between replicas. */
 export interface FileProgress {
@@ -152,8 +151,25 @@ export class StoredVersions implements LongValues {
     if (entry === undefined) return;
     const address = this.addressOf(entry);
     await this.table.prefetch(sections.records + address);
-    const bytes = needsValue ? this.table.get(sections.records + address) : undefined;
-    if (bytes !== undefined && new StoredVersion(bytes, this).valueBytes > shortValueBytes)
-      await this.table.prefetch(sections.values + address);
+    if (needsValue && this.#longValueBytes(address) > 0) await this.table.prefetch(sections.values + address);
+  }
+
+  /** Loads records on another thread, and their long values as far as the limit reaches. */
+  async readAhead(places: readonly Place[], limitBytes: number): Promise<void> {
+    const addresses = places.map((place) => this.addressOf(place));
+    await this.table.readAhead(addresses.map((address) => sections.records + address));
+    const values: string[] = [];
+    let restBytes = limitBytes;
+    for (const address of addresses) {
+      const bytes = restBytes > 0 ? this.#longValueBytes(address) : 0;
+      if (bytes > 0) values.push(sections.values + address);
+      restBytes -= bytes;
+    }
+    if (values.length > 0) await this.table.readAhead(values);
+  }
+
+  #longValueBytes(address: string): number {
+    const record = this.table.get(sections.records + address);
+    return record === undefined ? 0 : longValueBytesIn(record);
   }
 }
