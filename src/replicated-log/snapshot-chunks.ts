@@ -12,6 +12,16 @@ export interface SnapshotChunk {
   readonly last: boolean;
 }
 
+/** Says that the sender is still searching for the content of this chunk. Only peers with state version 8 or later accept it. */
+export const keepaliveFor = (number: number): SnapshotChunk => ({
+  number,
+  content: new Uint8Array(),
+  crc: 0,
+  last: false,
+});
+
+export const isKeepalive = ({ content, last }: SnapshotChunk): boolean => content.length === 0 && !last;
+
 export const numberedChunks = (snapshot: StateSnapshot): Iterable<SnapshotChunk> =>
   resultsOf(numberedSteps(snapshot));
 

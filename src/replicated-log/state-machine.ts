@@ -45,6 +45,7 @@ export interface StateSnapshot {
    * @throws Error at the last chunk if the written state does not have `digest` (R13)
    */
   chunks(): Iterable<Uint8Array>;
+  readonly isOnDisk?: boolean;
   /** As `chunks`, for a state on disk, where the search for the next chunk can be long. */
   steps?(): Steps<Uint8Array>;
   /** Keeps a snapshot of a state on disk readable for a while, as reading it does. */

@@ -229,6 +229,19 @@ export const stateFileMutants: readonly Mutant[] = [
     edits: [{ file: 'state/mvcc/disk/read-ahead.js', find: 'return due;', replace: '' }],
   },
   {
+    name: 'silent-search-ends-a-transfer',
+    rule: 'R12: a transfer outlasts a long search for its next chunk',
+    engine,
+    detectedBy: 'replica/snapshots/fetcher',
+    edits: [
+      {
+        file: 'replica/snapshots/provider.js',
+        find: 'transfer.snapshot.isOnDisk === true',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'cold-keys-in-long-slices',
     rule: 'R22: a deletion of keys outside the page cache runs in short slices',
     engine,

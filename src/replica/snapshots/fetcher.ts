@@ -1,7 +1,7 @@
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
-import { checkChunk, type SnapshotChunk } from '../../replicated-log/snapshot-chunks.js';
+import { checkChunk, isKeepalive, type SnapshotChunk } from '../../replicated-log/snapshot-chunks.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
@@ -188,6 +188,7 @@ export class SnapshotFetcher {
 
   async #receive(download: Download, chunk: SnapshotChunk): Promise<void> {
     checkChunk(chunk, download.nextChunk);
+    if (isKeepalive(chunk)) return;
     await asUnusable(download.incoming.take(chunk.content));
     if (download.incoming.isOnDisk) {
       await download.writer?.cancel();

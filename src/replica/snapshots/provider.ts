@@ -3,7 +3,7 @@ import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Envelope } from '../../replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { PeerRefusal, type PeerRegistry } from '../../replicated-log/peer-registry.js';
-import { numberedSteps, type SnapshotChunk } from '../../replicated-log/snapshot-chunks.js';
+import { keepaliveFor, numberedSteps, type SnapshotChunk } from '../../replicated-log/snapshot-chunks.js';
 import type { Snapshotable, StateSnapshot } from '../../replicated-log/state-machine.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -15,6 +15,9 @@ import type { PullRequest, TransferChunk } from './transfer.js';
 const transferLimitMs = 10 * 60_000;
 /** It may take longer if it sends at least 10 chunks a second. */
 const chunkLimitMs = 100;
+
+/** A long history with few superseded versions yields no chunk for minutes, and the peer would give up. */
+const keepaliveMs = 1000;
 
 /** More chunks than a broken connection can lose. */
 const keptChunks = 128;
@@ -132,11 +135,19 @@ export class SnapshotProvider {
     if (reason !== undefined) throw new PeerRefusal('closed', reason);
     const transfer = this.#transferTo(header.from, body.through);
     let next = transfer.through === body.through ? body.firstChunk : 0;
+    let sentMs = clock.now();
     while (!signal.aborted && transfer.hasChunk(next)) {
       const chunk = transfer.approach(next);
-      if (chunk !== undefined) {
-        next += 1;
-        yield registry.envelope(header.from, { through: transfer.through, chunk });
+      if (chunk !== undefined) next += 1;
+      if (
+        chunk !== undefined ||
+        (transfer.snapshot.isOnDisk === true && clock.now() - sentMs >= keepaliveMs)
+      ) {
+        yield registry.envelope(header.from, {
+          through: transfer.through,
+          chunk: chunk ?? keepaliveFor(next),
+        });
+        sentMs = clock.now();
       }
       await pauseAfterStep(transfer.snapshot, clock);
     }

@@ -172,5 +172,15 @@ export function createSnapshot(view: StateView): ViewSnapshot {
   const steps = (): Steps<Uint8Array> => encodeState(view, digest);
   const hold = (): void => void view.store.versions?.reader.hold();
   const takeLoad = (): Promise<void> | undefined => view.store.versions?.ahead.takeLoad();
-  return { view, through: view.through, digest, steps, hold, takeLoad, chunks: () => resultsOf(steps()) };
+  const isOnDisk = view.store.versions?.reader.stored !== undefined;
+  return {
+    view,
+    through: view.through,
+    digest,
+    isOnDisk,
+    steps,
+    hold,
+    takeLoad,
+    chunks: () => resultsOf(steps()),
+  };
 }

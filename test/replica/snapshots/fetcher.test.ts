@@ -129,6 +129,23 @@ describe('the snapshot fetcher', () => {
     fixture = new FetcherFixture();
   });
 
+  for (const isOnDisk of [true, false]) {
+    it(`${isOnDisk ? 'waits for a peer that searches its state file' : 'gets no keepalive from a state in memory'} for a minute`, async () => {
+      const { state } = fixture.servers[0]!;
+      const snapshot = state.snapshot();
+      function* steps() {
+        for (const [number, chunk] of [...snapshot.chunks()].entries()) {
+          if (number === 3) yield* Array<undefined>(120);
+          yield chunk;
+        }
+      }
+      state.snapshot = () => ({ ...snapshot, isOnDisk, steps, takeLoad: () => fixture.clock.sleep(500) });
+      await fixture.fetch();
+      await expectInstalled();
+      expect(fixture.requests.map(({ peer }) => peer)).to.deep.equal(isOnDisk ? [2] : [2, 3]);
+    });
+  }
+
   const expectInstalled = async (through = 1): Promise<void> => {
     expect(fixture.failures).to.deep.equal([]);
     expect(fixture.applied).to.equal(through);

@@ -155,6 +155,10 @@ describe('a state file outside the page cache', () => {
 
   it('loads the versions and the history of a transfer on another thread', async () => {
     const cold = await coldHistory();
+    expect([cold.pair.state, cold.pair.memory].map((state) => state.snapshot().isOnDisk)).to.deep.equal([
+      true,
+      false,
+    ]);
     const chunks: Uint8Array[] = [];
     for await (const { chunk } of snapshotChunks(cold.pair.state, instantClock)) chunks.push(chunk.content);
     expect(bytesOf({ chunks: () => chunks }) === bytesOf(cold.pair.memory.snapshot())).to.equal(true);

@@ -73,6 +73,7 @@ export interface PullSnapshotResponse {
     | undefined;
   /** Last slot that the snapshot covers. */
   through: number;
+  /** From state version 8 on, a chunk without content is a keepalive, and its number is sent again. */
   chunk: SnapshotChunk | undefined;
 }
 
