@@ -236,7 +236,7 @@ export const stateFileMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replica/snapshots/provider.js',
-        find: 'transfer.snapshot.isOnDisk === true',
+        find: 'clock.now() - sentMs >= keepaliveMs',
         replace: 'false',
       },
     ],

@@ -155,6 +155,11 @@ export class SnapshotFetcher {
       for await (const { header, body } of chunks) {
         registry.acceptHeader(header);
         timer.cancel();
+        // A replica that was only slow to apply its log can catch up long before a large state has arrived.
+        if (!this.#isNeeded()) {
+          stop();
+          break;
+        }
         if (download?.through !== body.through) {
           await discard(download);
           download = await this.#begin(body.through);

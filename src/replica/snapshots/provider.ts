@@ -60,9 +60,18 @@ class Transfer {
   }
 }
 
+/** A peer that has installed a state file, and receives the log that was written meanwhile. */
+interface CatchUp {
+  readonly through: Slot;
+  readonly target: Slot;
+  readonly endMs: number;
+}
+
+const catchUpStallMs = 60_000;
+
 export interface SnapshotProviderOptions {
   readonly registry: PeerRegistry;
-  readonly state: Snapshotable;
+  readonly state: Snapshotable & Pick<KeyValueStateMachine, 'applied'>;
   readonly clock: Clock;
   /** Why this replica must not serve its state (R13); undefined if it may. */
   readonly refusalReason: () => string | undefined;
@@ -100,18 +109,21 @@ export async function* snapshotChunks(state: Snapshotable, clock: Clock): AsyncI
 export class SnapshotProvider {
   readonly #options: SnapshotProviderOptions;
   readonly #transfers = new Map<ReplicaId, Transfer>();
+  readonly #catchUps = new Map<ReplicaId, CatchUp>();
 
   constructor(options: SnapshotProviderOptions) {
     this.#options = options;
   }
 
-  /** The slots of the snapshots in transfer. Their peers will need the log after these slots. */
+  /** Peers that receive a snapshot, or catch up after one, need the log after these slots. */
   activeTransferSlots(): Slot[] {
     this.#removeExpired();
-    return [...this.#transfers.values()].map(({ through }) => through);
+    return [...this.#transfers.values(), ...this.#catchUps.values()].map(({ through }) => through);
   }
 
   #removeExpired(): void {
+    for (const [peer, { endMs }] of this.#catchUps)
+      if (this.#options.clock.now() > endMs) this.#catchUps.delete(peer);
     for (const [peer, { endMs, snapshot }] of this.#transfers) {
       snapshot.hold?.();
       if (this.#options.clock.now() > endMs) this.#transfers.delete(peer);
@@ -121,7 +133,18 @@ export class SnapshotProvider {
   /** Ends the transfer to a peer that has all decisions through the snapshot's slot and at least one more. */
   onPeerProgress(peer: ReplicaId, through: Slot): void {
     const transfer = this.#transfers.get(peer);
-    if (transfer !== undefined && through > transfer.through) this.#transfers.delete(peer);
+    const { state, clock } = this.#options;
+    const endMs = clock.now() + catchUpStallMs;
+    if (transfer !== undefined && through > transfer.through) {
+      this.#transfers.delete(peer);
+      // After a long transfer the log is far above its limit, and a truncation would call for the next transfer.
+      if (transfer.snapshot.isOnDisk === true)
+        this.#catchUps.set(peer, { through, target: state.applied ?? through, endMs });
+    }
+    const catchUp = this.#catchUps.get(peer);
+    if (catchUp === undefined) return;
+    if (through >= catchUp.target) this.#catchUps.delete(peer);
+    else if (through > catchUp.through) this.#catchUps.set(peer, { ...catchUp, through, endMs });
   }
 
   /** @throws PeerRefusal */

@@ -146,6 +146,18 @@ describe('the snapshot fetcher', () => {
     });
   }
 
+  it('ends a transfer when the replica has caught up from its own log', async () => {
+    let lastNumber = 0;
+    fixture.tampering = (chunks) =>
+      withChunk(chunks, (chunk) => {
+        lastNumber = chunk.number;
+        if (lastNumber === 2) fixture.applied = 1;
+        return chunk;
+      });
+    await fixture.fetch();
+    expect([lastNumber, fixture.failures, await fixture.files]).to.deep.equal([2, [], []]);
+  });
+
   const expectInstalled = async (through = 1): Promise<void> => {
     expect(fixture.failures).to.deep.equal([]);
     expect(fixture.applied).to.equal(through);

@@ -108,6 +108,25 @@ describe('the snapshot provider', () => {
     expect(server.provider.activeTransferSlots()).to.deep.equal([]);
   });
 
+  for (const end of ['has it', 'stalls']) {
+    it(`keeps the log that was written during the transfer of a state file until the peer ${end}`, async () => {
+      const { state, provider } = server;
+      const snapshot = { ...state.snapshot(), isOnDisk: true };
+      state.snapshot = () => snapshot;
+      await fetch();
+      while (applyAnother(state) < 5);
+      for (const through of [2, 4]) {
+        provider.onPeerProgress(one, through);
+        applyAnother(state);
+        clock.advance(59_000);
+        expect(provider.activeTransferSlots()).to.deep.equal([through]);
+      }
+      provider.onPeerProgress(one, end === 'stalls' ? 4 : 5);
+      if (end === 'stalls') clock.advance(2000);
+      expect(provider.activeTransferSlots()).to.deep.equal([]);
+    });
+  }
+
   it('keeps one transfer for each peer', async () => {
     await fetch();
     applyAnother(server.state);
