@@ -35,7 +35,7 @@ export const stateFileMutants: readonly Mutant[] = [
     rule: 'Limits: a slow commit slows down applying',
     engine,
     detectedBy: 'replica/state-file/commit-pace',
-    edits: [{ file: 'replica/state-file/keeper.js', find: 'excess > 0 &&', replace: 'false &&' }],
+    edits: [{ file: 'replica/state-file/keeper.js', find: '(elapsedMs + 2000)', replace: '2000' }],
   },
   {
     name: 'prefetched-batch-taken-again',

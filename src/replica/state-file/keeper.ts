@@ -21,8 +21,12 @@ const congestionFactor = 4;
 /** However small a change is, a start must replay it, and its commit can hold a page of the index in memory. */
 const commitBytesPerChange = 1024;
 const leastCommitChanges = 16_384;
-/** Beyond one commit's worth, changes during a commit are limited to this rate. A full stop would last as long as the commit. */
-const pacedChangesPerMs = 4;
+
+/**
+ * How many commits' worth of changes may follow the start of a commit. The limit rises ever more slowly, because a full stop would last as
+ * long as the commit. It stays below 2, because LMDB needs quadratic time for the pages of a commit, so each would be longer than the last.
+ */
+const allowedCommits = (elapsedMs: number): number => 0.5 + (1.5 * elapsedMs) / (elapsedMs + 2000);
 
 /** A defragmentation in progress. It receives every commit, so the rows that it has copied stay current. */
 interface Copy {
@@ -79,8 +83,8 @@ export class StateKeeper {
     const { state, clock } = this.options;
     if (state.versions?.stored !== undefined && this.#waitingCommits > congestionFactor) return true;
     if (this.#running === undefined) return false;
-    const excess = this.#waitingChanges - this.#running.changeCount - this.#commitChanges;
-    return excess > 0 && excess > pacedChangesPerMs * (clock.now() - this.#running.beganMs);
+    const { changeCount, beganMs } = this.#running;
+    return this.#waitingChanges - changeCount > this.#commitChanges * allowedCommits(clock.now() - beganMs);
   }
 
   /** Runs work during which no commit begins. */

@@ -35,20 +35,22 @@ describe('commits of small keys', () => {
     expect([keeper.isDue, keeper.isCongested]).to.deep.equal([true, false]);
   });
 
-  it('slow down the changes that outrun them, and do not stop them', async () => {
+  it('slow down the changes that outrun them, up to a limit', async () => {
     const { keeper, put, time, release } = await slowState();
     put(1000);
     const committed = keeper.commit();
     await turns();
-    put(16_384);
+    put(8192);
     expect(keeper.isCongested).to.equal(false);
     for (let round = 0; round < 3; round += 1) {
-      put(40);
+      put(120);
       expect(keeper.isCongested).to.equal(true);
       time.ms += 10;
       expect(keeper.isCongested).to.equal(false);
     }
-    put(40);
+    put(24_576);
+    time.ms += 3_600_000;
+    expect(keeper.isCongested, 'the next commit is bounded, however long this one takes').to.equal(true);
     release();
     await committed;
     expect([keeper.isDue, keeper.isCongested]).to.deep.equal([true, false]);
