@@ -47,12 +47,17 @@ const killInOneCluster = (
     }),
   );
 
+/** All kills of an engine can take an hour on a busy machine, so each part has its own timeout. */
+const parts = isExhaustive ? 6 : 1;
+
 describe('durability', () => {
-  onEachEngine('Killed at named points', async (scenario) => {
-    const { engine, random } = scenario;
-    const all = pointKills[engine];
-    expect([...new Set(all.map(({ point }) => point))]).to.have.members([...pointsOf(engine)]);
-    for (const kills of groupsOf(isExhaustive ? all : sampleOf(all, random)))
-      await killInOneCluster(kills, engine, scenario);
-  });
+  for (let part = 0; part < parts; part += 1) {
+    onEachEngine(`Killed at named points${isExhaustive ? `, part ${part + 1}` : ''}`, async (scenario) => {
+      const { engine, random } = scenario;
+      const all = pointKills[engine];
+      expect([...new Set(all.map(({ point }) => point))]).to.have.members([...pointsOf(engine)]);
+      const chosen = isExhaustive ? all.filter((_, index) => index % parts === part) : sampleOf(all, random);
+      for (const kills of groupsOf(chosen)) await killInOneCluster(kills, engine, scenario);
+    });
+  }
 });
