@@ -101,11 +101,25 @@ export class KeyValueApi {
     const counts = this.#counts.get(view.history) ?? new PageCounts();
     this.#counts.set(view.history, counts);
     let known: number | undefined;
+    // A compaction can come between two scans, which only a request that names its revision expects.
+    const earlier = request.revision > 0n && request.limit > 0n ? counts.before(range, revision) : undefined;
+    if (earlier !== undefined) {
+      const skipped = { key: earlier.key, end: range.key };
+      known =
+        earlier.count -
+        1 -
+        (await view.scan(
+          skipped,
+          () => undefined,
+          revision,
+          () => true,
+        ));
+    }
     let lastKey = '';
     const visit = (version: Version): void => {
       lastKey = version.key;
       if (selection.count === 0 && range.end !== undefined)
-        known = counts.get({ ...range, key: lastKey }, revision);
+        known ??= counts.get({ ...range, key: lastKey }, revision);
       selection.add(version);
     };
     const countsRest = (): boolean | number =>

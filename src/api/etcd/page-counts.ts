@@ -13,17 +13,30 @@ const nameOf = ({ key, end = '' }: KeyRange, revision: number): string =>
  */
 export class PageCounts {
   readonly #counts = new Map<string, number>();
+  /** The key of the last count of each list. */
+  readonly #lastKeys = new Map<string, string>();
 
   /** @param range begins with a key that exists, so that it does not matter how a client continues */
   get(range: KeyRange, revision: number): number | undefined {
     return this.#counts.get(nameOf(range, revision));
   }
 
+  /** Returns the last count of the same list, if it begins before the range. Other replicas may have served the pages in between. */
+  before(range: KeyRange, revision: number): { readonly key: string; readonly count: number } | undefined {
+    const key = this.#lastKeys.get(nameOf({ ...range, key: '' }, revision));
+    if (key === undefined || key >= range.key) return undefined;
+    const count = this.get({ ...range, key }, revision);
+    return count === undefined ? undefined : { key, count };
+  }
+
   set(range: KeyRange, revision: number, count: number): void {
     const name = nameOf(range, revision);
     if (name.length > nameLimitLength) return;
     this.#counts.set(name, count);
-    const [oldest = name] = this.#counts.keys();
-    if (this.#counts.size > listLimit) this.#counts.delete(oldest);
+    this.#lastKeys.set(nameOf({ ...range, key: '' }, revision), range.key);
+    for (const map of [this.#counts, this.#lastKeys]) {
+      const [oldest = name] = map.keys();
+      if (map.size > listLimit) map.delete(oldest);
+    }
   }
 }

@@ -44,5 +44,9 @@ describe('paging through a range', () => {
       expect(counts).to.deep.equal([3000 - first, 2900 - first, 2800 - first]);
     }
     expect(rowsRead).to.be.within(2000, 3 * 3 * 2000);
+    rowsRead = 0;
+    for (let first = 1010; first < 3100; first += 150)
+      expect(await countOf(`${first - 1}\0`, '4', 1951n)).to.equal(Math.max(0, 2950 - first));
+    expect(rowsRead, 'if two of three pages go to other replicas').to.be.below(5 * 2000);
   });
 });
