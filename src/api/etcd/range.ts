@@ -148,7 +148,12 @@ export class Selection {
     const count = this.#count;
     if (!this.#keysOnly || !this.#isSortedByValue) return { versions, more, count, keysOnly: this.#keysOnly };
     // When etcd has to read the values to sort them, it returns the leases too.
-    return { versions: versions.map((version) => ({ ...version, value: '' })), more, count, keysOnly: false };
+    return {
+      versions: versions.map((version) => ({ ...version, value: '', valueBytes: 0 })),
+      more,
+      count,
+      keysOnly: false,
+    };
   }
 }
 

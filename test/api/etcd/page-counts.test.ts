@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { RangeRequest_SortTarget as SortTarget, RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
 import type { Caller } from '../../../src/api/caller.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
@@ -14,7 +14,7 @@ describe('paging through a range', () => {
   it('reports exact counts for each revision and end, and reads each key a bounded number of times', async () => {
     const pair = new PairedStates(new SimulatedDisk(seededRandom(1)));
     pair.run({ kind: 'compact', revision: 1 });
-    for (let key = 1000; key < 3000; key += 1) pair.run(transaction(putting(String(key))));
+    for (let key = 1000; key < 3000; key += 1) pair.run(transaction(putting(String(key), 'value')));
     await pair.keeper.commit();
     const { table } = pair.files.current!;
     const scan = table.scan.bind(table);
@@ -48,5 +48,14 @@ describe('paging through a range', () => {
     for (let first = 1010; first < 3100; first += 150)
       expect(await countOf(`${first - 1}\0`, '4', 1951n)).to.equal(Math.max(0, 2950 - first));
     expect(rowsRead, 'if two of three pages go to other replicas').to.be.below(5 * 2000);
+    const { parts } = await api.range(
+      range('1000', '1002', { keysOnly: true, sortTarget: SortTarget.VALUE }),
+      caller,
+    );
+    const { kvs } = RangeResponse.decode(Buffer.concat([...parts]));
+    expect(
+      kvs.map(({ value }) => value.length),
+      'only keys, sorted by value',
+    ).to.deep.equal([0, 0]);
   });
 });
