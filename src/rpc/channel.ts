@@ -47,6 +47,17 @@ const channelOptions: ChannelOptions = {
   'grpc.max_send_message_length': receiveLimitBytes,
 };
 
+/**
+ * grpc-js starts to connect one tick after a call, even if the channel was closed meanwhile. Without a second `close`, such a channel
+ * keeps its connection, or tries to connect for as long as the process runs.
+ */
+class ClosableClient extends Client {
+  override close(): void {
+    super.close();
+    setImmediate(() => super.close());
+  }
+}
+
 /** Opens a channel, which connects on the first call. Without `tls`, it is not encrypted. */
 export function openChannel(
   address: Address,
@@ -54,7 +65,7 @@ export function openChannel(
   tls?: ConnectionTls,
   bytes?: ByteCounter,
 ): Client {
-  return new Client(channelTarget(address), new CredentialsWithinLimits(address, tls, bytes), {
+  return new ClosableClient(channelTarget(address), new CredentialsWithinLimits(address, tls, bytes), {
     ...channelOptions,
     interceptors: [...interceptors],
   });
@@ -69,7 +80,7 @@ export const openEtcdChannel = (
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
 ): Client =>
-  new Client(channelTarget(address), new CredentialsWithinLimits(address, tls, undefined, false), {
+  new ClosableClient(channelTarget(address), new CredentialsWithinLimits(address, tls, undefined, false), {
     ...channelOptions,
     'grpc.keepalive_time_ms': etcdPingMs,
     interceptors: [...interceptors],
