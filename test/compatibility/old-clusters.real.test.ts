@@ -7,12 +7,12 @@ import { fixturesDirectory, votingEngines } from './fixture.js';
 import { expectRestorable, goOnLiving } from './life.js';
 import { current } from './software.js';
 
-const unreleasedFormats = ['format-2', 'format-3'];
+const releasedFormats = ['format-1', 'format-4'];
 
 /** The short form of `make compat`, which needs no git history. */
 describe('a killed cluster with a state of many chunks', () => {
   const formats = readdirSync(fixturesDirectory).filter(
-    (name) => name.startsWith('format-') && (isExhaustive || !unreleasedFormats.includes(name)),
+    (name) => name.startsWith('format-') && (isExhaustive || releasedFormats.includes(name)),
   );
   for (const [index, format] of formats.entries()) {
     const engines = votingEngines.filter((_, at) => isExhaustive || at === (seed + index) % 2);
