@@ -1,3 +1,5 @@
+import { Buffer } from 'node:buffer';
+
 /** A 64-bit hash as two signed 32-bit integers, which V8 stores without a heap allocation. */
 export interface Hash64 {
   readonly first: number;
@@ -17,6 +19,14 @@ function mix(word: number): number {
   const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35);
   return twice ^ (twice >>> 16);
 }
+
+/** From this length on, copying the input to read it in whole words is faster than assembling them from bytes. */
+const leastCopiedBytes = 512;
+const copy = Buffer.alloc(16 * 1024);
+const copiedWords = new DataView(copy.buffer, copy.byteOffset, copy.length);
+
+/** How many of the remaining bytes to copy next. */
+const copiedBytes = (leftBytes: number): number => Math.min(leftBytes, copy.length) & ~3;
 
 /** Initial state of a `Hasher`. */
 export const emptyHash: Hash64 = { first: 0x2545f491, second: 0x14057b7e };
@@ -51,8 +61,8 @@ export class Hasher implements Hash64 {
 
   /** Hashes the bytes from `start` on, and their number. */
   bytes(bytes: Uint8Array, start = 0): this {
+    let index = this.#longPart(bytes, start, bytes.length, false);
     let { first, second } = this;
-    let index = start;
     for (; index + 4 <= bytes.length; index += 4) {
       const word =
         ((bytes[index] ?? 0) << 24) |
@@ -74,8 +84,14 @@ export class Hasher implements Hash64 {
    * @param from multiple of 4
    */
   groups(text: string, from = 0): this {
+    let index = from;
+    while (text.length - index >= leastCopiedBytes) {
+      const part = text.slice(index, index + copiedBytes(text.length - index));
+      this.#copied(copy.write(part, 'latin1'), true);
+      index += part.length;
+    }
     let { first, second } = this;
-    for (let index = from; index + 4 <= text.length; index += 4) {
+    for (; index + 4 <= text.length; index += 4) {
       const word =
         text.charCodeAt(index) |
         (text.charCodeAt(index + 1) << 8) |
@@ -91,8 +107,9 @@ export class Hasher implements Hash64 {
 
   /** Hashes bytes as `groups` hashes the same bytes as text. */
   groupsOf(bytes: Uint8Array, start: number, end: number): this {
+    let index = this.#longPart(bytes, start, end, true);
     let { first, second } = this;
-    for (let index = start; index + 4 <= end; index += 4) {
+    for (; index + 4 <= end; index += 4) {
       const word =
         (bytes[index] ?? 0) |
         ((bytes[index + 1] ?? 0) << 8) |
@@ -140,6 +157,32 @@ export class Hasher implements Hash64 {
     this.first = mix((this.first + this.second) | 0);
     this.second = mix(this.second ^ this.first);
     return this;
+  }
+
+  /** Hashes all but a short rest, and returns where that begins. */
+  #longPart(bytes: Uint8Array, start: number, end: number, isLittleEndian: boolean): number {
+    let index = start;
+    while (end - index >= leastCopiedBytes) {
+      const lengthBytes = copiedBytes(end - index);
+      copy.set(bytes.subarray(index, index + lengthBytes));
+      this.#copied(lengthBytes, isLittleEndian);
+      index += lengthBytes;
+    }
+    return index;
+  }
+
+  #copied(lengthBytes: number, isLittleEndian: boolean): void {
+    let { first, second } = this;
+    for (let index = 0; index < lengthBytes; index += 4) {
+      const word = copiedWords.getInt32(index, isLittleEndian);
+      first = Math.imul(first ^ word, firstPrime);
+      second = Math.imul(second ^ word, secondPrime);
+      // Calls of `rotateLeft` would dominate until V8 has optimized the loop.
+      first = (((first << 13) | (first >>> 19)) + firstStep) | 0;
+      second = (((second << 17) | (second >>> 15)) + secondStep) | 0;
+    }
+    this.first = first;
+    this.second = second;
   }
 
   #word(word: number): void {
