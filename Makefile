@@ -83,7 +83,7 @@ $(INSTALLED): package.json package-lock.json .npmrc
 $(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.json) bundle.js
 	@rm -rf build/src build/gen $@
 	$(TSC) --noCheck -p tsconfig.build.json
-	node bundle.js
+	node bundle.js build/src/cli/main.js
 	$(TSC) --noCheck -p src/page/browser
 	$(TSC) --noCheck -p src/diagram/browser
 	$(BIN)/buf build --as-file-descriptor-set -o build/descriptors.binpb
@@ -102,6 +102,7 @@ $(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.js
 $(TESTS_BUILT): $(BUILT) $(shell find test/. bench/. -name fixtures -prune -o -type d -print -o -name '*.ts' -print)
 	@rm -rf build/test build/bench $@
 	$(TSC) -p tsconfig.test.json
+	node bundle.js build/test/scenarios/durability/replica-main.js
 	@touch $@
 
 package: build ## pack the npm package into build/

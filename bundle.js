@@ -1,9 +1,10 @@
-// Replaces the compiled entry of `synod` by a bundle, because Node.js needs most of a start to load 800 modules one by one.
+// Replaces the given compiled program by a bundle, because Node.js needs most of a start to load 800 modules one by one.
 import { readdir, readFile, writeFile } from 'node:fs/promises';
-import { relative } from 'node:path';
+import { dirname, relative } from 'node:path';
 import { build } from 'esbuild';
 
-const outdir = 'build/src/cli';
+const entry = process.argv[2];
+const outdir = dirname(entry);
 /** The libraries that every start of a replica loads. */
 const bundled = ['@bufbuild/protobuf', '@grpc/grpc-js', 'commander', 'crc-32', 'pino', 'sorted-btree', 'zod'];
 const manifestOf = async (folder) => JSON.parse(await readFile(`${folder}/package.json`, 'utf8'));
@@ -20,7 +21,7 @@ const originalUrls = {
 };
 
 const { metafile } = await build({
-  entryPoints: [`${outdir}/main.js`],
+  entryPoints: [entry],
   outdir,
   allowOverwrite: true,
   bundle: true,
