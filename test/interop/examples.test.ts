@@ -8,6 +8,7 @@ import { KVServiceService as service } from '../../gen/synod/kv/v1/kv.js';
 import { version } from '../../src/server/defaults.js';
 import { linesIn } from '../linux/docs/pages.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 
@@ -67,20 +68,24 @@ describe('the instructions for a first client', function () {
   });
   after(() => Promise.all([cluster.close(), directory.remove()]));
 
-  it('install the package in an empty folder, and run the program of docs/clerk.md', async () => {
-    const folder = join(directory.path, 'program');
-    await mkdir(folder);
-    await shell(`npm pack --pack-destination ${directory.path}`, '.');
-    await shell(`npm install --prefix . --no-audit ../synod-${version}.tgz`, folder);
-    await writeFile(
-      join(folder, 'hello.mjs'),
-      await codeBlock('docs/clerk.md', 'Example', cluster.endpoints),
-    );
-    expect(await shell('node hello.mjs', folder)).to.equal('hello, world\n');
-    expect(await shell('node_modules/.bin/synod --version', folder)).to.equal(`${version}\n`);
-  });
+  // The short form leaves installations to install.test.ts.
+  itWhenExhaustive(
+    'install the package in an empty folder, and run the program of docs/clerk.md',
+    async () => {
+      const folder = join(directory.path, 'program');
+      await mkdir(folder);
+      await shell(`npm pack --pack-destination ${directory.path}`, '.');
+      await shell(`npm install --prefix . --no-audit ../synod-${version}.tgz`, folder);
+      await writeFile(
+        join(folder, 'hello.mjs'),
+        await codeBlock('docs/clerk.md', 'Example', cluster.endpoints),
+      );
+      expect(await shell('node hello.mjs', folder)).to.equal('hello, world\n');
+      expect(await shell('node_modules/.bin/synod --version', folder)).to.equal(`${version}\n`);
+    },
+  );
 
-  it('install the command for a whole machine, as in docs/deployment.md', async () => {
+  itWhenExhaustive('install the command for a whole machine, as in docs/deployment.md', async () => {
     const prefix = join(directory.path, 'global');
     const [pack] = linesIn('docs/deployment.md', 'Deployment');
     const install = linesIn('docs/deployment.md', 'systemd').find((line) => line.startsWith('npm '));

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
+import { variantsOfRun } from '../../support/exhaustive.js';
 import { isExhaustive } from '../../support/run-settings.js';
 import { onEachEngine } from './engines.js';
 import { stateFilePoints } from './points.js';
@@ -14,12 +15,12 @@ describe('durability', () => {
       async (cluster) => {
         await cluster.kill(3);
         await Workload.during(observe(cluster), random, async (workload) => {
-          for (const point of stateFilePoints) {
+          for (const point of variantsOfRun(stateFilePoints, 2)) {
             cluster.start(3, { point, count: 1 });
             await cluster.waitForKill(3);
           }
           cluster.start(3);
-          for (let round = 0; round < (isExhaustive ? 8 : 2); round += 1) {
+          for (let round = 0; round < (isExhaustive ? 8 : 1); round += 1) {
             await cluster.waitUntilServing();
             await sleep(random.below(500));
             await cluster.kill(...cluster.ids);
