@@ -1,8 +1,8 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { fileURLToPath } from 'node:url';
-import { defaultFreshInFlight, loadsOf, parts, summaryLoads, type Load, type Part } from './plan.js';
+import { loadsOf, oneKeyLoads, parts, type Load, type Part } from './plan.js';
 import { systemNames, type SystemName } from './systems/select.js';
-import { operations, type Operation } from './systems/system.js';
+import { defaultKeys, freshLoads, workloads, type Workload } from './workloads.js';
 
 export interface Options {
   readonly systems: readonly SystemName[];
@@ -28,7 +28,7 @@ type Flags = Omit<Options, 'systems' | 'loads' | 'withPause' | 'seconds'> & {
   readonly keys: number;
   readonly systems?: readonly SystemName[];
   readonly parts?: readonly Part[];
-  readonly operations?: readonly Operation[];
+  readonly operations?: readonly Workload[];
   readonly inFlight?: readonly number[];
   readonly seconds?: number;
 };
@@ -53,7 +53,7 @@ const ownBuild = fileURLToPath(new URL('.', import.meta.url));
 
 const help = `
 Parts:
-  fresh     distinct keys from etcd's Go client, on a new cluster without a warm-up
+  fresh     keys, lists, watches and leases from etcd's Go client, on new clusters without a warm-up
   leader    one key, with all requests sent to the leader
   overload  one key, with 10,240 requests in flight
   spread    one key, with the requests spread over all servers
@@ -79,10 +79,13 @@ Examples:
 
 function selectLoads(flags: Flags): Pick<Options, 'loads' | 'withPause'> {
   const { quick, summary, keys, inFlight } = flags;
-  const selected = flags.operations ?? operations;
+  const selected = flags.operations ?? workloads;
   if (summary && flags.parts === undefined && inFlight === undefined)
     return {
-      loads: summaryLoads(keys).filter(({ operation }) => selected.includes(operation)),
+      loads: [
+        ...freshLoads(keys, selected),
+        ...oneKeyLoads.filter(({ operation }) => selected.includes(operation)),
+      ],
       withPause: true,
     };
   const selectedParts: readonly Part[] = flags.parts ?? (quick || summary ? ['fresh', 'leader'] : parts);
@@ -90,10 +93,7 @@ function selectLoads(flags: Flags): Pick<Options, 'loads' | 'withPause'> {
     parts: selectedParts,
     operations: selected,
     keys,
-    inFlight: {
-      fresh: inFlight ?? [defaultFreshInFlight],
-      leader: inFlight ?? (quick ? [1, 64, 256, 1024] : [1, 16, 64, 256, 1024]),
-    },
+    inFlight: inFlight ?? (quick ? [1, 64, 256, 1024] : [1, 16, 64, 256, 1024]),
   });
   return { loads, withPause: selectedParts.includes('pause') };
 }
@@ -106,11 +106,16 @@ export function parseOptions(commandArguments: readonly string[]): Options {
     .option('--summary', 'run only the loads and systems of docs/performance.md', false)
     .option('--systems <list>', 'systems to measure (default: all)', listOf(systemNames))
     .option('--parts <list>', 'parts to run (default: all)', listOf(parts))
-    .option('--operations <list>', 'any of put, get and txn (default: all)', listOf(operations))
-    .option('--in-flight <list>', 'numbers of concurrent requests in the parts fresh and leader', (text) =>
+    .option('--operations <list>', `any of ${workloads.join(', ')} (default: all)`, listOf(workloads))
+    .option('--in-flight <list>', 'numbers of concurrent requests in the part leader', (text) =>
       text.split(',').map(parseCount),
     )
-    .option('--keys <count>', 'number of keys in the part fresh', parseCount, 10_000)
+    .option(
+      '--keys <count>',
+      'number of keys in the part fresh, which also scales its watchers and leases',
+      parseCount,
+      defaultKeys,
+    )
     .option('--rounds <count>', 'number of times each load is measured on each system', parseCount, 3)
     .option(
       '--seconds <count>',

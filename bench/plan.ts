@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { basicOperations, operations, type Operation } from './systems/system.js';
+import { FreshLoad, freshLoads, type Workload } from './workloads.js';
 
 const UnaryLoad = z.object({
   kind: z.literal('unary'),
@@ -20,16 +21,6 @@ const ClerkLoad = z.object({
 });
 export type ClerkLoad = z.infer<typeof ClerkLoad>;
 
-/** Requests for distinct keys from etcd's Go client, on a new cluster that is not warmed up. */
-const FreshLoad = z.object({
-  kind: z.literal('fresh'),
-  operation: z.enum(operations),
-  inFlight: z.number(),
-  valueBytes: z.number(),
-  keys: z.number(),
-});
-export type FreshLoad = z.infer<typeof FreshLoad>;
-
 export const Load = z.discriminatedUnion('kind', [UnaryLoad, ClerkLoad, FreshLoad]);
 export type Load = z.infer<typeof Load>;
 
@@ -42,15 +33,12 @@ const overloadInFlight = 10_240;
 
 export interface Selection {
   readonly parts: readonly Part[];
-  readonly operations: readonly Operation[];
-  /** The numbers of concurrent requests in the parts that let the user choose them. */
-  readonly inFlight: Readonly<Record<'fresh' | 'leader', readonly number[]>>;
+  readonly operations: readonly Workload[];
+  /** The numbers of concurrent requests in the part `leader`. */
+  readonly inFlight: readonly number[];
   /** The number of keys in the part `fresh`. */
   readonly keys: number;
 }
-
-export const defaultFreshInFlight = 64;
-const freshValueBytes = [defaultValueBytes, 4096];
 
 export const leaderLoad = (
   operation: Operation,
@@ -71,12 +59,12 @@ const clerkLoads = [
 ];
 
 /** The loads of a part for one operation. */
-function loadsOfPart(part: Part, operation: Operation, { inFlight, keys }: Selection): readonly Load[] {
-  if (part === 'fresh')
-    return freshValueBytes.flatMap((valueBytes) =>
-      inFlight.fresh.map((count) => ({ kind: 'fresh', operation, inFlight: count, valueBytes, keys })),
-    );
-  if (part === 'leader') return inFlight.leader.map((count) => leaderLoad(operation, count));
+function loadsOfPart(
+  part: Exclude<Part, 'fresh'>,
+  operation: Operation,
+  { inFlight }: Selection,
+): readonly Load[] {
+  if (part === 'leader') return inFlight.map((count) => leaderLoad(operation, count));
   if (operation === 'txn') return [];
   switch (part) {
     case 'overload':
@@ -96,21 +84,18 @@ function loadsOfPart(part: Part, operation: Operation, { inFlight, keys }: Selec
 export const loadsOf = (selection: Selection): readonly Load[] =>
   parts
     .filter((part) => selection.parts.includes(part))
-    .flatMap((part) => selection.operations.flatMap((operation) => loadsOfPart(part, operation, selection)));
+    .flatMap((part): readonly Load[] =>
+      part === 'fresh'
+        ? freshLoads(selection.keys, selection.operations)
+        : operations
+            .filter((operation) => selection.operations.includes(operation))
+            .flatMap((operation) => loadsOfPart(part, operation, selection)),
+    );
 
-/** The rows of docs/performance.md. The one-key rows include those in which Synod compares worst with etcd. */
-export const summaryLoads = (keys: number): readonly (FreshLoad | UnaryLoad)[] => [
-  ...freshValueBytes.flatMap((valueBytes) =>
-    operations.map((operation): FreshLoad => ({
-      kind: 'fresh',
-      operation,
-      inFlight: defaultFreshInFlight,
-      valueBytes,
-      keys,
-    })),
-  ),
+/** The one-key rows of docs/performance.md. They include those in which Synod compares worst with etcd. */
+export const oneKeyLoads: readonly UnaryLoad[] = [
   leaderLoad('put', 1),
-  leaderLoad('put', 16),
+  leaderLoad('put', 64),
   leaderLoad('put', 256),
   leaderLoad('get', 256),
   leaderLoad('txn', 256),
@@ -120,37 +105,37 @@ export const summaryLoads = (keys: number): readonly (FreshLoad | UnaryLoad)[] =
 /** The loads that run on one cluster, in their order. */
 export interface Stage {
   readonly isFresh: boolean;
+  readonly delayMs: number;
   readonly loads: readonly Load[];
   /** Whether the stage ends with `kill -9` of the leader. */
   readonly withPause: boolean;
 }
 
-/** Gives each fresh series of put, get and txn its own cluster. All other loads share one. */
+/** Assigns the fresh loads to their clusters. All other loads share one. */
 export function stagesOf(loads: readonly Load[], withPause: boolean): readonly Stage[] {
-  const series = new Map<string, FreshLoad[]>();
-  for (const load of loads.filter((each) => each.kind === 'fresh')) {
-    const name = `${load.valueBytes} ${load.inFlight}`;
-    const first: FreshLoad = { ...load, operation: 'put' };
-    // The puts create the keys, so they run first even if they were not selected.
-    series.set(name, [...(series.get(name) ?? [first]), ...(load.operation === 'put' ? [] : [load])]);
-  }
+  const fresh = loads.filter((load) => load.kind === 'fresh');
+  const delays = new Map(fresh.map(({ cluster, delayMs }) => [cluster, delayMs]));
   // In reverse, because the first loads, with few requests in flight, suffer most from code that is not optimized yet.
   const warm = loads.filter(({ kind }) => kind !== 'fresh').toReversed();
   return [
-    ...[...series.values()].map((each) => ({ isFresh: true, loads: each, withPause: false })),
-    ...(warm.length > 0 || withPause ? [{ isFresh: false, loads: warm, withPause }] : []),
+    ...[...delays].map(([cluster, delayMs]) => ({
+      isFresh: true,
+      delayMs,
+      loads: fresh.filter((load) => load.cluster === cluster),
+      withPause: false,
+    })),
+    ...(warm.length > 0 || withPause ? [{ isFresh: false, delayMs: 0, loads: warm, withPause }] : []),
   ];
 }
 
 /** Names a load in the progress output and in the tables of a terminal. */
 export function describeLoad(load: Load): string {
   if (load.kind === 'clerks') return `${load.operation}, ${load.clerks} clerk${load.clerks === 1 ? '' : 's'}`;
+  if (load.kind === 'fresh') return `fresh: ${load.title}`;
   const { operation, inFlight, valueBytes } = load;
   const details = [
     ...(valueBytes === defaultValueBytes ? [] : [`${valueBytes} bytes`]),
-    ...(load.kind === 'unary' && load.target === 'all' ? ['all servers'] : []),
+    ...(load.target === 'all' ? ['all servers'] : []),
   ];
-  return [`${load.kind === 'fresh' ? 'fresh: ' : ''}${operation}, ${inFlight} in flight`, ...details].join(
-    ', ',
-  );
+  return [`${operation}, ${inFlight} in flight`, ...details].join(', ');
 }

@@ -23,14 +23,19 @@ async function countersOf(cluster: Cluster) {
   return { syncs: await cluster.syncs(), segments: countSegments(pids), cpuSeconds: cpuSecondsOf(processes) };
 }
 
-function send(context: LoadContext, load: Load, checkout: string | null): Promise<Seen> {
+function send(
+  context: LoadContext,
+  load: Load,
+  checkout: string | null,
+  end: () => Promise<void>,
+): Promise<Seen> {
   switch (load.kind) {
     case 'unary':
       return loadUnary(context, load);
     case 'clerks':
       return loadClerks(context, load, checkout ?? '');
     case 'fresh':
-      return loadEtcdClient(context, load);
+      return loadEtcdClient(context, load, end);
   }
 }
 
@@ -40,8 +45,13 @@ async function measure(context: Context, load: Load, checkout: string | null): P
   const begin = async () => {
     before = await countersOf(cluster);
   };
-  const seen = await send({ ...context, begin }, load, checkout);
-  const after = await countersOf(cluster);
+  if (load.operation === 'start') before.cpuSeconds = 0;
+  let after: typeof before | undefined;
+  const end = async (): Promise<void> => {
+    after = await countersOf(cluster);
+  };
+  const seen = await send({ ...context, begin }, load, checkout, end);
+  after ??= await countersOf(cluster);
   const each = (first: number | null, last: number | null) =>
     first === null || last === null || seen.answered === 0 ? null : (last - first) / seen.answered;
   return {
@@ -92,7 +102,7 @@ export interface StagePlan extends Stage {
 /** Starts a system with empty directories, runs the loads of the stage that it supports, and stops it. */
 export async function runStage(workspace: Workspace, system: System, plan: StagePlan): Promise<StageResult> {
   const directory = join(workspace.directory, 'data');
-  const cluster = await system.start(directory);
+  const cluster = await system.start(directory, plan.delayMs);
   const context = { workspace, cluster, seconds: plan.seconds };
   const loads = plan.loads.filter((load) => isPossible(load, system, cluster));
   if (!plan.isFresh) await warm({ ...context, leader: await cluster.leader() }, loads);

@@ -1,14 +1,15 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
-import { summaryLoads, type FreshLoad, type UnaryLoad } from '../plan.js';
+import { oneKeyLoads, type UnaryLoad } from '../plan.js';
 import type { Results, Sample, SystemResults } from '../results.js';
 import { median, type Summary } from '../statistics.js';
 import { etcdApiName } from '../systems/select.js';
+import { isPaced, type FreshLoad } from '../workloads.js';
 import { chartTitle, drawChart, type ChartGroup } from './chart.js';
-import { loadsIn, rateOf, ratioOf, samplesOf } from './rates.js';
+import { figureOf, loadsIn, ratioOf, samplesOf, type Figure } from './rates.js';
 import { describeRun } from './summary.js';
-import { failedIn, medianCell, missing, ratioCell, whole } from './tables.js';
+import { failedIn, missing, ratioCell, whole } from './tables.js';
 
 const begin = '<!-- results: written by make bench -->';
 const end = '<!-- end of results -->';
@@ -28,39 +29,46 @@ interface Row {
   readonly ratio: Summary | undefined;
 }
 
-const keysIn = (results: Results): number =>
-  loadsIn(results).find((load) => load.kind === 'fresh')?.keys ?? 0;
-
 function rowsOf(results: Results): readonly Row[] {
   const compared = comparedIn(results);
-  return summaryLoads(keysIn(results))
+  return [...loadsIn(results).filter((load) => load.kind === 'fresh'), ...oneKeyLoads]
     .map((load) => {
       const [synod = [], etcd = []] = compared.map((system) => system && samplesOf(system, load));
-      return { load, synod, etcd, ratio: ratioOf(synod, etcd) };
+      return { load, synod, etcd, ratio: isPaced(load.operation) ? undefined : ratioOf(synod, etcd) };
     })
     .filter(({ synod }) => synod.length > 0);
 }
 
-function describeRequest({ kind, operation, valueBytes, inFlight }: Row['load']): string {
-  const name = kind === 'fresh' && operation === 'txn' ? 'update' : operation;
+function describeRequest(load: Row['load']): string {
+  if (load.kind === 'fresh') return load.title;
+  const { operation, valueBytes, inFlight } = load;
   const size = valueBytes < 1024 ? `${valueBytes} B` : `${valueBytes / 1024} KiB`;
-  return `${name}, ${size}, ${inFlight} in flight`;
+  return `${operation}, ${size}, ${inFlight} in flight`;
 }
 
 const isLoss = ({ ratio }: Row): boolean => ratio !== undefined && ratio.median < 1;
 
+/** The figures of Synod and etcd, in bold if Synod's is a higher cost. */
+function pairCell({ synod, etcd }: Row, figure: Figure): string {
+  const values = [figureOf(synod, figure), figureOf(etcd, figure)];
+  const [own = 0, other = Infinity] = values;
+  if (values.every((value) => value === undefined || value === 0)) return missing;
+  const text = values
+    .map((value) => (value === undefined ? missing : value < 100 ? value.toFixed(1) : whole(value)))
+    .join(' / ');
+  return figure !== 'perSecond' && own > other ? `**${text}**` : text;
+}
+
 function tableOf(rows: readonly Row[]): string {
-  const rate = (samples: readonly Sample[]) => (samples.length === 0 ? missing : whole(rateOf(samples) ?? 0));
-  const p99 = (samples: readonly Sample[]) => medianCell(samples, ({ p99Ms }) => p99Ms, 1);
   const cellsOf = (row: Row) => [
-    row.load.kind === 'fresh' ? 'distinct keys' : 'one key',
-    describeRequest(row.load),
-    ...[row.synod, row.etcd].map(rate),
+    `${row.load.kind === 'fresh' ? '' : 'one key: '}${describeRequest(row.load)}`,
+    isPaced(row.load.operation) ? missing : pairCell(row, 'perSecond'),
     isLoss(row) ? `**${ratioCell(row.ratio)}**` : ratioCell(row.ratio),
-    ...[row.synod, row.etcd].map(p99),
+    pairCell(row, 'p99Ms'),
+    pairCell(row, 'cpuMicroseconds'),
   ];
-  const head = ['load', 'request', 'Synod, req/s', 'etcd, req/s', 'ratio', 'Synod p99, ms', 'etcd p99, ms'];
-  const rule = head.map((_, column) => (column < 2 ? '---' : '---:'));
+  const head = ['work', 'per second', 'ratio', 'p99, ms', 'CPU time for each, µs'];
+  const rule = head.map((_, column) => (column === 0 ? '---' : '---:'));
   return [head, rule, ...rows.map(cellsOf)].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
 
@@ -79,8 +87,8 @@ function remarksOf(results: Results, rows: readonly Row[]): string {
     failedIn(rows.flatMap(({ etcd }) => etcd)),
   ];
   return [
-    'Figures are medians of the rounds. The ratio is Synod / etcd, with the lowest and highest round in parentheses and as a line in the chart.',
-    `Synod is slower in ${rows.filter(isLoss).length} of the ${rows.length} rows, shown in bold.`,
+    'Figures are medians of the rounds, as Synod / etcd, and bold where etcd is better. The ratio of the rates has the lowest and highest round in parentheses and as a line in the chart.',
+    `Synod is slower in ${rows.filter(isLoss).length} of the ${rows.filter(({ ratio }) => ratio !== undefined).length} rows with a rate.`,
     synodFailed + etcdFailed === 0
       ? 'No request failed.'
       : `Failed requests, which the rates exclude: ${whole(synodFailed)} with Synod and ${whole(etcdFailed)} with etcd.`,
@@ -101,7 +109,7 @@ export function chartGroupsOf(results: Results): readonly ChartGroup[] {
     );
   return [
     {
-      title: `${whole(keysIn(results))} distinct keys, etcd's Go client, fresh cluster`,
+      title: "Distinct keys, etcd's Go client, fresh cluster",
       bars: barsOf('fresh'),
     },
     { title: 'One key, h2load, after a warm-up', bars: barsOf('unary') },

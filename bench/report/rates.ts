@@ -7,19 +7,29 @@ import { median, summarize, type Summary } from '../statistics.js';
 export const samplesOf = (system: SystemResults, load: Load): readonly Sample[] =>
   system.series.find((each) => isDeepStrictEqual(each.load, load))?.samples ?? [];
 
-/** The median of the requests per second. */
-export const rateOf = (samples: readonly Sample[]): number | undefined =>
-  samples.length === 0 ? undefined : median(samples.map(({ perSecond }) => perSecond));
+/** The median of a figure. */
+export function figureOf(samples: readonly Sample[], figure: Figure): number | undefined {
+  const values = samples.flatMap((sample) => sample[figure] ?? []);
+  return values.length === 0 ? undefined : median(values);
+}
 
-/** The ratio of the median rates, and the lowest and highest ratio of two samples from the same round. */
-export function ratioOf(samples: readonly Sample[], references: readonly Sample[]): Summary | undefined {
-  const [rate, reference] = [rateOf(samples), rateOf(references)];
-  if (rate === undefined || reference === undefined || reference === 0) return undefined;
-  const ofRounds = samples.flatMap(({ perSecond }, round) => {
-    const other = references[round]?.perSecond ?? 0;
-    return other === 0 ? [] : [perSecond / other];
+const rateOf = (samples: readonly Sample[]): number | undefined => figureOf(samples, 'perSecond');
+
+export type Figure = 'perSecond' | 'p99Ms' | 'worstMs' | 'cpuMicroseconds';
+
+/** The ratio of the medians, and the lowest and highest ratio of two samples from the same round. */
+export function ratioOf(
+  samples: readonly Sample[],
+  references: readonly Sample[],
+  figure: Figure = 'perSecond',
+): Summary | undefined {
+  const [own, reference] = [figureOf(samples, figure), figureOf(references, figure)];
+  if (own === undefined || reference === undefined || reference === 0) return undefined;
+  const ofRounds = samples.flatMap(({ [figure]: value }, round) => {
+    const other = references[round]?.[figure] ?? 0;
+    return value === null || other === 0 ? [] : [value / other];
   });
-  return { ...summarize([...ofRounds, rate / reference]), median: rate / reference };
+  return { ...summarize([...ofRounds, own / reference]), median: own / reference };
 }
 
 /** The samples of the etcd that is faster under this load. */

@@ -2,7 +2,8 @@ import { describeLoad, type Load } from '../plan.js';
 import type { Results, Sample } from '../results.js';
 import { median, summarize, type Summary } from '../statistics.js';
 import { baselineName } from '../systems/select.js';
-import { etcdSamplesOf, loadsIn, ratioOf, samplesOf } from './rates.js';
+import { isPaced } from '../workloads.js';
+import { etcdSamplesOf, loadsIn, ratioOf, samplesOf, type Figure } from './rates.js';
 
 export interface Table {
   readonly title: string;
@@ -23,7 +24,7 @@ export const ratioCell = (ratio: Summary | undefined): string =>
   ratio === undefined ? missing : withRange(ratio, (value) => value.toFixed(2));
 
 /** The median of one figure of the samples. */
-export function medianCell(
+function medianCell(
   samples: readonly Sample[],
   of: (sample: Sample) => number | null,
   digits: number,
@@ -72,14 +73,17 @@ function perSystem(results: Results, title: string, cell: (samples: readonly Sam
   );
 }
 
-function ratiosToEtcd(results: Results): Table {
+function ratiosToEtcd(results: Results, figure: Figure, name: string): Table {
   const columns = results.systems
     .filter(({ kind }) => kind === 'synod')
     .map((system): Column => [
       system.name,
-      (load) => ratioCell(ratioOf(samplesOf(system, load), etcdSamplesOf(results, load))),
+      (load) =>
+        figure === 'perSecond' && isPaced(load.operation)
+          ? missing
+          : ratioCell(ratioOf(samplesOf(system, load), etcdSamplesOf(results, load), figure)),
     ]);
-  return byLoad(results, 'Ratio to the faster etcd: of the medians (lowest–highest round)', columns);
+  return byLoad(results, `Ratio to the faster etcd, ${name}: of the medians (lowest–highest round)`, columns);
 }
 
 function ratiosToBaseline(results: Results): Table {
@@ -108,7 +112,10 @@ function perCluster({ systems }: Results): Table {
 export const tablesOf = (results: Results): readonly Table[] =>
   [
     perSystem(results, 'Requests per second: median (lowest–highest round)', rateCell),
-    ratiosToEtcd(results),
+    ratiosToEtcd(results, 'perSecond', 'rate'),
+    ratiosToEtcd(results, 'cpuMicroseconds', 'CPU time'),
+    ratiosToEtcd(results, 'p99Ms', 'p99 latency'),
+    ratiosToEtcd(results, 'worstMs', 'longest wait'),
     ratiosToBaseline(results),
     perSystem(results, 'Latency in ms: mean / p99 / maximum', latencyCell),
     perSystem(

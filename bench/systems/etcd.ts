@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { untilServing } from '../load/raw-client.js';
+import { delayedPorts } from './delay.js';
 import { etcdPaths } from './synod.js';
 import type { Cluster, System } from './system.js';
 import type { Workspace } from './workspace.js';
@@ -18,11 +19,12 @@ export const etcd = (workspace: Workspace, program: string, version: string): Sy
   version,
   hasEtcdApi: true,
   checkout: null,
-  start: async (directory) => {
+  start: async (directory, delayMs = 0) => {
     const ports = await workspace.freePorts(3);
     const peerPorts = await workspace.freePorts(3);
+    const advertised = await delayedPorts(workspace, peerPorts, delayMs);
     const url = (port: number | undefined) => `http://127.0.0.1:${port ?? 0}`;
-    const members = peerPorts.map((port, index) => `m${index}=${url(port)}`).join(',');
+    const members = advertised.map((port, index) => `m${index}=${url(port)}`).join(',');
     const processes = ports.map((port, index) =>
       workspace.spawn(program, [
         ...['--name', `m${index}`, '--data-dir', join(directory, String(index + 1))],
@@ -31,7 +33,7 @@ export const etcd = (workspace: Workspace, program: string, version: string): Sy
           '--listen-peer-urls',
           url(peerPorts[index]),
           '--initial-advertise-peer-urls',
-          url(peerPorts[index]),
+          url(advertised[index]),
         ],
         ...['--initial-cluster', members, '--initial-cluster-state', 'new', '--log-level', 'error'],
         ...['--quota-backend-bytes', '8000000000'],

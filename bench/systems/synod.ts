@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { StatusClient } from '../../src/status/client.js';
 import { untilServing } from '../load/raw-client.js';
+import { delayedPorts } from './delay.js';
 import type { Cluster, System } from './system.js';
 import type { Workspace } from './workspace.js';
 
@@ -74,11 +75,12 @@ export const synod = (
   hasEtcdApi: paths === etcdPaths,
   // The library uses `KVService`.
   checkout: paths === synodPaths ? checkout : null,
-  start: async (directory) => {
+  start: async (directory, delayMs = 0) => {
     const ports = await workspace.freePorts(3);
     const program = join(checkout, 'build/src/cli/main.js');
     const peerPorts = hasPeerAddress(program) ? await workspace.freePorts(3) : ports;
-    const peers = peerPorts.map((port, index) => `${index + 1}=127.0.0.1:${port}`).join(',');
+    const advertised = await delayedPorts(workspace, peerPorts, delayMs);
+    const peers = advertised.map((port, index) => `${index + 1}=127.0.0.1:${port}`).join(',');
     const tls = isEncrypted ? encrypt(program, join(directory, 'tls')) : undefined;
     const processes = ports.map((port, index) =>
       workspace.spawn(process.execPath, [
@@ -86,6 +88,7 @@ export const synod = (
         'serve',
         ...['--engine', engine, '--id', String(index + 1), '--peers', peers, '--log-level', 'error'],
         ...['--listen', `127.0.0.1:${port}`, '--data-dir', join(directory, String(index + 1))],
+        ...(delayMs === 0 ? [] : ['--peer-listen', `127.0.0.1:${peerPorts[index] ?? 0}`]),
         ...(tls?.flags ?? []),
       ]),
     );

@@ -33,6 +33,9 @@ export interface System {
   readonly hasEtcdApi: boolean;
   /** The checkout whose client library calls the system, or null if it has none. */
   readonly checkout: string | null;
-  /** Starts with empty directories below `directory`, and resolves when every server answers. */
-  start(directory: string): Promise<Cluster>;
+  /**
+   * Starts with empty directories below `directory`, and resolves when every server answers.
+   * @param delayMs of the links between the servers; default 0
+   */
+  start(directory: string, delayMs?: number): Promise<Cluster>;
 }

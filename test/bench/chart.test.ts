@@ -68,10 +68,10 @@ describe('chart', () => {
     checkXml(chartOf('a<b & "c"', 1));
   });
 
-  it('has a bar for each row of the page, with its ratio', () => {
+  it('has a bar for each rate of the page, with its ratio', () => {
     const figures = textBoxes(svg).map(({ content }) => content);
-    expect(barsIn(svg)).to.have.length(12);
-    expect(figures.filter((content) => content === '0.50')).to.have.length(6);
+    expect(barsIn(svg)).to.have.length(21);
+    expect(figures.filter((content) => content === '0.50')).to.have.length(15);
     expect(figures.filter((content) => content === '1.50')).to.have.length(6);
   });
 

@@ -8,16 +8,17 @@ const stagesFor = (line: string) => {
 };
 
 describe('benchmark plan', () => {
-  it('gives each value size a fresh cluster, whose first load creates the keys', () => {
+  it('creates the keys that a selected load needs on its fresh cluster', () => {
     expect(stagesFor('--parts fresh,leader --operations get --in-flight 8')).to.deep.equal([
-      ['fresh: put, 8 in flight', 'fresh: get, 8 in flight'],
-      ['fresh: put, 8 in flight, 4096 bytes', 'fresh: get, 8 in flight, 4096 bytes'],
+      ['fresh: put, 256 B, 64 clients', 'fresh: get, 256 B, 64 clients'],
+      ['fresh: put, 4 KiB, 64 clients', 'fresh: get, 4 KiB, 64 clients'],
+      ['fresh: put, 64 clients, 2 ms links', 'fresh: get, 64 clients, 2 ms links'],
       ['get, 8 in flight'],
     ]);
   });
 
   it('measures each row of the page once with --summary', () => {
-    expect(stagesFor('--summary').map(({ length }) => length)).to.deep.equal([3, 3, 6]);
+    expect(stagesFor('--summary').map(({ length }) => length)).to.deep.equal([1, 3, 1, 1, 5, 7, 2, 6]);
   });
 
   it('lets explicit flags override --summary', () => {

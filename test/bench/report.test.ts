@@ -105,21 +105,24 @@ describe('performance page', () => {
       .filter((line) => line.startsWith('|'))
       .slice(2);
 
-  it('compares the etcd API with the pinned etcd in 12 rows of both kinds, and marks the losses', () => {
+  it('compares the etcd API with the pinned etcd in rows of both kinds, and marks the losses', () => {
     const page = withResults(empty, results);
     expect(rowsIn(page))
-      .to.have.length(12)
+      .to.have.length(26)
       .and.include.members([
-        '| distinct keys | update, 4 KiB, 64 in flight | 8,000 | 16,000 | **0.50** | 12.5 | 12.5 |',
-        '| one key | put, 16 KiB, 256 in flight | 12,000 | 8,000 | 1.50 | 12.5 | 12.5 |',
+        '| update, 4 KiB, 64 clients | 8,000 / 16,000 | **0.50** | 12.5 / 12.5 | 150 / 150 |',
+        '| 200 watchers of one key | – | – | 12.5 / 12.5 | 150 / 150 |',
+        '| one key: put, 16 KiB, 256 in flight | 12,000 / 8,000 | 1.50 | 12.5 / 12.5 | 150 / 150 |',
       ]);
-    expect(page).to.include('slower in 6 of the 12 rows').and.include('No request failed.');
+    expect(page).to.include('slower in 15 of the 21 rows').and.include('No request failed.');
     expect(page).to.include('300 ms with Synod and 1,500 ms with etcd');
   });
 
   it('reports failed requests, and shows no ratio without etcd', () => {
     const page = withResults(empty, withFailures);
-    expect(rowsIn(page)).to.deep.equal(['| one key | put, 256 B, 1 in flight | 100 | – | – | 12.5 | – |']);
+    expect(rowsIn(page)).to.deep.equal([
+      '| one key: put, 256 B, 1 in flight | 100 / – | – | 12.5 / – | 150 / – |',
+    ]);
     expect(page).to.include('7 with Synod and 0 with etcd');
   });
 

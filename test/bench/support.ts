@@ -1,6 +1,7 @@
 import { loadsOf, parts, type Load } from '../../bench/plan.js';
 import type { Results, Sample, SystemResults } from '../../bench/results.js';
 import { etcdApiName } from '../../bench/systems/select.js';
+import { workloads } from '../../bench/workloads.js';
 
 export const sample = (perSecond: number): Sample => ({
   ...{
@@ -18,8 +19,8 @@ export const sample = (perSecond: number): Sample => ({
 const isPut = ({ operation }: Load) => operation === 'put';
 const all = loadsOf({
   parts,
-  operations: ['put', 'get', 'txn'],
-  inFlight: { fresh: [64], leader: [1, 16, 64, 256, 1024] },
+  operations: workloads,
+  inFlight: [1, 16, 64, 256, 1024],
   keys: 5000,
 });
 

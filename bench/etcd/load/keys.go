@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -70,6 +71,21 @@ func get(r *run) {
 				return err
 			})
 		}
+	})
+}
+
+// light sends a put and a get every 10 ms.
+func light(r *run) {
+	ops := []clientv3.Op{clientv3.OpPut(key(0), "x"), clientv3.OpGet(key(0))}
+	r.measureAlone(func() {
+		r.parallel(len(ops), func(worker int, client *clientv3.Client) {
+			for ticks := time.Tick(10 * time.Millisecond); r.hasTimeLeft(); <-ticks {
+				r.request(func(ctx context.Context) error {
+					_, err := client.Do(ctx, ops[worker])
+					return err
+				})
+			}
+		})
 	})
 }
 

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"math"
 	"os"
 	"slices"
@@ -16,6 +18,10 @@ import (
 type run struct {
 	clients []*clientv3.Client
 	began   time.Time
+	// items replaces the number of responses in the result, unless it is 0.
+	items int
+	// keepsEarlyEvents includes what was recorded before the measurement began.
+	keepsEarlyEvents bool
 
 	lock       sync.Mutex
 	latencies  []time.Duration
@@ -36,13 +42,53 @@ type result struct {
 
 // measure runs one worker for each request in flight, and prints the result when all have returned.
 func (r *run) measure(work func(worker int, client *clientv3.Client)) {
+	r.measureAlone(func() { r.parallel(*inFlight, work) })
+}
+
+func (r *run) parallel(count int, work func(worker int, client *clientv3.Client)) {
 	var workers sync.WaitGroup
-	r.began = time.Now()
-	for worker := range *inFlight {
+	for worker := range count {
 		workers.Go(func() { work(worker, r.clients[worker%len(r.clients)]) })
 	}
 	workers.Wait()
+}
+
+// measureAlone runs work, and prints the result.
+func (r *run) measureAlone(work func()) {
+	fmt.Println("ready")
+	fmt.Scanln()
+	r.lock.Lock()
+	if !r.keepsEarlyEvents {
+		r.latencies = nil
+	}
+	r.lock.Unlock()
+	r.began = time.Now()
+	work()
 	if err := json.NewEncoder(os.Stdout).Encode(r.summarize(time.Since(r.began))); err != nil {
+		fail("%v", err)
+	}
+	fmt.Scanln()
+}
+
+// awaitEvents waits until so many events are recorded. It records an error if that takes longer than a request may.
+func (r *run) awaitEvents(expected int) {
+	count := 0
+	for end := time.Now().Add(*timeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		r.lock.Lock()
+		count = len(r.latencies)
+		r.lock.Unlock()
+		if count >= expected {
+			return
+		}
+	}
+	r.record(0, fmt.Errorf("received %d of %d events", count, expected))
+}
+
+// must sends a request that is not measured, and exits if it fails.
+func must(send func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(context.Background(), *timeout)
+	defer cancel()
+	if err := send(ctx); err != nil {
 		fail("%v", err)
 	}
 }
@@ -77,8 +123,10 @@ func (r *run) record(latency time.Duration, err error) {
 }
 
 func (r *run) summarize(elapsed time.Duration) result {
+	r.lock.Lock()
+	defer r.lock.Unlock()
 	count := len(r.latencies)
-	summary := result{Answered: count, Failed: r.failed, Seconds: elapsed.Seconds()}
+	summary := result{Answered: cmp.Or(r.items, count), Failed: r.failed, Seconds: elapsed.Seconds()}
 	if r.firstError != nil {
 		summary.FirstError = r.firstError.Error()
 	}
