@@ -158,7 +158,7 @@ export class GrpcCall extends Stream implements ServerCall, FlowControl {
         return;
       }
       const first = start + messagePrefixBytes;
-      if (this.reader === undefined && first <= end && chunk[start] === 0) {
+      if (this.reader?.isBetweenMessages !== false && first <= end && chunk[start] === 0) {
         const length = readUint32(chunk, start + 1);
         if (length === end - first && length <= this.receiveLimitBytes) {
           this.receiveMessage(chunk.subarray(first, end));

@@ -20,12 +20,13 @@ export type Encoding = 'identity' | 'gzip' | 'deflate';
 
 /** The buffer of a message starts with this size at most and grows with what arrives: a client can announce any length. */
 const firstBufferBytes = 16_384;
+const noBytes = Buffer.alloc(0);
 
 /** Assembles the messages of one call. */
 export class MessageReader {
   private readonly prefix = Buffer.alloc(messagePrefixBytes);
   private prefixBytes = 0;
-  private message = Buffer.alloc(0);
+  private message = noBytes;
   private messageBytes = 0;
   private takesMore = true;
 
@@ -73,7 +74,7 @@ export class MessageReader {
     this.messageBytes += used;
     if (this.messageBytes < length) return used;
     const message = used === length ? chunk.subarray(start, start + used) : this.message.subarray(0, length);
-    this.message = Buffer.alloc(0);
+    this.message = noBytes;
     this.messageBytes = 0;
     this.prefixBytes = 0;
     this.takesMore = this.onMessage(
