@@ -270,7 +270,7 @@ export class Writer {
   }
 
   /** Writes a signed number of 64 bits, even 0, unless it is undefined. A string holds a number in decimal. */
-  optionalNumber(tag: number, value: number | string | undefined): this {
+  optionalNumber(tag: number, value: number | bigint | string | undefined): this {
     if (value === undefined) return this;
     const number = Number(value);
     if (number >= 0 && number <= Number.MAX_SAFE_INTEGER) return this.varint(tag, varintType, number);

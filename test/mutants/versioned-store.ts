@@ -130,6 +130,24 @@ export const versionedStoreMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'encoded-event-reused',
+    rule: 'watches: only watchers of the same event share its bytes',
+    engine,
+    edits: [{ file: 'api/etcd/watch-wire.js', find: 'last?.event !== event', replace: 'last === undefined' }],
+  },
+  {
+    name: 'encoded-header-reused',
+    rule: 'responses: only those of the same revision share the bytes of their header',
+    engine,
+    edits: [
+      {
+        file: 'api/etcd/header.js',
+        find: 'this.#last?.revision !== revision',
+        replace: 'this.#last === undefined',
+      },
+    ],
+  },
+  {
     name: 'held-changes-lost',
     rule: 'watches: changes that a slow client could not take are sent later',
     engine,

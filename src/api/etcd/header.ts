@@ -27,6 +27,8 @@ export class Headers {
   #clusterId = '';
   #ids = { clusterId: 0n, memberId: 0n };
   #encodedIds = new Uint8Array();
+  /** Reads and events come in groups with one revision. */
+  #last: { readonly revision: number; readonly round: number; readonly bytes: Uint8Array } | undefined;
 
   constructor(private readonly backend: Pick<ServiceBackend, 'identity' | 'view'>) {}
 
@@ -44,7 +46,9 @@ export class Headers {
   /** The bytes of `at(revision)`. */
   encodedAt(revision: number): Uint8Array {
     const round = this.#currentRound();
-    return encodeHeader(this.#encodedIds, revision, round);
+    if (this.#last?.revision !== revision || this.#last.round !== round)
+      this.#last = { revision, round, bytes: encodeHeader(this.#encodedIds, revision, round) };
+    return this.#last.bytes;
   }
 
   /** Updates the numbers of cluster and member, and returns the round of the leader. */
@@ -52,6 +56,7 @@ export class Headers {
     const { clusterId, replica, round } = this.backend.identity;
     if (clusterId !== this.#clusterId) {
       this.#clusterId = clusterId;
+      this.#last = undefined;
       this.#ids = { clusterId: clusterNumber(clusterId), memberId: memberNumber(clusterId, replica) };
       this.#encodedIds = ResponseHeader.encode({ ...this.#ids, revision: 0n, raftTerm: 0n }).finish();
     }

@@ -1,44 +1,63 @@
-import { WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
-import { Event_EventType as EventType, type Event } from '../../../gen/mvccpb/kv.js';
+import type { WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { Event_EventType as EventType } from '../../../gen/mvccpb/kv.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { isTombstone, valueBytesOf, type Version } from '../../state/mvcc/version.js';
-import { keyValueOf } from './range.js';
+import { tagsOf, Writer } from '../../runtime/protobuf.js';
+import { writeKeyValue } from './range-encoding.js';
 
 /**
  * A response whose events are encoded when the client can take it. Until then it holds no copies of keys and values. Fields that are
  * not given have their default.
  */
-export interface WatchReply extends Partial<Omit<WatchResponse, 'events'>> {
+export interface WatchReply extends Partial<Omit<WatchResponse, 'header' | 'events'>> {
+  /** Encoded. */
+  readonly header: Uint8Array;
   readonly events?: readonly StoreEvent[];
   /** Whether the events contain the versions before. */
   readonly hasPrevious?: boolean;
 }
 
-const eventOf = ({ change, before }: StoreEvent, hasPrevious: boolean): Event => ({
-  type: isTombstone(change) ? EventType.DELETE : EventType.PUT,
-  kv: keyValueOf(change),
-  prevKv: hasPrevious && before !== undefined ? keyValueOf(before) : undefined,
+const tags = tagsOf('etcdserverpb.WatchResponse', {
+  header: 1,
+  watchId: 2,
+  created: 3,
+  canceled: 4,
+  compactRevision: 5,
+  cancelReason: 6,
+  fragment: 7,
+  events: 11,
+});
+const eventTags = tagsOf('mvccpb.Event', { type: 1, kv: 2, prevKv: 3 });
+
+const encodeEvent = Writer.encoder((writer, { change, before }: StoreEvent, hasPrevious: boolean) => {
+  writer.begin(tags.events).number(eventTags.type, isTombstone(change) ? EventType.DELETE : EventType.PUT);
+  writeKeyValue(writer, eventTags.kv, change);
+  if (hasPrevious && before !== undefined) writeKeyValue(writer, eventTags.prevKv, before);
+  writer.end();
 });
 
-const emptyResponse: WatchResponse = {
-  header: undefined,
-  watchId: 0n,
-  created: false,
-  canceled: false,
-  compactRevision: 0n,
-  cancelReason: '',
-  fragment: false,
-  events: [],
-};
+/** The watchers of a key receive the same event one after the other. */
+let last: { readonly event: StoreEvent; readonly hasPrevious: boolean; readonly bytes: Buffer } | undefined;
 
-export const encodeWatchReply = ({ events = [], hasPrevious = false, ...fields }: WatchReply): Buffer =>
-  Buffer.from(
-    WatchResponse.encode({
-      ...emptyResponse,
-      ...fields,
-      events: events.map((event) => eventOf(event, hasPrevious)),
-    }).finish(),
-  );
+function encodedEvent(event: StoreEvent, hasPrevious: boolean): Buffer {
+  if (last?.event !== event || last.hasPrevious !== hasPrevious)
+    last = { event, hasPrevious, bytes: encodeEvent(event, hasPrevious) };
+  return last.bytes;
+}
+
+const encodeResponse = Writer.encoder((writer, reply: WatchReply, events: readonly Buffer[]) => {
+  writer.bytes(tags.header, reply.header);
+  if (reply.watchId) writer.optionalNumber(tags.watchId, reply.watchId);
+  if (reply.created) writer.number(tags.created, 1);
+  if (reply.canceled) writer.number(tags.canceled, 1);
+  if (reply.compactRevision) writer.optionalNumber(tags.compactRevision, reply.compactRevision);
+  if (reply.cancelReason) writer.text(tags.cancelReason, reply.cancelReason);
+  if (reply.fragment) writer.number(tags.fragment, 1);
+  for (const event of events) writer.fields(event);
+});
+
+export const encodeWatchReply = (reply: WatchReply): Buffer =>
+  encodeResponse(reply, reply.events?.map((event) => encodedEvent(event, reply.hasPrevious === true)) ?? []);
 
 /** Everything in an encoded version but its key and value, at most. Also covers the other fields of a response. */
 const overheadBytes = 100;

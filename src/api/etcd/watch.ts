@@ -219,20 +219,26 @@ export class WatchStream {
     }
     const { id: watchId, options } = watch;
     watch.hasReceived = true;
+    const header = this.api.headers.encodedAt(through);
     const fragments = options.fragment ? fragmentsOf(events) : [events];
-    for (const [index, fragment] of fragments.entries()) {
-      const hasMore = index < fragments.length - 1;
-      this.#send(through, { watchId, events: fragment, hasPrevious: options.prevKv, fragment: hasMore });
+    let left = fragments.length;
+    for (const fragment of fragments) {
+      left -= 1;
+      this.#sendReply({ header, watchId, events: fragment, hasPrevious: options.prevKv, fragment: left > 0 });
     }
     return true;
   }
 
+  #send(revision: number, fields: Omit<WatchReply, 'header'>): void {
+    this.#sendReply({ header: this.api.headers.encodedAt(revision), ...fields });
+  }
+
   /** All responses leave in this order. */
-  #send(revision: number, reply: WatchReply): void {
+  #sendReply(reply: WatchReply): void {
     const bytes = (reply.events ?? []).reduce((sum, event) => sum + eventBytes(event), replyOverheadBytes);
     this.#unsentBytes += bytes;
     const onSent = reply.events === undefined ? this.#throttle.begin() : undefined;
-    this.send({ header: this.api.headers.at(revision), ...reply }, () => {
+    this.send(reply, () => {
       this.#unsentBytes -= bytes;
       onSent?.();
       if (this.#held.size === 0 || this.#isBackedUp) return;
