@@ -185,7 +185,7 @@ build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '
 	@touch $@
 
 interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl and etcdctl 3.4
-	@$(MOCHA) --jobs 2 $(call tests_in,interop differential)
+	@$(MOCHA) --jobs 2 $(call slow_first,interop,$(call tests_in,interop differential))
 
 build/apps/.built: test/apps/requirements.txt
 	python3 -m venv $(@D)/venv

@@ -137,6 +137,11 @@ export async function expectRestorable(backup: string, engine: string, path: str
 
 /** Takes a running cluster of the current release through writes, snapshots, restarts, a catch-up, a backup and a restore. */
 export async function goOnLiving(cluster: MixedCluster, contents: Contents): Promise<void> {
+  await catchUpAndRestart(cluster, contents);
+  await saveAndRestore(cluster, contents);
+}
+
+export async function catchUpAndRestart(cluster: MixedCluster, contents: Contents): Promise<void> {
   await cluster.untilUpgraded();
   await expectContents(cluster, current, contents);
 
@@ -153,7 +158,9 @@ export async function goOnLiving(cluster: MixedCluster, contents: Contents): Pro
     'the digests are equal',
     (all) => new Set(all.map(({ digest }) => digest)).size === 1,
   );
+}
 
+export async function saveAndRestore(cluster: MixedCluster, contents: Contents): Promise<void> {
   const backup = join(cluster.path, 'current.synod');
   const saved = await runCommandLine([
     'snapshot',

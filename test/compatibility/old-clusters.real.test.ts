@@ -4,7 +4,7 @@ import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { readClusterFixture } from './cluster-fixture.js';
 import { fixturesDirectory, votingEngines } from './fixture.js';
-import { expectRestorable, goOnLiving } from './life.js';
+import { catchUpAndRestart, expectRestorable, saveAndRestore } from './life.js';
 import { current } from './software.js';
 
 const releasedFormats = ['format-1', 'format-4'];
@@ -23,7 +23,8 @@ describe('a killed cluster with a state of many chunks', () => {
         try {
           await expectRestorable(backup, engine, join(directory.path, 'from the fixture'), contents);
           await cluster.start(current);
-          await goOnLiving(cluster, contents);
+          await catchUpAndRestart(cluster, contents);
+          if (isExhaustive) await saveAndRestore(cluster, contents);
         } finally {
           await cluster.stop('SIGKILL');
           await directory.remove();

@@ -8,7 +8,7 @@ import { KVServiceService as service } from '../../gen/synod/kv/v1/kv.js';
 import { version } from '../../src/server/defaults.js';
 import { linesIn } from '../linux/docs/pages.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { itWhenExhaustive } from '../support/exhaustive.js';
+import { itWhenExhaustive, variantsOfRun } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 
@@ -93,7 +93,7 @@ describe('the instructions for a first client', function () {
     expect(await shell('bin/synod --version', prefix)).to.equal(`${version}\n`);
   });
 
-  for (const language of ['Go', 'Python', 'Java']) {
+  for (const language of variantsOfRun(['Go', 'Python', 'Java'])) {
     it(`append once in ${language}, with a dead replica and lost replies`, async () => {
       const [deadPort] = await freePorts(1);
       const proxy = await startLosingProxy(cluster.endpoints[1]!);

@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { version } from '../../src/server/defaults.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 
 const run = async (cwd: string, program: string, ...words: string[]): Promise<string> =>
   (await promisify(execFile)(program, words, { cwd })).stdout;
@@ -41,7 +42,8 @@ describe('npm install in an empty folder', function () {
     await expectServes(`git+${pathToFileURL('.').href.replace(/\/$/, '')}`);
   });
 
-  it('of the packed file does the same', async () => {
+  // An installation from git packs the same files.
+  itWhenExhaustive('of the packed file does the same', async () => {
     await run('.', 'npm', 'pack', '--pack-destination', directory.path);
     await expectServes(`./synod-${version}.tgz`);
   });

@@ -55,7 +55,7 @@ describe('synod sim', () => {
     expect(slowly.stdout).to.equal(stdout);
   });
 
-  it('prints the totals so far on Ctrl-C', async () => {
+  itWhenExhaustive('prints the totals so far on Ctrl-C', async () => {
     const command = new RunningCommand(['sim', '--seeds', '100000', '--jobs', '2']);
     await command.printed('stderr', /^paxos \d+ of 100000 seeds, .*left$/m);
     command.pressCtrlC();

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { simulate } from '../../src/sim/simulate.js';
+import { variantsOfRun } from '../support/exhaustive.js';
 
 /** Seeds that once failed, with the cause. Changes to the plan turn them into other runs, which must pass too. */
 const found = [
@@ -25,7 +26,7 @@ const found = [
 ] as const;
 
 describe('seeds that failed once', () => {
-  for (const [engine, seed, what] of found) {
+  for (const [engine, seed, what] of variantsOfRun(found, 3)) {
     it(`pass: ${engine} ${seed}, ${what}`, async () => {
       const { verdict } = await simulate({ engine, seed, hasTrace: false });
       expect(verdict).to.deep.equal({ kind: 'passed' });

@@ -1,9 +1,13 @@
 import { expect } from 'chai';
 import { rejection } from '../../support/rejection.js';
+import { isExhaustive } from '../../support/run-settings.js';
 import { unknownNames } from './names.js';
 import { commandsOf, pages } from './pages.js';
 import { ruleFor, runSteps, stepsOf } from './rule.js';
 import { continuations, rules } from './rules.js';
+
+/** These pages run test suites and benchmarks, so the short form checks only the names in their commands. */
+const developerPages = ['docs/testing.md', 'docs/performance.md', 'docs/simulation.md'];
 
 describe('the commands in the documentation', () => {
   it('name only subcommands, flags, targets and files that exist', () => {
@@ -30,6 +34,7 @@ describe('the commands in the documentation', () => {
   });
 
   const allSeries = pages
+    .filter((page) => isExhaustive || !developerPages.includes(page))
     .filter((page) => !Object.values(continuations).flat().includes(page))
     .map((first) => [first, continuations[first] ?? []].flat())
     .map((series) => ({ series, steps: series.flatMap((page) => stepsOf(commandsOf(page), rules[page])) }))
