@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { operations } from './systems/system.js';
 
-/** The client sets the rate of these, so only their latency and CPU time tell systems apart. */
+/** The client sets the rate of these, so only their latency and CPU time differ between systems. */
 const pacedWorkloads = ['start', 'idle', 'light', 'fan-out', 'leases'] as const;
 export const workloads = [
   ...operations,
