@@ -80,7 +80,14 @@ journalctl() { [ "$*" = '--unit synod' ] && cat "$SANDBOX/journal-$MACHINE"; }
 
 # Requests a path from the replica on a machine.
 request() { curl -fs --max-time 5 --cacert tls/ca.crt --cert tls/client.crt --key tls/client.key "https://db$1.example.com:7101$2"; }
-healthy() { for n; do eventually request $n /health || return; done; }
+healthy() {
+  for n; do
+    eventually request $n /health && continue
+    echo "the replica on machine $n is not healthy"
+    tail -n 25 "$SANDBOX"/journal-*
+    return 1
+  done
+}
 
 # Writes the configuration of each machine, with its id.
 configure() { for n in 1 2 3; do on $n "sed 's/^id: 1/id: $n/' deploy/systemd/synod.yaml > /etc/synod/synod.yaml" || return; done; }
