@@ -23,7 +23,11 @@ export async function secureSocket(
   host: string,
   { files, expects, onRefused }: ConnectionTls,
 ): Promise<TLSSocket> {
+  // The server can reset the connection while the files are read, and an error without a listener ends the process.
+  socket.on('error', () => undefined);
   const { context, certificate } = await files.refresh();
+  // A handshake on a closed socket would neither succeed nor fail.
+  if (!socket.writable) throw new Error('TLS: the server closed the connection before the handshake');
   const secured = await handshake(
     connect({
       socket,
