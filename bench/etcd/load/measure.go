@@ -70,10 +70,10 @@ func (r *run) measureAlone(work func()) {
 	fmt.Scanln()
 }
 
-// awaitEvents waits until so many events are recorded. It records an error if that takes longer than a request may.
+// awaitEvents waits until so many events are recorded. It records an error if that takes longer than a minute.
 func (r *run) awaitEvents(expected int) {
 	count := 0
-	for end := time.Now().Add(*timeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		r.lock.Lock()
 		count = len(r.latencies)
 		r.lock.Unlock()
