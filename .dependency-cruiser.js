@@ -165,6 +165,12 @@ export default {
       },
     },
     {
+      name: 'no-dynamic-import-in-deterministic-code',
+      severity: 'error',
+      from: { path: deterministic, pathNot: adapters },
+      to: { dynamic: true },
+    },
+    {
       name: 'no-node-modules-in-deterministic-code',
       severity: 'error',
       from: { path: deterministic, pathNot: [...adapters, '^src/sim/core/(trace|virtual-time)\\.ts$'] },

@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := build
 BIN := node_modules/.bin
 INSTALLED := node_modules/.package-lock.json
-# TypeScript 7 compiles ten times as fast as version 6, which is installed because eslint needs its API.
+# TypeScript 7 compiles ten times as fast as version 6, which is installed because dependency-cruiser and tests need its API.
 TSC := node node_modules/@typescript/native/bin/tsc
 BUILT := build/.built
 TESTS_BUILT := build/.tests-built
@@ -65,7 +65,7 @@ SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if 
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build build-tests package typecheck eslint lint-others run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz bench lint format gen clean
+.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
@@ -224,10 +224,8 @@ bench: build-tests ## compare the speed of Synod and etcd; ARGS=--quick for a sh
 typecheck: $(INSTALLED) ## check the types
 	for project in . src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project; done
 
-# eslint takes as long as all other checks together, so make -j runs it beside them.
-lint: eslint lint-others ## check types, style, layers and the compatibility of proto/
-
-lint-others: typecheck
+lint: typecheck ## check types, style, layers and the compatibility of proto/
+	$(BIN)/oxlint src test bench
 	$(BIN)/buf lint
 	$(BIN)/buf format --diff --exit-code --path proto/synod
 	@rm -rf build/gen-fresh && $(BIN)/buf generate -o build/gen-fresh && \
@@ -235,14 +233,11 @@ lint-others: typecheck
 	@diff -r gen build/gen-fresh/gen || { echo 'gen/ differs from what proto/ generates: run make gen and commit it' >&2; exit 1; }
 	for old in test/fixtures/*/descriptors.binpb; do $(BIN)/buf breaking --against "$$old"; done
 	$(BIN)/depcruise src test bench --config .dependency-cruiser.js --output-type err
-	$(BIN)/prettier --check --log-level warn .
-
-eslint: $(INSTALLED)
-	$(BIN)/eslint .
+	$(BIN)/oxfmt --check
 
 format: $(INSTALLED) ## format all files
 	$(BIN)/buf format --write --path proto/synod
-	$(BIN)/prettier --write --log-level warn .
+	$(BIN)/oxfmt
 
 gen: $(INSTALLED) ## generate gen/ from proto/
 	$(BIN)/buf generate

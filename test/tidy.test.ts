@@ -1,8 +1,17 @@
 import { expect } from 'chai';
-import { ESLint } from 'eslint';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import tseslint from 'typescript-eslint';
 
 /** Words without a technical meaning here. docs/glossary.md has the terms to use. */
 const bannedWords =
@@ -42,7 +51,7 @@ function brokenLinks(page: string): string[] {
 
 describe('tidy', () => {
   it('uses no banned word in code, comments or docs', () => {
-    const found = [...pages, ...sources, 'Makefile', 'eslint.config.js', '.dependency-cruiser.js']
+    const found = [...pages, ...sources, 'Makefile', '.oxlintrc.json', '.dependency-cruiser.js']
       .filter((path) => !path.endsWith('tidy.test.ts'))
       .flatMap((path) =>
         readFileSync(path, 'utf8')
@@ -70,24 +79,27 @@ describe('tidy', () => {
     expect(cited.filter((citation) => !defined.has(citation.split(': ')[1]!))).to.deep.equal([]);
   });
 
-  it('refuses clocks and randomness in deterministic code', async () => {
-    const eslint = new ESLint({
-      cwd: resolve('.'),
-      overrideConfig: [
-        { ...tseslint.configs.disableTypeChecked, files: ['**/*.ts'] },
-        { files: ['**/*.ts'], languageOptions: { parserOptions: { projectService: false, project: false } } },
-      ],
-    });
-    for (const expression of [
-      'Date.now()',
-      'Math.random()',
-      'setTimeout(() => undefined, 1)',
-      'new Date()',
-    ]) {
-      const [result] = await eslint.lintText(`export const value = ${expression};\n`, {
-        filePath: 'src/engines/paxos/acceptor.ts',
-      });
-      expect(result?.messages.map(({ ruleId }) => ruleId).join(), expression).to.match(/no-restricted-/);
+  it('refuses clocks and randomness in deterministic code', () => {
+    const expressions = ['Date.now()', 'Math.random()', 'setTimeout(() => undefined, 1)', 'new Date()'];
+    const root = mkdtempSync(join(tmpdir(), 'synod-lint-'));
+    try {
+      const config = join(root, '.oxlintrc.json');
+      copyFileSync('.oxlintrc.json', config);
+      mkdirSync(join(root, 'src/engines'), { recursive: true });
+      writeFileSync(
+        join(root, 'src/engines/a.ts'),
+        expressions.map((text, index) => `export const value${index} = ${text};\n`).join(''),
+      );
+      const { stdout } = spawnSync(
+        resolve('node_modules/.bin/oxlint'),
+        ['--format=unix', '--config', config, join(root, 'src')],
+        { encoding: 'utf8' },
+      );
+      for (const [index, expression] of expressions.entries()) {
+        expect(stdout, expression).to.match(new RegExp(`a\\.ts:${index + 1}:.*no-restricted-`));
+      }
+    } finally {
+      rmSync(root, { recursive: true });
     }
   });
 });

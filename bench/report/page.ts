@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { format, resolveConfig } from 'prettier';
+import { format } from 'oxfmt';
 import { oneKeyLoads, type UnaryLoad } from '../plan.js';
 import type { Results, Sample, SystemResults } from '../results.js';
 import { median, type Summary } from '../statistics.js';
@@ -136,8 +136,8 @@ export function withResults(page: string, results: Results): string {
 export async function writePage(directory: string, results: Results): Promise<void> {
   const path = (extension: string) => join(directory, `performance.${extension}`);
   // `make lint` checks the format of this file.
-  const style = { ...(await resolveConfig(path('json'))), parser: 'json' };
-  writeFileSync(path('json'), await format(JSON.stringify(results), style));
+  const { code } = await format(path('json'), JSON.stringify(results), { printWidth: 110 });
+  writeFileSync(path('json'), code);
   writeFileSync(path('svg'), drawChart(chartGroupsOf(results)));
   writeFileSync(path('md'), withResults(readFileSync(path('md'), 'utf8'), results));
 }

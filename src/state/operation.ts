@@ -97,7 +97,12 @@ export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused' |
 
 /** Reasons to reject a write because of its session or its issuer. These results are not recorded. */
 export type SessionRefusal =
-  'never-issued' | 'expired' | 'already-acknowledged' | 'sequence-reused' | 'replies-full' | 'rights-changed';
+  | 'never-issued'
+  | 'expired'
+  | 'already-acknowledged'
+  | 'sequence-reused'
+  | 'replies-full'
+  | 'rights-changed';
 
 export type Result =
   | WriteResult
@@ -116,7 +121,8 @@ export type Result =
   | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };
 
 export type SessionRequest =
-  { readonly kind: 'open-session' } | { readonly kind: 'close-session'; readonly clientId: ClientId };
+  | { readonly kind: 'open-session' }
+  | { readonly kind: 'close-session'; readonly clientId: ClientId };
 
 /** Request of a client to a replica. */
 export type Request =

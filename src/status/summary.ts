@@ -12,7 +12,13 @@ import { majorityOf, mayFail } from './quorum.js';
 import type { EndpointStatus, ReachableStatus } from './report.js';
 
 type Outage =
-  'no-answer' | 'mixed-clusters' | 'no-majority' | 'partitioned' | 'read-only' | 'electing' | 'no-primary';
+  | 'no-answer'
+  | 'mixed-clusters'
+  | 'no-majority'
+  | 'partitioned'
+  | 'read-only'
+  | 'electing'
+  | 'no-primary';
 
 /** The state of a cluster in words. The texts can contain what replicas have sent: escape them. */
 export interface Summary {

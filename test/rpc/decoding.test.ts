@@ -7,7 +7,8 @@ import { requestDecoder } from '../../src/rpc/decoding.js';
 import { errorMessage } from '../../src/runtime/errors.js';
 
 type Decoded =
-  { readonly ok: true; readonly message: unknown } | { readonly ok: false; readonly problem: string };
+  | { readonly ok: true; readonly message: unknown }
+  | { readonly ok: false; readonly problem: string };
 
 const decoderOf =
   <Request, Reply>(method: MethodDefinition<Request, Reply>) =>

@@ -1,4 +1,4 @@
-/* eslint-disable @typescript-eslint/no-deprecated -- These members are the subject of the tests. */
+/* oxlint-disable typescript/no-deprecated -- These members are the subject of the tests. */
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { makeOmnipaxosPeer, makePaxosPeer, startReplica } from '../../src/index.js';

@@ -95,9 +95,9 @@ const entries = fc.oneof(
     (operation) => (at: number) => [at, at + 1].map((one) => named(write(one, operation), `id ${at % 3}`)),
   ),
   values.map((value) => (at: number) => [writeCommand(session(1, at, at - 1), 'put', 'a', value)]),
-  fc
-    .tuple(leaseIds, fc.integer({ min: 1, max: 3 }))
-    .map(([id, renewal]) => (): Command[] => [{ kind: 'expire-lease', id, renewal }]),
+  fc.tuple(leaseIds, fc.integer({ min: 1, max: 3 })).map(([id, renewal]) => (): Command[] => [
+    { kind: 'expire-lease', id, renewal },
+  ]),
   fc
     .constantFrom(700, 1100)
     .map((quotaBytes) => (): Command[] => [

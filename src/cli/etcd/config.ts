@@ -92,7 +92,8 @@ function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | '
 }
 
 type Place =
-  Pick<StartReplicaOptions, 'id' | 'peers' | 'clusterId'> | Pick<JoinClusterOptions, 'join' | 'peerAddress'>;
+  | Pick<StartReplicaOptions, 'id' | 'peers' | 'clusterId'>
+  | Pick<JoinClusterOptions, 'join' | 'peerAddress'>;
 
 /** As in etcd, an existing data directory decides to which cluster the member belongs. */
 async function placeOf(settings: Settings, members: readonly NamedMember[], listening: Url): Promise<Place> {

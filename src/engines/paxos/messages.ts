@@ -70,7 +70,11 @@ export interface Refused {
 }
 
 export type PrepareReply =
-  { readonly kind: 'promise'; readonly vote: Vote | undefined } | Reject | Decided | Compacted | Refused;
+  | { readonly kind: 'promise'; readonly vote: Vote | undefined }
+  | Reject
+  | Decided
+  | Compacted
+  | Refused;
 export type AcceptReply = ({ readonly kind: 'accept-ok' } | Reject | Decided | Compacted | Refused) & {
   /** Reply to the Prepare that came with the request. */
   readonly prepared?: PrepareReply;

@@ -1,4 +1,4 @@
-export { sectorBytes, type Survival, type WriteLosses as WriteLosses } from './file.js';
+export { sectorBytes, type Survival, type WriteLosses } from './file.js';
 import type { Random } from '../../runtime/random.js';
 import type { Table } from '../../runtime/table.js';
 import { NoSpaceError, type Disk, type DiskFile, type TableOptions } from '../../storage/disk.js';

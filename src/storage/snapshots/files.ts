@@ -15,7 +15,11 @@ import { readSnapshot, SnapshotStreamWriter } from './stream.js';
 
 /** Steps reported to the trace, so that tests can kill the process at each of them. */
 export type SnapshotEvent =
-  'snapshot-begun' | 'snapshot-chunk-written' | 'snapshot-synced' | 'snapshot-renamed' | 'snapshot-removed';
+  | 'snapshot-begun'
+  | 'snapshot-chunk-written'
+  | 'snapshot-synced'
+  | 'snapshot-renamed'
+  | 'snapshot-removed';
 
 export type SnapshotTrace = (event: SnapshotEvent) => void;
 

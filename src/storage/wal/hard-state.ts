@@ -10,7 +10,8 @@ export interface HardState {
   readonly floor: Slot;
   readonly decidedThrough: Slot | undefined;
   readonly rangePromise:
-    { readonly from: Slot; readonly round: number; readonly replica: number } | undefined;
+    | { readonly from: Slot; readonly round: number; readonly replica: number }
+    | undefined;
 }
 
 export const initialHardState: HardState = {

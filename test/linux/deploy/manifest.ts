@@ -39,7 +39,8 @@ export interface Kinds {
         spec: {
           containers: [PodContainer];
           volumes: ({ name: string } & (
-            { configMap: { name: string } } | { secret: { secretName: string } }
+            | { configMap: { name: string } }
+            | { secret: { secretName: string } }
           ))[];
         };
       };

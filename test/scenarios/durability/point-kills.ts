@@ -12,7 +12,11 @@ import type { Role } from './replica-settings.js';
 
 /** What a test does so that a replica reaches a point. */
 export type Situation =
-  'under load' | 'after a restart' | 'in an election' | 'after its absence' | 'during the absence of another';
+  | 'under load'
+  | 'after a restart'
+  | 'in an election'
+  | 'after its absence'
+  | 'during the absence of another';
 
 /** A kill of a replica at a point. */
 export interface PointKill {
