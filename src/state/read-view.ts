@@ -1,6 +1,6 @@
 import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
-import { TimeSlices } from '../runtime/time-slices.js';
+import { TimeSlices, type Steps } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
 import { ReadAhead } from './mvcc/disk/read-ahead.js';
 import type { FollowedHistory } from './mvcc/followed-history.js';
@@ -21,7 +21,6 @@ import {
 import { liveBytesOf, type Version } from './mvcc/version.js';
 import { entryBytes } from './quota.js';
 import { rangesHeldBy, RequestMemory } from './request-memory.js';
-import type { VersionReader } from './mvcc/reader.js';
 
 /** The store rejected a read or a write, and nothing has changed. */
 export class StoreRefused extends Error {
@@ -38,6 +37,9 @@ export interface RangeSize {
   /** The first key of the upper half, by bytes; undefined with fewer than two keys. */
   readonly middleKey: string | undefined;
 }
+
+/** Lists the keys of a range at one revision. */
+export type ExistingKeys = (range: KeyRange) => Steps<string>;
 
 export interface ViewSource {
   /** Undefined as long as the state version, or the engine, has no versioned store. */
@@ -171,18 +173,17 @@ export class ReadView {
 
   /**
    * Visits the versions of a range in key order. A long range is read in slices, between which other requests run.
-   * @param countsRest is asked after each visit, and returns true to end the visits and only count the keys that follow, or their
-   * number if it is known
+   * @param isDone is asked after each visit, and can end the scan
    * @param needsValues whether long values should be loaded from disk too
-   * @returns the number of keys that were not visited
+   * @returns if `isDone` has ended the scan, a way to read further keys even if the revision is compacted meanwhile
    */
   async scan(
     range: KeyRange,
     visit: (version: Version) => void,
     revision = this.revision,
-    countsRest?: () => boolean | number,
+    isDone?: () => boolean,
     needsValues = false,
-  ): Promise<number> {
+  ): Promise<ExistingKeys | undefined> {
     const store = this.#at(revision);
     const slices = new TimeSlices(this.clock);
     // A single key needs no pause.
@@ -191,16 +192,14 @@ export class ReadView {
     for (const version of reader.liveSteps(range, { revision }, ahead)) {
       if (version !== undefined) {
         visit(version);
-        const rest = range.end === undefined ? 0 : countsRest?.();
-        if (typeof rest === 'number') return rest;
-        if (rest === true)
-          return countKeys(reader, { key: `${version.key}\0`, end: range.end }, revision, slices);
+        if (range.end === undefined) break;
+        if (isDone?.() === true) return (rest) => reader.existingKeys(rest, revision);
       }
       const load = ahead.takeLoad();
       if (load !== undefined) await load;
       if (slices.isOver()) await slices.pause();
     }
-    return 0;
+    return undefined;
   }
 
   /** Reads the keys of a range one and a half times, but no long value. */
@@ -215,7 +214,7 @@ export class ReadView {
       if (lowerBytes > 0 && 2 * lowerBytes + liveBytesOf(version) >= bytes) middleKey = version.key;
       lowerBytes += liveBytesOf(version);
     };
-    await this.scan(range, visit, this.revision, () => middleKey !== undefined && 0);
+    await this.scan(range, visit, this.revision, () => middleKey !== undefined);
     return { keyCount, bytes, middleKey };
   }
 
@@ -283,15 +282,4 @@ export class ReadView {
       throw new Error('the store has changed since the view was first used');
     return store;
   }
-}
-
-async function countKeys(
-  reader: VersionReader,
-  range: KeyRange,
-  revision: number,
-  slices: TimeSlices,
-): Promise<number> {
-  let count = 0;
-  await slices.forEach(reader.existence(range, revision), (exists) => (count += Number(exists)));
-  return count;
 }

@@ -196,7 +196,14 @@ export const stateFileMutants: readonly Mutant[] = [
     rule: 'Lists: a count is carried only within one revision',
     engine,
     detectedBy: 'api/etcd/page-counts',
-    edits: [{ file: 'api/etcd/page-counts.js', find: '${revision} ${key.length}', replace: '${key.length}' }],
+    edits: [{ file: 'api/etcd/page-counts.js', find: '${revision} ${rangeEnd}', replace: '${rangeEnd}' }],
+  },
+  {
+    name: 'marked-key-not-counted',
+    rule: 'Lists: a count that ends at a mark includes its key',
+    engine,
+    detectedBy: 'api/etcd/page-counts',
+    edits: [{ file: 'api/etcd/page-counts.js', find: '${markedKey}\\0', replace: '${markedKey}' }],
   },
   {
     name: 'congestion-ignored',

@@ -100,32 +100,22 @@ export class KeyValueApi {
     const selection = new Selection(request, view.requestMemory());
     const counts = this.#counts.get(view.history) ?? new PageCounts();
     this.#counts.set(view.history, counts);
-    let known: number | undefined;
-    // A compaction can come between two scans, which only a request that names its revision expects.
-    const earlier = request.revision > 0n && request.limit > 0n ? counts.before(range, revision) : undefined;
-    if (earlier !== undefined) {
-      const skipped = { key: earlier.key, end: range.key };
-      known =
-        earlier.count -
-        1 -
-        (await view.scan(
-          skipped,
-          () => undefined,
-          revision,
-          () => true,
-        ));
-    }
     let lastKey = '';
     const visit = (version: Version): void => {
       lastKey = version.key;
-      if (selection.count === 0 && range.end !== undefined)
-        known ??= counts.get({ ...range, key: lastKey }, revision);
       selection.add(version);
     };
-    const countsRest = (): boolean | number =>
-      selection.isComplete && (known === undefined || known - selection.count);
-    const rest = await view.scan(range, visit, revision, countsRest, !request.keysOnly);
-    if (rest > 0) counts.set({ ...range, key: lastKey }, revision, rest + 1);
+    const keysIn = await view.scan(range, visit, revision, () => selection.isComplete, !request.keysOnly);
+    let rest = 0;
+    if (keysIn !== undefined && range.end !== undefined) {
+      const page = {
+        lastKey,
+        rangeEnd: range.end,
+        revision,
+        pageKeys: request.countOnly ? 0 : Number(request.limit),
+      };
+      rest = await counts.countAfter(page, keysIn, new TimeSlices(this.clock));
+    }
     return {
       ...selection.finish(),
       count: selection.count + rest,

@@ -1,7 +1,7 @@
 import sortedBTree from 'sorted-btree';
 import { ReadExpired } from '../../runtime/table.js';
 import { resultsOf, type Steps } from '../../runtime/time-slices.js';
-import { changesIn, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
+import { changesIn, countBefore, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
 import { IndexEntry } from './disk/key-index.js';
 import type { ReadAhead } from './disk/read-ahead.js';
 import { StoredVersion } from './disk/record.js';
@@ -99,11 +99,12 @@ export class VersionReader {
     return resultsOf(this.liveSteps(range, at));
   }
 
-  /** For each key of a range, whether it exists at a revision. Reads only the index for keys that have not changed since. */
-  *existence(range: KeyRange, revision: number): Generator<boolean> {
+  /** The keys of a range that exist at a revision. Reads only the index for keys that have not changed since. */
+  *existingKeys(range: KeyRange, revision: number): Steps<string> {
     for (const head of this.#heads(range)) {
-      if (head instanceof IndexEntry && head.modRevision <= revision) yield !head.isDeleted;
-      else yield live(this.#resolve(head, { revision })) !== undefined;
+      if (head instanceof IndexEntry && head.modRevision <= revision)
+        yield head.isDeleted ? undefined : head.key;
+      else yield live(this.#resolve(head, { revision }))?.key;
     }
   }
 
@@ -151,15 +152,27 @@ export class VersionReader {
   /** The newest version of each key. One in memory hides the stored one. */
   *#heads(range: KeyRange): Generator<Version | IndexEntry> {
     const end = endOf(range);
-    const entries = this.stored?.index.entries(range.key, end);
-    let entry = entries?.next();
-    for (const version of this.recent.newest.values(range.key)) {
-      if (end !== undefined && version.key >= end) break;
-      for (; entry?.done === false && entry.value.key <= version.key; entry = entries?.next())
-        if (entry.value.key < version.key) yield entry.value;
-      yield version;
+    const recent: Iterator<Version, undefined> = this.recent.newest.values(range.key);
+    let version = recent.next().value;
+    const isEarlier = ({ key }: IndexEntry): boolean => version === undefined || key < version.key;
+    for (const page of this.stored?.index.pages(range.key, end) ?? []) {
+      // Few keys are in memory, so a search needs fewer comparisons than a merge.
+      let earlierCount = countBefore(page, isEarlier);
+      let position = 0;
+      for (const entry of page) {
+        let isHidden = false;
+        while (position >= earlierCount && version !== undefined) {
+          isHidden = version.key === entry.key;
+          yield version;
+          version = recent.next().value;
+          earlierCount = countBefore(page, isEarlier);
+        }
+        if (!isHidden) yield entry;
+        position += 1;
+      }
     }
-    for (; entry?.done === false; entry = entries?.next()) yield entry.value;
+    for (; version !== undefined && (end === undefined || version.key < end); version = recent.next().value)
+      yield version;
     this.#check();
   }
 

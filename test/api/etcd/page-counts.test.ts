@@ -2,6 +2,9 @@ import { expect } from 'chai';
 import { RangeRequest_SortTarget as SortTarget, RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
 import type { Caller } from '../../../src/api/caller.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
+import { PageCounts } from '../../../src/api/etcd/page-counts.js';
+import { TimeSlices } from '../../../src/runtime/time-slices.js';
+import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
@@ -47,7 +50,7 @@ describe('paging through a range', () => {
     rowsRead = 0;
     for (let first = 1010; first < 3100; first += 150)
       expect(await countOf(`${first - 1}\0`, '4', 1951n)).to.equal(Math.max(0, 2950 - first));
-    expect(rowsRead, 'if two of three pages go to other replicas').to.be.below(5 * 2000);
+    expect(rowsRead, 'if two of three pages go to other replicas').to.be.below(2 * 2000);
     const { parts } = await api.range(
       range('1000', '1002', { keysOnly: true, sortTarget: SortTarget.VALUE }),
       caller,
@@ -57,5 +60,49 @@ describe('paging through a range', () => {
       kvs.map(({ value }) => value.length),
       'only keys, sorted by value',
     ).to.deep.equal([0, 0]);
+  });
+});
+
+describe('the counts of pages', () => {
+  /** Counts within a list of numbered keys, and returns how many of them were read. */
+  function counterOf(keyCount: number, keyBytes: number) {
+    const counts = new PageCounts();
+    const keyOf = (number: number) => String(number).padStart(6, '0').padEnd(keyBytes);
+    return async (last: number, pageKeys: number, revision = 1) => {
+      let keysRead = 0;
+      function* keysIn({ key, end }: KeyRange) {
+        for (let number = parseInt(key) + 1; number < keyCount && keyOf(number) < end!; number += 1) {
+          keysRead += 1;
+          yield* [undefined, keyOf(number)];
+        }
+      }
+      const page = { lastKey: keyOf(last), rangeEnd: 'z', revision, pageKeys };
+      expect(await counts.countAfter(page, keysIn, new TimeSlices(instantClock))).to.equal(
+        keyCount - 1 - last,
+      );
+      return keysRead;
+    };
+  }
+
+  it('are exact for pages of any size in any order', async () => {
+    const [count, random] = [counterOf(5000, 6), seededRandom(1)];
+    for (let page = 0; page < 500; page += 1) await count(random.below(5000), random.below(100));
+  });
+
+  it('read each key at most twice in a list of thousands of pages', async () => {
+    const count = counterOf(100_000, 6);
+    let keysRead = 0;
+    for (let last = 32; last < 100_000; last += 32) keysRead += await count(last, 32);
+    expect(keysRead).to.be.within(100_000, 200_000);
+  });
+
+  it('give up the least recently used lists to bound their memory', async () => {
+    const count = counterOf(33, 4000);
+    await count(0, 32);
+    for (let revision = 2; revision < 2500; revision += 1) {
+      await count(0, 32, revision);
+      expect(await count(0, 32)).to.equal(0);
+    }
+    expect(await count(0, 32, 2)).to.equal(32);
   });
 });

@@ -104,7 +104,7 @@ export class RandomRun {
         [store.get(range.key), store.get(range.key, { revision }), ...store.range(range, { revision })].map(
           textOf,
         ),
-        [...store.reader.existence(range, revision)].filter(Boolean).length,
+        [...store.reader.existingKeys(range, revision)].filter(Boolean),
         Array.from(store.changes(revision), ({ change, before }) =>
           [change.first, before?.first].join(),
         ).join(),

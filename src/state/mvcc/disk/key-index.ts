@@ -60,20 +60,24 @@ export class KeyIndex {
   }
 
   /** @param end undefined for all keys from `first` on */
-  *entries(first: string, end: string | undefined): Generator<IndexEntry> {
+  *pages(first: string, end: string | undefined): Generator<readonly IndexEntry[]> {
     const to =
       end === undefined ? after(sections.keys) : indexPrefix(end) + (end.length > startBytes ? highest : '');
     const isInRange = ({ key }: IndexEntry): boolean => key >= first && (end === undefined || key < end);
     let lastGroup = '';
     for (const page of pagesOf(this.source, indexPrefix(first), to, decodeRow)) {
-      for (const entry of page) {
-        if (entry.key.length <= startBytes) {
-          if (first.length <= startBytes || entry.key >= first) yield entry;
-        } else if (indexPrefix(entry.key) !== lastGroup) {
-          lastGroup = indexPrefix(entry.key);
-          yield* this.#longKeys(lastGroup)
-            .filter(isInRange)
-            .sort((one, other) => compareKeys(one.key, other.key));
+      const isPlain = first.length <= startBytes && page.every(({ key }) => key.length <= startBytes);
+      if (isPlain) yield page;
+      else {
+        for (const entry of page) {
+          if (entry.key.length <= startBytes) {
+            if (entry.key >= first) yield [entry];
+          } else if (indexPrefix(entry.key) !== lastGroup) {
+            lastGroup = indexPrefix(entry.key);
+            yield this.#longKeys(lastGroup)
+              .filter(isInRange)
+              .sort((one, other) => compareKeys(one.key, other.key));
+          }
         }
       }
     }
