@@ -22,6 +22,7 @@ import { parseAddress } from '../rpc/address.js';
 import { CallError } from '../rpc/call-error.js';
 import { streamCall } from '../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
+import type { Timer } from '../runtime/clock.js';
 import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots/files.js';
 import { restoredClusterId } from './cluster-id.js';
 import { checkMembers, type MemberOption } from './members.js';
@@ -42,6 +43,8 @@ export interface SaveOptions {
   readonly format?: SnapshotFormat;
   /** Timeout for each endpoint. */
   readonly timeoutMs: number;
+  /** Each chunk restarts the timeout, so that it does not limit the size of the snapshot. */
+  readonly isTimeoutPerChunk?: boolean;
   readonly signal: AbortSignal;
   /** Called with the number of bytes received so far. */
   readonly onProgress?: (bytes: number) => void;
@@ -86,7 +89,9 @@ async function saveFrom(
 ): Promise<SavedSnapshot> {
   const { path, credentials = {}, timeoutMs, signal, onProgress } = options;
   const channel = openClientChannel(parseAddress(endpoint), credentials);
-  const expired = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+  const timeout = new AbortController();
+  const startTimer = (): Timer => realClock.timer(timeoutMs, () => timeout.abort());
+  const expired = AbortSignal.any([signal, timeout.signal]);
   const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
   let keys: number | undefined;
   const builder = scratch
@@ -100,6 +105,7 @@ async function saveFrom(
   const disk = nodeDisk(dirname(resolve(path)));
   let writer: SnapshotFileWriter | undefined;
   let bytes = 0;
+  let timer = startTimer();
   try {
     for await (const { through, chunk } of streamCall(channel, definition.save)({}, { signal: expired })) {
       const { number, content, last } = verifiedChunk(chunkFromWire(chunk));
@@ -107,9 +113,14 @@ async function saveFrom(
         writer = await beginSnapshotFile(disk, basename(path), through);
       await builder.take(content);
       await writer?.write(content);
+      if (options.isTimeoutPerChunk === true) {
+        timer.cancel();
+        timer = startTimer();
+      }
       bytes += content.length;
       onProgress?.(bytes);
       if (last) {
+        timer.cancel();
         const { digest } = await builder.finish();
         await builder.install();
         if (writer === undefined) bytes = await saveForEtcd(state, options);
@@ -136,6 +147,7 @@ async function saveFrom(
       message: `${endpoint} did not send the whole snapshot within ${timeoutMs} ms (${bytes} bytes received)`,
     });
   } finally {
+    timer.cancel();
     await writer?.cancel();
     channel.close();
   }

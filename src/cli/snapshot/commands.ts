@@ -1,4 +1,5 @@
 import { access, stat } from 'node:fs/promises';
+import type { Command } from 'commander';
 import type { EngineName } from '../../replica/engine.js';
 import { CallError } from '../../rpc/call-error.js';
 import { describeCallError } from '../../rpc/describe-error.js';
@@ -55,26 +56,41 @@ export interface RestoreFlags {
 }
 
 /** @throws CommandFailure */
-export async function saveCommand(file: string, flags: SaveFlags, terminal: Terminal): Promise<ExitCode> {
+export async function saveCommand(
+  file: string,
+  flags: SaveFlags,
+  terminal: Terminal,
+  command: Command,
+): Promise<ExitCode> {
   await requireNewFile(file, flags);
   return flags.dataDir === undefined
-    ? saveFromCluster(file, flags, terminal)
+    ? saveFromCluster(file, flags, terminal, command.getOptionValueSource('timeout') === 'default')
     : saveFromDirectory(file, flags.dataDir, flags, terminal);
 }
 
-async function saveFromCluster(file: string, flags: SaveFlags, terminal: Terminal): Promise<ExitCode> {
+async function saveFromCluster(
+  file: string,
+  flags: SaveFlags,
+  terminal: Terminal,
+  isTimeoutPerChunk: boolean,
+): Promise<ExitCode> {
   const { timeout: timeoutMs, viewService } = flags;
   const endpoints = await snapshotEndpoints(flags, terminal);
   const credentials = await clientCredentials({ ...flags, endpoints });
   const role = viewService === undefined ? '' : `, the primary according to view service ${viewService}`;
   const { through, keys, bytes, digest, endpoint } = await saveFile(file, flags, terminal, (output) =>
-    saveSnapshot({ endpoints, credentials, timeoutMs, format: flags.format, ...output }).catch(
-      (error: unknown) => {
-        throw error instanceof CallError
-          ? requestFailure(error, endpoints.join(', ') + role, timeoutMs)
-          : error;
-      },
-    ),
+    saveSnapshot({
+      endpoints,
+      credentials,
+      timeoutMs,
+      isTimeoutPerChunk,
+      format: flags.format,
+      ...output,
+    }).catch((error: unknown) => {
+      throw error instanceof CallError
+        ? requestFailure(error, endpoints.join(', ') + role, timeoutMs)
+        : error;
+    }),
   );
   return printFields({ file, through, keys, bytes, digest, endpoint }, flags, terminal);
 }

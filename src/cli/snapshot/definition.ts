@@ -49,6 +49,7 @@ export const snapshotDefinition = (): CommandGroup => ({
           .choices(['synod', 'etcd']),
         forceOption(),
       ],
+      notes: '\nWithout --timeout, a transfer continues for as long as data arrives.',
       example: 'synod snapshot save backup.synod',
       load: async () => (await import('./commands.js')).saveCommand,
     },
