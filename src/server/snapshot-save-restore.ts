@@ -89,6 +89,7 @@ async function saveFrom(
 ): Promise<SavedSnapshot> {
   const { path, credentials = {}, timeoutMs, signal, onProgress } = options;
   const channel = openClientChannel(parseAddress(endpoint), credentials);
+  // Within `AbortSignal.any`, Node.js 20 can garbage collect an `AbortSignal.timeout`, which then never fires.
   const timeout = new AbortController();
   const startTimer = (): Timer => realClock.timer(timeoutMs, () => timeout.abort());
   const expired = AbortSignal.any([signal, timeout.signal]);
@@ -125,13 +126,8 @@ async function saveFrom(
         await builder.install();
         if (writer === undefined) bytes = await saveForEtcd(state, options);
         else await writer.commit();
-        return {
-          through,
-          bytes,
-          keys: keys ?? state.store.size,
-          digest: Buffer.from(digest).toString('hex'),
-          endpoint,
-        };
+        keys ??= state.store.size;
+        return { through, bytes, keys, digest: Buffer.from(digest).toString('hex'), endpoint };
       }
     }
     throw new CallError({

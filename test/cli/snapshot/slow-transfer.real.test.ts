@@ -82,6 +82,19 @@ describe('synod snapshot save from a slow replica', () => {
     expect(await save(61_000)).to.equal(2);
   });
 
+  it('times out even after a garbage collection', async () => {
+    const replica = await serve((server) =>
+      server.add(definition.save.path, { request: 'single', handle: () => globalThis.gc!() }),
+    );
+    try {
+      const flags = ['--endpoints', replica.address, '--timeout', '500ms'];
+      const { stderr } = await runCommandLine(['snapshot', 'save', 'never-written', ...flags]);
+      expect(stderr).to.include('no response within 500ms');
+    } finally {
+      await replica.close();
+    }
+  });
+
   it('applies --timeout to the whole transfer', async () => {
     expect(await save(59_000, '--timeout', '1m')).to.equal(2);
   });
