@@ -28,7 +28,13 @@ const subject = fileURLToPath(new URL('./subject.js', import.meta.url));
 export function runTrial(task: Task): Promise<Trial> {
   return new Promise((resolve, reject) => {
     const beganMs = Date.now();
-    const child = fork(subject, { execArgv: simulationFlags, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+    // A test file counts as one seed, and its full form can exceed the limit for one.
+    const env = { ...process.env, SYNOD_EXHAUSTIVE: '', SYNOD_SEED: String(task.firstSeed) };
+    const child = fork(subject, {
+      env,
+      execArgv: simulationFlags,
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+    });
     let seeds = 0;
     let found: { readonly check: string; readonly message: string } | undefined;
     let unexecuted: readonly string[] = [];
