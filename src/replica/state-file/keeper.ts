@@ -27,6 +27,8 @@ const leastCommitChanges = 16_384;
  * long as the commit. It stays below 2, because LMDB needs quadratic time for the pages of a commit, so each would be longer than the last.
  */
 const allowedCommits = (elapsedMs: number): number => 0.5 + (1.5 * elapsedMs) / (elapsedMs + 2000);
+/** The move from memory lasts as long as many commits, so writes would almost stop under that limit. */
+const allowedCommitsInMove = (elapsedMs: number): number => 0.5 + elapsedMs / 4000;
 
 /** A defragmentation in progress. It receives every commit, so the rows that it has copied stay current. */
 interface Copy {
@@ -81,10 +83,13 @@ export class StateKeeper {
 
   get isCongested(): boolean {
     const { state, clock } = this.options;
-    if (state.versions?.stored !== undefined && this.#waitingCommits > congestionFactor) return true;
+    const hasFile = state.versions?.stored !== undefined;
+    const isMemoryFull = this.#waitingCommits > congestionFactor;
+    if (hasFile && isMemoryFull) return true;
     if (this.#running === undefined) return false;
     const { changeCount, beganMs } = this.#running;
-    return this.#waitingChanges - changeCount > this.#commitChanges * allowedCommits(clock.now() - beganMs);
+    const allowed = hasFile || isMemoryFull ? allowedCommits : allowedCommitsInMove;
+    return this.#waitingChanges - changeCount > this.#commitChanges * allowed(clock.now() - beganMs);
   }
 
   /** Runs work during which no commit begins. */

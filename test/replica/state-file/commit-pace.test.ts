@@ -56,6 +56,35 @@ describe('commits of small keys', () => {
     expect([keeper.isDue, keeper.isCongested]).to.deep.equal([true, false]);
   });
 
+  it('keep a steady rate during a long move from memory, until 64 MiB wait', async () => {
+    const pair = new PairedStates(new SimulatedDisk(seededRandom(1)), 1);
+    let next = 0;
+    const put = (count: number, valueBytes = 1) =>
+      pair.run(
+        transaction(...Array.from({ length: count }, () => putting(`key ${next++}`, 'x'.repeat(valueBytes)))),
+      );
+    put(33, 2 ** 20);
+    let nowMs = 0;
+    const clock = { ...instantClock, now: () => nowMs };
+    const keeper = new StateKeeper({ ...pair.keeper.options, memoryBytes: 32 * 2 ** 20, clock });
+    let fail!: (error: Error) => void;
+    pair.files.create = () => new Promise((_, reject) => (fail = reject));
+    const moved = keeper.commit().catch(String);
+    await turns();
+    put(8192);
+    for (let second = 1; second <= 7; second += 1) {
+      put(4096);
+      expect(keeper.isCongested, `before second ${second}`).to.equal(true);
+      nowMs += 1000;
+      expect(keeper.isCongested, `after second ${second}`).to.equal(false);
+    }
+    nowMs += 3_600_000;
+    put(64, 2 ** 20);
+    expect(keeper.isCongested).to.equal(true);
+    fail(new Error('cancelled'));
+    expect([await moved, keeper.isCongested]).to.deep.equal(['Error: cancelled', false]);
+  });
+
   it('end without sorting the keys that were written meanwhile', async () => {
     const { pair, keeper, put, release } = await slowState();
     const committed = keeper.commit();
