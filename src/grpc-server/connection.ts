@@ -19,6 +19,7 @@ import { areValidTrailers } from './http-request.js';
 import { isHttp1, type AcceptHttp1 } from './http1.js';
 import { Liveness, type LivenessLimits } from './liveness.js';
 import { Overhead } from './overhead.js';
+import { ProbePace } from './probe-pace.js';
 import type { ReadTurn } from './read-turn.js';
 import { RequestDecoder, type Route } from './request-decoder.js';
 import { SendQueue, type Backlog } from './send-queue.js';
@@ -66,6 +67,7 @@ export class Connection implements StreamHost {
   readonly maxRequestBytes: number;
   requestBytes = 0;
   private phase: 'open' | 'draining' | 'closed' = 'open';
+  private readonly probes: ProbePace;
   private readonly liveness: Liveness;
   private readonly reader = new FrameReader((type, flags, streamId, payload, start, end) =>
     this.receiveFrame(type, flags, streamId, payload, start, end),
@@ -103,6 +105,7 @@ export class Connection implements StreamHost {
       (streamId, endsStream, block, start, end) => this.receiveBlock(streamId, endsStream, block, start, end),
     );
     this.writer = new FrameWriter(socket, () => this.sendQueue.run());
+    this.probes = new ProbePace(this.writer);
     this.sendQueue = new SendQueue(this.writer, backlog);
     socket.on('data', this.onData).on('error', this.onError).on('end', this.onEnd).on('close', this.onEnd);
     // A client of HTTP/1.1 could not read the frames.
@@ -155,6 +158,7 @@ export class Connection implements StreamHost {
     this.turn.start();
     this.failOnError(() => {
       this.reader.push(chunk);
+      this.probes.check();
       if (this.writer.isCongested || this.sendQueue.unsentBytes > 0) this.checkUnsentBytes();
     });
     if (!this.turn.isOver) return;
@@ -233,7 +237,8 @@ export class Connection implements StreamHost {
       return;
     }
     const isLast = (flags & frameFlag.endStream) !== 0;
-    let [from, to] = [start, end];
+    let from = start;
+    let to = end;
     if ((flags & frameFlag.padded) !== 0) [from, to] = withoutPadding(payload, start, end);
     if (from === to && !isLast) this.overhead.add();
     if (isLast) stream.isRemoteEnded = true;
@@ -350,6 +355,7 @@ export class Connection implements StreamHost {
 
   private receivePing(isAck: boolean, payload: Buffer): void {
     checkLength(payload, 8);
+    if (!isAck && this.probes.takes(payload)) return;
     if (!isAck) this.writer.frame(frameType.ping, frameFlag.ack, 0, payload);
     else if (this.phase === 'draining' && payload.equals(shutdownPing)) {
       this.lastServedId = this.lastStreamId;

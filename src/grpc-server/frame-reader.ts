@@ -7,7 +7,7 @@ import {
   readUint32,
 } from './frames.js';
 
-const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
+export const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
 /** Handles one frame, whose payload lies in `buffer` from `start` to `end`. */
 export type OnFrame = (
@@ -20,18 +20,23 @@ export type OnFrame = (
 ) => void;
 
 /**
- * Splits the bytes of a client into frames. A frame that lies within one chunk is handled in place. Only a frame that
+ * Splits the bytes of a connection into frames. A frame that lies within one chunk is handled in place. Only a frame that
  * continues in the next chunk is copied, into a buffer that is never used again.
  */
 export class FrameReader {
   /** Bytes of the preface that arrived. */
-  private prefaceBytes = 0;
+  private prefaceBytes: number;
   private readonly header = Buffer.alloc(frameHeaderBytes);
   private headerBytes = 0;
   private payload: Buffer | undefined;
   private payloadBytes = 0;
 
-  constructor(private readonly onFrame: OnFrame) {}
+  constructor(
+    private readonly onFrame: OnFrame,
+    sender: 'client' | 'server' = 'client',
+  ) {
+    this.prefaceBytes = sender === 'client' ? 0 : preface.length;
+  }
 
   get isPrefaceComplete(): boolean {
     return this.prefaceBytes === preface.length;

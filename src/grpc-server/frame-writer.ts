@@ -16,6 +16,9 @@ const maxSlabBytes = 65_536;
 /** No more DATA is passed to a socket that holds this much: the client or the network is slower than the server. */
 const congestionBytes = 262_144;
 
+/** Schedules a microtask without the `AsyncResource` that `queueMicrotask` creates. */
+const settled = Promise.resolve();
+
 /**
  * Gathers the frames of one turn of the event loop, and passes them to the socket in one write. Frames are written directly to
  * `buffer`, at the offset that `reserve` returns.
@@ -26,6 +29,8 @@ export class FrameWriter {
   isCongested = false;
   /** Whether the next header block must be written by `headers`. */
   isTableUpdateDue = false;
+  /** All bytes that were passed to the socket. */
+  writtenBytes = 0;
   private isTableDropped = false;
   /** Bytes of `buffer` that were passed to the socket. */
   private flushed = 0;
@@ -49,7 +54,7 @@ export class FrameWriter {
     if (!this.isFlushDue) {
       this.isFlushDue = true;
       // Runs after all promises that are settled now, so that their replies travel together.
-      queueMicrotask(this.flushTurn);
+      void settled.then(this.flushTurn);
     }
     if (this.reserved + length > this.buffer.length) this.replaceBuffer(length);
     const offset = this.reserved;
@@ -105,6 +110,7 @@ export class FrameWriter {
     if (this.flushed === this.reserved || this.isEnded) return;
     const bytes = this.buffer.subarray(this.flushed, this.reserved);
     this.flushed = this.reserved;
+    this.writtenBytes += bytes.length;
     this.socket.write(bytes, this.onWritten);
     if (this.socket.writableLength > congestionBytes) this.isCongested = true;
   }

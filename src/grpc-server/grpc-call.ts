@@ -22,9 +22,10 @@ import {
 import { HeldData } from './held-data.js';
 import { encodeFields } from './hpack.js';
 import { CallError, MessageReader, messagePrefixBytes, type Encoding } from './message-reader.js';
+import { MessageStream, smallMessageBytes } from './message-stream.js';
 import { statusFields, toFields } from './metadata.js';
 import { statusCode } from './status-code.js';
-import { callBytes, Stream, type StreamHost } from './stream.js';
+import { callBytes, type StreamHost } from './stream.js';
 
 /** Parts can come from the disk, and a fast client would take a whole response in one turn of the event loop. */
 const partsPerTurnBytes = 256 * 1024;
@@ -68,14 +69,15 @@ function okTrailersWith(metadata: readonly MetadataEntry[] | undefined): Buffer 
 /** The longest time that timers support: 24 days. */
 const maxTimerMs = 2 ** 31 - 1;
 
+/** Node.js keeps a list for each duration, so long ones are rounded up to share it. */
+const timerMsOf = (timeoutMs: number): number =>
+  Math.min(timeoutMs < 1000 ? timeoutMs : Math.ceil(timeoutMs / 50) * 50, maxTimerMs);
+
 /** A part of a message that counts as overhead, unless the message is complete. */
 const smallPartBytes = 256;
 
-/** A longer reply is not sent in one piece. */
-const smallMessageBytes = 8192;
-
 /** One call of gRPC, on a stream of HTTP/2. */
-export class GrpcCall extends Stream implements ServerCall, FlowControl {
+export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   onCancel: (() => void) | undefined;
   private areHeadersSent = false;
   private reader: MessageReader | undefined;
@@ -137,7 +139,7 @@ export class GrpcCall extends Stream implements ServerCall, FlowControl {
   start(): void {
     const { timeoutMs, handler } = this.head;
     this.startMs = handler.observer?.onStart(this);
-    if (timeoutMs !== undefined) this.deadline = setTimeout(expire, Math.min(timeoutMs, maxTimerMs), this);
+    if (timeoutMs !== undefined) this.deadline = setTimeout(expire, timerMsOf(timeoutMs), this);
     if (handler.request === 'single') return;
     try {
       this.receiver = handler.open(this);
@@ -332,32 +334,8 @@ export class GrpcCall extends Stream implements ServerCall, FlowControl {
 
   send(message: Uint8Array, onSent?: () => void): boolean {
     if (this.isFinished) return true;
-    this.sendMetadata([]);
-    const { writer } = this.host;
-    if (message.length <= smallMessageBytes && this.canSend(messagePrefixBytes + message.length)) {
-      const offset = writer.reserve(frameHeaderBytes + messagePrefixBytes + message.length);
-      this.writeMessage(writer.buffer, offset, message);
-      if (onSent !== undefined) writer.afterFlush(onSent);
-      return true;
-    }
-    const prefix = Buffer.alloc(messagePrefixBytes);
-    writeUint32(prefix, 1, message.length);
-    this.queueData(prefix, message.length === 0 ? onSent : undefined);
-    if (message.length > 0) this.queueData(message, onSent);
-    return !this.isHeldBack;
-  }
-
-  /** Writes a message in one frame. Returns the offset behind it. */
-  private writeMessage(buffer: Buffer, offset: number, message: Uint8Array): number {
-    const bytes = messagePrefixBytes + message.length;
-    const start = writeFrameHeader(buffer, offset, bytes, frameType.data, 0, this.id);
-    buffer[start] = 0;
-    writeUint32(buffer, start + 1, message.length);
-    buffer.set(message, start + messagePrefixBytes);
-    this.sendWindow -= bytes;
-    this.host.sendQueue.window -= bytes;
-    this.host.overhead.progress();
-    return start + bytes;
+    if (!this.areHeadersSent) this.sendMetadata([]);
+    return this.sendMessage(message, onSent);
   }
 
   end(status: CallStatus): void {

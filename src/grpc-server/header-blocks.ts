@@ -34,7 +34,8 @@ export class HeaderBlocks {
 
   /** @throws ConnectionError */
   receiveHeaders(flags: number, streamId: number, payload: Buffer, start: number, end: number): void {
-    let [from, to] = [start, end];
+    let from = start;
+    let to = end;
     if ((flags & frameFlag.padded) !== 0) [from, to] = withoutPadding(payload, start, end);
     if ((flags & frameFlag.priority) !== 0) {
       if (to - from < priorityBytes)

@@ -18,6 +18,8 @@ export const maxTableBytes = 4096;
 /** At the start of a block, sets the size of the dynamic table to 0. */
 export const emptyTableUpdate = Buffer.from([0x20]);
 
+const noBytes = Buffer.alloc(0);
+
 const invalid = (problem: string): ConnectionError =>
   new ConnectionError(errorCode.compressionError, `invalid header block: ${problem}`);
 
@@ -29,7 +31,7 @@ export class HeaderDecoder {
   private readonly dynamicFields: HeaderField[] = [];
   private dynamicBytes = 0;
   private capacityBytes = maxTableBytes;
-  private block: Buffer = Buffer.alloc(0);
+  private block: Buffer = noBytes;
   private offset = 0;
   private end = 0;
 
@@ -55,7 +57,7 @@ export class HeaderDecoder {
       // One byte can stand for an entry of 4 KiB, so the fields of an oversized block are not collected.
       if (bytes <= limitBytes) fields.push(field);
     }
-    this.block = Buffer.alloc(0);
+    this.block = noBytes;
     return bytes <= limitBytes ? fields : undefined;
   }
 

@@ -51,9 +51,8 @@ export class MessageReader {
     let offset = start;
     while (offset < end) {
       if (this.prefixBytes < messagePrefixBytes) {
-        const copied = chunk.copy(this.prefix, this.prefixBytes, offset, end);
-        this.prefixBytes += copied;
-        offset += copied;
+        while (this.prefixBytes < messagePrefixBytes && offset < end)
+          this.prefix[this.prefixBytes++] = chunk[offset++] ?? 0;
         if (this.prefixBytes < messagePrefixBytes) break;
       }
       offset += this.pushMessage(chunk, offset, end);

@@ -67,7 +67,6 @@ const unitMs: Readonly<Record<string, number>> = {
 
 /** Decodes `grpc-timeout`, for example `100m`. Returns undefined if it is not valid. */
 export function parseTimeout(value: string): number | undefined {
-  const [, digits, unit] = /^(\d{1,8})([HMSmun])$/.exec(value) ?? [];
-  const factor = unitMs[unit ?? ''];
-  return factor === undefined ? undefined : Math.ceil(Number(digits) * factor);
+  const factor = /^\d{1,8}[HMSmun]$/.test(value) ? unitMs[value.slice(-1)] : undefined;
+  return factor === undefined ? undefined : Math.ceil(Number(value.slice(0, -1)) * factor);
 }

@@ -216,10 +216,15 @@ export class GrpcServer {
       (sum, { name, value }) => sum + name.length + value.length + 32,
       request.authority?.length ?? 0,
     );
-    return expecting(
-      contentLength,
-      this.opener({ path, metadata, handler, timeoutMs, encoding, fieldBytes }),
-    );
+    const open = this.opener({ path, metadata, handler, timeoutMs, encoding, fieldBytes });
+    if (timeout === undefined || contentLength !== undefined) return expecting(contentLength, open);
+    open.withTimeout = (otherTimeout, allFields): OpenStream | undefined => {
+      const otherMs = parseTimeout(otherTimeout);
+      if (otherMs === undefined) return undefined;
+      const other = new ReceivedMetadata(allFields.slice(-fields.length), request.authority);
+      return this.opener({ path, metadata: other, handler, timeoutMs: otherMs, encoding, fieldBytes });
+    };
+    return open;
   }
 
   private routePlain(request: HttpRequest): OpenStream {
