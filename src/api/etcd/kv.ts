@@ -128,7 +128,8 @@ export class KeyValueApi {
    * key and a value; every other put is a transaction. So is a put with a request id, whose retry needs the recorded revision, and the
    * first put of a store, because only a transaction lengthens the history (see `usedHistoryLimitBytes`).
    */
-  put(request: PutRequest | WriteRequest, caller: Caller): Promise<Uint8Array> {
+  put(request: PutRequest | WriteRequest | Transaction, caller: Caller): Promise<Uint8Array> {
+    if ('compares' in request) return this.#putPlain(request, caller);
     if (!('write' in request)) return this.#putAsTransaction(request, caller);
     const view = this.backend.view();
     const isWithinLimit = request.write.fields.length <= caller.limits.bytes;
@@ -143,6 +144,11 @@ export class KeyValueApi {
     // The write was applied with a snapshot.
     if (result.revision === undefined) throw outcomeUnknown();
     return encodePut(this.#headers.encodedAt(result.revision));
+  }
+
+  async #putPlain(transaction: Transaction, caller: Caller): Promise<Uint8Array> {
+    const { revision } = await caller.run({ kind: 'transaction', transaction });
+    return encodePut(this.#headers.encodedAt(revision));
   }
 
   async #putAsTransaction(request: PutRequest, caller: Caller): Promise<Uint8Array> {

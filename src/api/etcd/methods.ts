@@ -26,7 +26,7 @@ import { LockApi } from './lock.js';
 import { operatorMethods } from './operator-methods.js';
 import type { EncodedReply } from './range-encoding.js';
 import { readKeyRequest, readPutRequest } from './short-requests.js';
-import { readTransactionRequest } from './transaction-request.js';
+import { readPutTransaction, readTransactionRequest } from './transaction-request.js';
 import type { WatchFeed } from './watch-feed.js';
 import { encodeWatchReply } from './watch-wire.js';
 import { defaultWatchSettings, type WatchSettings } from './watch-settings.js';
@@ -114,8 +114,14 @@ function keyMethods({ replica, traits, callerOf }: Setting, clock: Clock): Metho
     responseStream({ ...keyValues.rangeStream, ...encoded }, traits, (request, context) =>
       kv.rangeStream(request, callerOf(context, 'many')),
     ),
-    unary({ ...keyValues.put, ...encoded, readKnown: readPutRequest }, traits, (request, context) =>
-      kv.put(request, callerOf(context, 'one')),
+    unary(
+      {
+        ...keyValues.put,
+        ...encoded,
+        readKnown: (bytes) => readPutRequest(bytes) ?? readPutTransaction(bytes),
+      },
+      traits,
+      (request, context) => kv.put(request, callerOf(context, 'one')),
     ),
     unary({ ...keyValues.deleteRange, responseSerialize: joinedIfShort }, traits, (request, context) =>
       kv.deleteRange(request, callerOf(context, 'one')),

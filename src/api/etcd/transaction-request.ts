@@ -52,13 +52,21 @@ const readRange = (reader: Reader): KeyRange => ({
   end: readBound(reader, rangeTags.rangeEnd),
 });
 
+function readPut(reader: Reader): TransactionOperation {
+  const key = readKey(reader, putTags.key);
+  const value = reader.binaryString(putTags.value) ?? '';
+  const lease = reader.number(putTags.lease);
+  return { kind: 'put', key, value, lease: lease === 0 ? undefined : String(lease), keepsLease: false };
+}
+
+/** Decodes a valid PutRequest without options as a transaction. Returns undefined for any other. */
+export function readPutTransaction(message: Buffer): Transaction | undefined {
+  const reader = new Reader(message);
+  return reader.complete({ compares: [], success: [readPut(reader)], failure: [] });
+}
+
 function readOperation(reader: Reader): TransactionOperation {
-  if (reader.enterLast(operationTags.requestPut)) {
-    const key = readKey(reader, putTags.key);
-    const value = reader.binaryString(putTags.value) ?? '';
-    const lease = reader.number(putTags.lease);
-    return { kind: 'put', key, value, lease: lease === 0 ? undefined : String(lease), keepsLease: false };
-  }
+  if (reader.enterLast(operationTags.requestPut)) return readPut(reader);
   return reader.enterLast(operationTags.requestRange)
     ? { kind: 'read', range: readRange(reader), revision: undefined }
     : { kind: 'delete', range: reader.message(operationTags.requestDeleteRange, readRange) };

@@ -1,10 +1,16 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { KVService, TxnRequest, TxnResponse, type ResponseOp } from '../../../gen/etcdserverpb/rpc.js';
+import {
+  KVService,
+  PutRequest,
+  TxnRequest,
+  TxnResponse,
+  type ResponseOp,
+} from '../../../gen/etcdserverpb/rpc.js';
 import { checkDuplicates } from '../../../src/api/etcd/duplicate-keys.js';
 import { checkOperations } from '../../../src/api/etcd/transaction-check.js';
 import { encodeReplyOfPuts, encodeTransactionReply } from '../../../src/api/etcd/transaction-encoding.js';
-import { readTransactionRequest } from '../../../src/api/etcd/transaction-request.js';
+import { readPutTransaction, readTransactionRequest } from '../../../src/api/etcd/transaction-request.js';
 import { keyValueOf, select } from '../../../src/api/etcd/range.js';
 import { isSerializable, revealedKeys, transactionOf } from '../../../src/api/etcd/transaction-wire.js';
 import { emptyStore } from '../../../src/state/mvcc/store.js';
@@ -142,5 +148,35 @@ describe('transactions of the etcd API', () => {
       { numRuns: 1000 },
     );
     expect(seen).to.have.lengthOf(5);
+  });
+});
+
+describe('readPutTransaction', () => {
+  const put = {
+    key: Buffer.from([255]),
+    value: Buffer.from([0, 200]),
+    lease: 7n,
+    prevKv: false,
+    ignoreValue: false,
+    ignoreLease: false,
+  };
+  const read = (changes: Partial<PutRequest>) =>
+    readPutTransaction(Buffer.from(PutRequest.encode({ ...put, ...changes }).finish()));
+
+  it('reads a binary key and value with a lease', () => {
+    const success = [{ kind: 'put', key: '\xff', value: '\0\xc8', lease: '7', keepsLease: false }];
+    expect(read({})).to.deep.equal({ compares: [], success, failure: [] });
+  });
+
+  it('leaves options, an empty key and long lease ids to generated code', () => {
+    const others = [
+      { prevKv: true },
+      { ignoreValue: true },
+      { ignoreLease: true },
+      { key: Buffer.alloc(0) },
+      { lease: 2n ** 53n + 1n },
+      { lease: -1n },
+    ];
+    for (const changes of others) expect(read(changes)).to.equal(undefined);
   });
 });
