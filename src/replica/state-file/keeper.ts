@@ -6,7 +6,6 @@ import { StoreCommit } from '../../state/mvcc/disk/commit.js';
 import type { StoredVersions } from '../../state/mvcc/disk/stored-versions.js';
 import { Leases } from '../../state/mvcc/leases.js';
 import type { VersionedStore } from '../../state/mvcc/store.js';
-import { liveBytesOf } from '../../state/mvcc/version.js';
 import { entryBytes } from '../../state/quota.js';
 import type { ViewSnapshot } from '../../state/snapshot/writer.js';
 import type { StateFile } from '../../storage/state-files.js';
@@ -200,17 +199,14 @@ export class StateKeeper {
     if (view === undefined) throw new Error('the state has no versioned store');
     const builder = new TableBuilder(view, new Leases(), file.table, memoryBytes / 2);
     const slices = new TimeSlices(clock);
-    for (const kind of ['newest', 'superseded'] as const) {
-      for (const version of view.steps(kind)) {
-        if (this.#isClosed) throw new ReadExpired();
-        if (version !== undefined) builder.add(kind, version);
-        if (builder.isFull) await builder.flush();
-        if (slices.isOver(liveBytesOf(version))) await slices.pause();
-      }
+    for (const bytes of builder.copy(view)) {
+      if (this.#isClosed) throw new ReadExpired();
+      if (builder.isFull) await builder.flush();
+      if (slices.isOver(bytes)) await slices.pause();
     }
     if (builder.sum.first !== view.sum.first || builder.sum.second !== view.sum.second)
       throw new Error('the state in memory does not match its digest: rebuild this replica');
-    await builder.link(slices);
+    await builder.complete(slices);
     const batch = new TableBatch();
     this.restBytes = await addRest(batch, file, snapshot, clock);
     await file.table.commit(batch);

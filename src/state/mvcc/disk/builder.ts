@@ -2,9 +2,9 @@ import { rowsOf, TableBatch, type Table } from '../../../runtime/table.js';
 import type { TimeSlices } from '../../../runtime/time-slices.js';
 import { Chunk } from '../chunk.js';
 import type { Leases } from '../leases.js';
-import type { StoreRevisions, VersionedStore } from '../store.js';
+import type { StoreRevisions, StoreView, VersionedStore } from '../store.js';
 import { checkOrder, follows, StoreTally, type VersionSink } from '../tally.js';
-import { isTombstone, type Version } from '../version.js';
+import { isTombstone, liveBytesOf, type Version } from '../version.js';
 import { putCounters, storeOver } from './counters.js';
 import { IndexEntry } from './key-index.js';
 import { addressOf, after, leasePrefix, numbersIn, putChunk, putNumbers, sections } from './layout.js';
@@ -14,7 +14,7 @@ import { StoredVersions } from './stored-versions.js';
 /** Writes the content of a `StoreView` into an empty table, in many commits and in bounded memory. */
 export class TableBuilder extends StoreTally implements VersionSink {
   readonly stored: StoredVersions;
-  readonly #chunks: Chunk[] = [];
+  readonly #chunks = [new Chunk(this.historyRevision)];
   #batch = new TableBatch();
   #nextNumber = 0;
   #changeCount = 0;
@@ -44,23 +44,36 @@ export class TableBuilder extends StoreTally implements VersionSink {
 
   override add(kind: 'newest' | 'superseded', version: Version): void {
     super.add(kind, version);
-    const { key, modRevision, lease } = version;
-    const isChange = modRevision >= this.historyRevision;
-    if (isChange) this.#changeCount += 1;
-    const entry = new IndexEntry(
-      key,
-      modRevision,
-      isChange ? version.index : this.#nextNumber++,
-      isTombstone(version),
-    );
-    const address = this.stored.addressOf(entry);
-    putVersion(this.#batch, address, version);
-    if (kind === 'superseded') {
-      putNumbers(this.#batch, sections.unlinked + addressOf(this.versionCount), [modRevision, entry.number]);
-      return;
+    if (this.#isChange(version)) this.#changeCount += 1;
+    const entry = this.#entryOf(version);
+    putVersion(this.#batch, this.stored.addressOf(entry), version);
+    if (kind === 'newest') this.#index(entry, version);
+    else
+      putNumbers(this.#batch, sections.unlinked + addressOf(this.versionCount), [
+        entry.modRevision,
+        entry.number,
+      ]);
+  }
+
+  /**
+   * Replaces `add` and `link` for a view in memory. Its links are known, so each record is written once. Yields the bytes of each
+   * step, and must be followed by `complete`.
+   */
+  *copy(view: StoreView): Generator<number> {
+    for (const version of view.steps('newest')) {
+      if (version !== undefined) this.#index(this.#place('newest', version), version);
+      yield liveBytesOf(version);
     }
-    this.stored.index.put(this.#batch, entry);
-    if (lease !== undefined) this.#batch.put(leasePrefix(lease) + address, key);
+    for (const { change } of view.reader.changes(this.historyRevision, 0, Infinity)) {
+      if (change.modRevision > this.revision) return;
+      const before = view.reader.before(change);
+      const kept =
+        before === undefined || (isTombstone(before) && !this.#isChange(before)) ? undefined : before;
+      const previous = kept && this.#place('superseded', kept);
+      putVersion(this.#batch, addressOf(change.modRevision, change.index), change, { previous });
+      this.#chunkOf(change).count(change, kept);
+      yield liveBytesOf(change) + liveBytesOf(kept);
+    }
   }
 
   async flush(): Promise<void> {
@@ -76,6 +89,10 @@ export class TableBuilder extends StoreTally implements VersionSink {
       if (this.isFull) await this.flush();
       if (slices.isOver(bytes)) await slices.pause();
     }
+    await this.complete(slices);
+  }
+
+  async complete(slices: TimeSlices): Promise<void> {
     await slices.forEach(this.#chunks, (chunk) => putChunk(this.#batch, chunk));
     this.stored.progress = { ...this.stored.progress, nextNumber: this.#nextNumber };
     putCounters(this.#batch, this, this.stored.progress);
@@ -87,20 +104,44 @@ export class TableBuilder extends StoreTally implements VersionSink {
     return storeOver(this.stored, this, this.#chunks, this.leases);
   }
 
+  #isChange({ modRevision }: Version): boolean {
+    return modRevision >= this.historyRevision;
+  }
+
+  #entryOf(version: Version): IndexEntry {
+    const number = this.#isChange(version) ? version.index : this.#nextNumber++;
+    return new IndexEntry(version.key, version.modRevision, number, isTombstone(version));
+  }
+
+  /** Counts a version, and writes it unless it is a change, which is written with its link. */
+  #place(kind: 'newest' | 'superseded', version: Version): IndexEntry {
+    super.add(kind, version);
+    const entry = this.#entryOf(version);
+    if (!this.#isChange(version)) putVersion(this.#batch, this.stored.addressOf(entry), version);
+    return entry;
+  }
+
+  #index(entry: IndexEntry, { key, lease }: Version): void {
+    this.stored.index.put(this.#batch, entry);
+    if (lease !== undefined) this.#batch.put(leasePrefix(lease) + this.stored.addressOf(entry), key);
+  }
+
+  #chunkOf({ modRevision, index }: Version): Chunk {
+    const last = this.#chunks.at(-1);
+    if (last !== undefined && (index > 0 || last.hasRoom(this.limits.chunkBytes))) return last;
+    const chunk = new Chunk(modRevision);
+    this.#chunks.push(chunk);
+    return chunk;
+  }
+
   *#linkChanges(): Generator<number> {
     const candidates = this.#superseded();
     let candidate = candidates.next().value;
-    let chunk = new Chunk(this.historyRevision);
-    this.#chunks.push(chunk);
     let last: Version | undefined;
     for (const change of this.stored.changes(this.stored.progress.swept, this.revision)) {
       checkOrder(last, change);
-      if (change.index === 0 && !chunk.hasRoom(this.limits.chunkBytes)) {
-        chunk = new Chunk(change.modRevision);
-        this.#chunks.push(chunk);
-      }
       const previous = follows(change, candidate) ? candidate : undefined;
-      chunk.count(change, previous);
+      this.#chunkOf(change).count(change, previous);
       if (previous !== undefined) {
         putRecord(this.#batch, this.stored.addressOf(change), change, { previous });
         candidate = candidates.next().value;
