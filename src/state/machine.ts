@@ -57,7 +57,7 @@ import { prefetchSlot } from './slot-prefetch.js';
 import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.js';
 import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
 import type { StateStore } from './store.js';
-import { decodeUnbounded, spendIfShort, type Decoded, type UnboundedCommand } from './unbounded-commands.js';
+import { decodeSlot, spendIfShort, type Decoded, type UnboundedCommand } from './unbounded-commands.js';
 import { noSpace, VersionedTexts } from './versioned-texts.js';
 import {
   latestVersion,
@@ -191,7 +191,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   applyInSlices(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result> {
     const store = this.versions;
-    const decoded = commands.map(decodeUnbounded);
+    const decoded = decodeSlot(commands);
     if (store === undefined || spendIfShort(store, decoded, budget))
       return this.apply(slot, commands, decoded);
     return this.#applyLong(slot, commands, decoded, { store, budget });

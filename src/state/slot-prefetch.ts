@@ -1,35 +1,42 @@
+import { Reader } from '../runtime/protobuf.js';
 import { decodeCommand } from './codec/command.js';
+import { argumentTags, commandTags, enterWrite } from './codec/encoded-write.js';
 import { withoutIssuer } from './codec/issuer.js';
-import { bytesWriteOf, decodeBytesWrite, utf8Of, type BytesWrite } from './codec/write-decoder.js';
+import { utf8Of } from './codec/write-decoder.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { Transaction } from './mvcc/transaction.js';
+import { decodeAhead, type UnboundedCommand } from './unbounded-commands.js';
 
-type Access = readonly [key: string, needsValue: boolean];
+type Load = (key: string, needsValue: boolean) => void;
 
-const accessOf = ({ kind, key }: BytesWrite): Access => [key.text, kind !== 'put'];
-
-function* accessesOfTransaction({ compares, success, failure }: Transaction): Generator<Access> {
-  for (const { range, target } of compares) yield [range.key, target === 'value'];
-  for (const operation of [...success, ...failure]) {
-    if (operation.kind === 'transaction') yield* accessesOfTransaction(operation.transaction);
+function loadTransaction({ compares, success, failure }: Transaction, load: Load): void {
+  for (const { range, target } of compares) load(range.key, target === 'value');
+  for (const operation of success.concat(failure)) {
+    if (operation.kind === 'transaction') loadTransaction(operation.transaction, load);
     else if (operation.kind === 'put')
-      yield [operation.key, operation.value === undefined || operation.keepsLease];
-    else yield [operation.range.key, false];
+      load(operation.key, operation.value === undefined || operation.keepsLease);
+    else load(operation.range.key, false);
   }
 }
 
-function* accessesOf(issued: Uint8Array): Generator<Access> {
-  const bytes = withoutIssuer(issued);
-  const write = decodeBytesWrite(bytes);
-  if (write !== undefined) {
-    yield accessOf(write);
+function loadUnbounded(command: UnboundedCommand, load: Load): void {
+  if (command.kind === 'store-write' && command.operation.kind === 'transaction')
+    loadTransaction(command.operation.transaction, load);
+}
+
+/** Does not decode the value of a plain write. */
+function loadEncoded(bytes: Uint8Array, load: Load): void {
+  const reader = new Reader(bytes);
+  reader.skip(commandTags.session);
+  const kind = enterWrite(reader, commandTags);
+  if (kind !== undefined) {
+    load(reader.binaryString(argumentTags.key) ?? '', kind !== 'put');
     return;
   }
   const command = decodeCommand(bytes);
-  if (command.kind === 'get') yield [utf8Of(command.key).text, true];
-  else if (command.kind === 'write') yield accessOf(bytesWriteOf(command.operation));
-  else if (command.kind === 'store-write' && command.operation.kind === 'transaction')
-    yield* accessesOfTransaction(command.operation.transaction);
+  if (command.kind === 'get') load(utf8Of(command.key).text, true);
+  else if (command.kind === 'write')
+    load(utf8Of(command.operation.key).text, command.operation.kind !== 'put');
 }
 
 /**
@@ -41,8 +48,16 @@ export function prefetchSlot(
   commands: readonly Uint8Array[],
 ): Promise<unknown> | undefined {
   if (store?.reader.isCold !== true) return undefined;
-  const loads = commands
-    .flatMap((command) => [...accessesOf(command)])
-    .flatMap(([key, needsValue]) => store.prefetch(key, needsValue) ?? []);
+  const decoded = decodeAhead(commands);
+  const loads: Promise<void>[] = [];
+  const load: Load = (key, needsValue) => {
+    const loading = store.prefetch(key, needsValue);
+    if (loading !== undefined) loads.push(loading);
+  };
+  commands.forEach((bytes, index) => {
+    const command = decoded[index];
+    if (command === undefined) loadEncoded(withoutIssuer(bytes), load);
+    else loadUnbounded(command, load);
+  });
   return loads.length === 0 ? undefined : Promise.all(loads);
 }

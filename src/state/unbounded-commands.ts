@@ -14,7 +14,7 @@ export type UnboundedCommand = Extract<Command, { readonly kind: 'store-write' |
 export type Decoded = readonly (UnboundedCommand | undefined)[];
 
 /** Decodes a transaction or the end of a lease. Returns undefined for any other command, without decoding it. */
-export function decodeUnbounded(issued: Uint8Array): UnboundedCommand | undefined {
+function decodeUnbounded(issued: Uint8Array): UnboundedCommand | undefined {
   const bytes = withoutIssuer(issued);
   const reader = new Reader(bytes);
   reader.skip(commandTags.session);
@@ -25,6 +25,18 @@ export function decodeUnbounded(issued: Uint8Array): UnboundedCommand | undefine
   if (!isUnbounded) return undefined;
   const command = decodeCommand(bytes);
   return command.kind === 'store-write' || command.kind === 'expire-lease' ? command : undefined;
+}
+
+const decodedAhead = new WeakMap<readonly Uint8Array[], Decoded>();
+
+export const decodeSlot = (commands: readonly Uint8Array[]): Decoded =>
+  decodedAhead.get(commands) ?? commands.map(decodeUnbounded);
+
+/** As `decodeSlot`, which will return the same result without decoding again. */
+export function decodeAhead(commands: readonly Uint8Array[]): Decoded {
+  const decoded = decodeSlot(commands);
+  decodedAhead.set(commands, decoded);
+  return decoded;
 }
 
 /** Returns whether the commands of a slot need less than a slice. If so, their work is spent from the budget. */

@@ -100,7 +100,7 @@ export const encodeWriteCommand: (
     .number(sessionTags.sequence, session.sequence)
     .number(sessionTags.acknowledgedThrough, session.acknowledgedThrough)
     .end();
-  // The writer has no tags above 15, so this kind brings its own.
+  // This kind brings its own tag.
   if (kind === 'change-auth') writer.fields(fields);
   else writer.bytes(commandTags[kind], fields);
   writer.text(commandTags.requestId, requestId);

@@ -165,7 +165,7 @@ export class VersionedStore implements StoreCounters {
    */
   prefetch(key: string, needsValue = true): Promise<void> | undefined {
     const { stored } = this;
-    if (stored?.table.isCold !== true || this.#newest.has(key) || stored.cache.get(key) !== undefined)
+    if (stored?.table.isCold !== true || (this.#newest.get(key) ?? stored.cache.get(key)) !== undefined)
       return undefined;
     // The read that follows reports any failure.
     return stored.prefetch(key, needsValue).catch(() => undefined);

@@ -2,17 +2,22 @@ import { memoryBytesOf } from './chunk.js';
 import { emptyTree, type Tree } from './reader.js';
 import type { Version } from './version.js';
 
+const repeatedChange = 0.375;
+
 /** What the state file lacks. */
 export class Unstored {
   /** See `VersionedStore.adopt`. */
   readonly adopted: Version[] = [];
   /** Approximate memory. */
   bytes = 0;
+  /** A further change of a key counts as a part of one, because its commit needs no further page of the index. */
   changeCount = 0;
+  #firstRevision = Infinity;
   #remainder: Remainder | undefined;
 
   add(change: Version, superseded: Version | undefined): void {
-    this.changeCount += 1;
+    this.#firstRevision = Math.min(this.#firstRevision, change.modRevision);
+    this.changeCount += (superseded?.modRevision ?? -1) >= this.#firstRevision ? repeatedChange : 1;
     this.bytes +=
       memoryBytesOf(change) + (superseded?.valueBytes === undefined ? 0 : memoryBytesOf(superseded));
     this.#remainder?.unstored.add(change, superseded);
