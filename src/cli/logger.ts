@@ -55,7 +55,9 @@ export function pinoLogger(level: LogLevel, base: LogFields, writeNow?: WriteNow
       if (admission !== undefined) logger[level]({ event, ...fields, ...admission }, message);
     };
   return {
-    debug: (event, message, fields) => logger.debug({ event, ...fields }, message),
+    debug: logger.isLevelEnabled('debug')
+      ? (event, message, fields) => logger.debug({ event, ...fields }, message)
+      : () => undefined,
     info: log('info'),
     warn: log('warn'),
     error: log('error'),

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { optimizeSooner } from '../../nodejs/compiler.js';
 import { spaceOutCollections } from '../../nodejs/memory.js';
 import { TableDamage } from '../../runtime/table.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
@@ -84,6 +85,7 @@ async function runUntilStopped(
   if (started === undefined) return 'stopped';
   // Node.js cannot use the code cache of its own modules once a flag has changed, so this follows the start.
   spaceOutCollections();
+  optimizeSooner();
   const { server, notice, line } = started;
   // If `dev` has started the server, it prints its own messages.
   if (terminal.parentProcess === undefined) {
