@@ -20,6 +20,15 @@ const originalUrls = {
     }),
 };
 
+/** Translations are half of zod, and a start would parse them all. */
+const englishOnly = {
+  name: 'english-only',
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /zod.v4.locales.index\.js$/ }, () => ({
+      contents: "export { default as en } from './en.js';",
+    })),
+};
+
 const { metafile } = await build({
   entryPoints: [entry],
   outdir,
@@ -36,7 +45,7 @@ const { metafile } = await build({
   metafile: true,
   sourcemap: true,
   sourcesContent: false,
-  plugins: [originalUrls],
+  plugins: [englishOnly, originalUrls],
 });
 
 const inputs = Object.keys(metafile.inputs);
