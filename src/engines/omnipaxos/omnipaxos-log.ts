@@ -49,11 +49,6 @@ const maxOpenNoOps = 16;
 const maxInflightBatches = 32;
 /** No further batch leaves while this much is in flight, because heartbeats wait behind it on the same stream. */
 const maxInflightBytes = 4 * 1024 * 1024;
-/**
- * How long a batch waits for the one before it. Where the round trip is shorter, the commands that arrive during it share one
- * batch; where it is longer, several batches are in flight.
- */
-const gatherMs = 2;
 
 /** Leaders of earlier versions append only their own commands. */
 const acceptsSubmissions = (phase: Phase): boolean => phase.kind !== 'following' || phase.acceptsSubmissions;
@@ -111,7 +106,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
       sliceLimits: options.sliceLimits,
       trace,
     });
-    this.#submissions = new Submissions(peer, trace);
+    this.#submissions = new Submissions(peer, clock, trace);
     this.#barrier = new ReadBarrier({
       peer,
       refusal: () => this.#readRefusal(),
@@ -273,7 +268,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
 
   /** Whether the next batch may leave now. Otherwise the decision of a slot, a new leader or a timer tries again. */
   #canPropose(): boolean {
-    const { count } = this.#submissions;
+    const { count, gatherMs } = this.#submissions;
     if (this.#peer.core.submissionBallot === undefined || count >= maxInflightBatches) return false;
     if (this.#submissions.bytes >= maxInflightBytes) return false;
     const waitMs = count === 0 ? 0 : this.#lastBatchMs + gatherMs - this.#clock.now();

@@ -1,6 +1,8 @@
 import { compareBallots, type Ballot } from '../../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import type { Clock } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
+import { BatchPace } from './batch-pace.js';
 import type { ClientMessage, Submit } from './messages.js';
 import type { OmnipaxosPeer } from './peer.js';
 import { backedOff, initialAckTimeout, type AckTimeout } from './phase.js';
@@ -8,6 +10,7 @@ import { backedOff, initialAckTimeout, type AckTimeout } from './phase.js';
 /** A batch of this replica that it has not applied yet. */
 interface Submission {
   readonly value: Uint8Array;
+  readonly addedMs: number;
   /** The ballot of the last leader that has appended the batch to its log. */
   appendedUnder: Ballot | undefined;
   /** Time for the answer of the leader. */
@@ -28,14 +31,17 @@ interface Appended {
  */
 export class Submissions {
   readonly #peer: OmnipaxosPeer;
+  readonly #clock: Clock;
+  readonly #pace = new BatchPace();
   readonly #trace: Trace;
   /** By batch number. */
   readonly #submissions = new Map<number, Submission>();
   /** In the order of their slots. */
   #appended: Appended[] = [];
 
-  constructor(peer: OmnipaxosPeer, trace: Trace) {
+  constructor(peer: OmnipaxosPeer, clock: Clock, trace: Trace) {
     this.#peer = peer;
+    this.#clock = clock;
     this.#trace = trace;
     peer.onCoreEvent((event) => {
       if (event.kind === 'client-message') this.#receive(event.peer, event.message);
@@ -56,16 +62,30 @@ export class Submissions {
     return bytes;
   }
 
+  /** How long the next batch waits for those in flight. */
+  get gatherMs(): number {
+    return this.#pace.gatherMs;
+  }
+
   /** Submits a batch to the current leader, or to the next one if there is none. */
   add(number: number, value: Uint8Array): void {
-    const submission = { value, appendedUnder: undefined, timeout: initialAckTimeout() };
+    const submission = {
+      value,
+      addedMs: this.#clock.now(),
+      appendedUnder: undefined,
+      timeout: initialAckTimeout(),
+    };
     this.#submissions.set(number, submission);
     this.#submit(number, submission);
   }
 
   /** Drops the batches that are no longer in flight. */
   retain(isInFlight: (number: number) => boolean): void {
-    for (const number of this.#submissions.keys()) if (!isInFlight(number)) this.#submissions.delete(number);
+    for (const [number, { addedMs }] of this.#submissions) {
+      if (isInFlight(number)) continue;
+      this.#submissions.delete(number);
+      this.#pace.observe(this.#clock.now() - addedMs);
+    }
   }
 
   /** Sends the decided index at once to the followers that wait for their batches. */
@@ -79,6 +99,7 @@ export class Submissions {
   /** Submits the batches that the current leader does not have. */
   #submitAll(): void {
     this.#appended = [];
+    this.#pace.reset();
     for (const [number, submission] of this.#submissions) {
       submission.timeout = initialAckTimeout();
       this.#submit(number, submission);

@@ -1,0 +1,28 @@
+const leastGatherMs = 2;
+const gatherLimitMs = 32;
+
+/**
+ * Decides how long a batch waits for those in flight. A round trip that is long because of distance calls for several batches at once.
+ * One that is long because the replicas are busy calls for fewer, since each costs messages and syncs.
+ */
+export class BatchPace {
+  #shortestMs = Infinity;
+  #queuedMs = 0;
+
+  /** The time by which recent round trips have exceeded the shortest one, within limits. */
+  get gatherMs(): number {
+    return Math.max(leastGatherMs, this.#queuedMs);
+  }
+
+  /** Records the time from submitting a batch to applying it. */
+  observe(roundTripMs: number): void {
+    this.#shortestMs = Math.min(this.#shortestMs, roundTripMs);
+    this.#queuedMs += (Math.min(roundTripMs - this.#shortestMs, gatherLimitMs) - this.#queuedMs) / 8;
+  }
+
+  /** Another leader is at another distance. */
+  reset(): void {
+    this.#shortestMs = Infinity;
+    this.#queuedMs = 0;
+  }
+}
