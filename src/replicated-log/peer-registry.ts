@@ -8,7 +8,10 @@ import { limits } from './limits.js';
 import { isFarAhead, logPositionAt, mergeLogPosition, unknownLogPosition } from './log-position.js';
 import type { LogPosition } from './log-position.js';
 import { countVoters, fixedEpochs, includesMajority, type Epochs, type Membership } from './membership.js';
+import type { PeerInfo, PeerRecord, RecordedPeer, RecordedPeers } from './peer-facts.js';
 import { TruncationWatermarks, type TruncationWatermark } from './truncation-watermarks.js';
+
+export type { PeerInfo, RecordedPeer, RecordedPeers };
 
 export interface Member {
   readonly id: ReplicaId;
@@ -39,55 +42,8 @@ export class PeerRefusal extends Error {
   }
 }
 
-interface PeerRecord {
-  incarnation: Incarnation | undefined;
-  isRecorded: boolean;
-  log: LogPosition;
-  /** From messages that name a later start than `log`, until the next answer to a Hello confirms or refutes it. Never stored. */
-  claimedLog: LogPosition;
-  lastContactMs: number | undefined;
-  /** When the peer last answered a Hello of this replica. */
-  lastAnswerMs: number | undefined;
-  /** The peer has answered the last Hello. */
-  isReached: boolean;
-  epoch: number;
-  decidedThrough: Slot | undefined;
-  behindSlots: number | undefined;
-  isHandshakeComplete: boolean;
-  refusal: string;
-  /** The peer refused the last call that it answered. It does not vote for this replica either. */
-  refusesCalls: boolean;
-}
-
 /** An answer to a Hello that is not older than this bounds the log positions that later messages may report. */
 const answerValidMs = 10_000;
-
-/** The incarnation of a peer (R11) and its log position, as stored on disk. */
-export interface RecordedPeer {
-  readonly replica: ReplicaId;
-  readonly incarnation: Incarnation;
-  readonly log: LogPosition;
-}
-
-/** Facts about the peers that were on disk at the start. */
-export interface RecordedPeers {
-  readonly peers: readonly RecordedPeer[];
-  readonly watermarks: readonly TruncationWatermark[];
-}
-
-export interface PeerInfo {
-  readonly incarnation: Incarnation | undefined;
-  readonly lastContactMsAgo: number | undefined;
-  /** The epoch of the next slot that the peer applies. */
-  readonly epoch: number;
-  /** The peer holds the decisions of every slot up to this one. */
-  readonly decidedThrough: Slot | undefined;
-  /** How many slots it had not decided that were decided here, at the last Hello. */
-  readonly behindSlots: number | undefined;
-  readonly isHandshakeComplete: boolean;
-  /** Reason of the last refusal, by either side; empty after an accepted message. */
-  readonly refusal: string;
-}
 
 export interface PeerRegistryOptions {
   /** The members before the first change. */
@@ -141,6 +97,7 @@ export class PeerRegistry {
   readonly #records: Map<ReplicaId, PeerRecord>;
   readonly #handshake: PeerRegistryOptions['handshake'];
   #members: readonly Member[];
+  #peers: readonly ReplicaId[] | undefined;
   #nextId: number;
   /** The members that the log names. Undefined until this replica is one of them. */
   #membership: Membership | undefined;
@@ -229,6 +186,7 @@ export class PeerRegistry {
 
   #setMembers(members: readonly Member[]): void {
     this.#members = members;
+    this.#peers = undefined;
     const ids = members.map(({ id }) => id);
     for (const id of this.peers)
       if (!this.#records.has(id)) this.#records.set(id, this.#newRecord(this.#recordedAtStart.get(id)));
@@ -283,7 +241,7 @@ export class PeerRegistry {
 
   /** All members except this replica. */
   get peers(): readonly ReplicaId[] {
-    return this.members.map(({ id }) => id).filter((id) => id !== this.me);
+    return (this.#peers ??= this.members.map(({ id }) => id).filter((id) => id !== this.me));
   }
 
   /** The address for the other replicas. @throws RangeError if `id` is not a member */
@@ -366,6 +324,7 @@ export class PeerRegistry {
     // After a long silence the log may be far ahead. The next answer to a Hello shows its position.
     if (!isFarAhead(record.log, header))
       record[field] = mergeLogPosition(record[field], header.bootCounter, header.durableLsn);
+    if (header.done.length === 0) return;
     // A watermark far above the own one has no effect yet. Later messages repeat it.
     const highest =
       Math.max(this.decidedThrough ?? -1, this.watermarks.throughOf(this.me) ?? -1) + limits.leadSlots;

@@ -2,7 +2,6 @@ import { compareBallots } from '../../replicated-log/ballot.js';
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import { limits } from '../../replicated-log/limits.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
-import type { TruncationWatermark } from '../../replicated-log/truncation-watermarks.js';
 import type { Duplex, DuplexEvents } from '../../rpc/call.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
@@ -61,8 +60,6 @@ interface Session {
   readonly stream: Duplex<Exchange>;
   /** Messages of the current turn, sent at its end. */
   outbox: Message[];
-  /** Most of the bytes of a header, so only heartbeats repeat them. */
-  sentWatermarks: readonly TruncationWatermark[];
 }
 
 /**
@@ -229,7 +226,7 @@ export class PeerConnections {
       before.stream.end();
       this.#endSession(peer, before.stream);
     }
-    this.#sessions.set(peer, { stream, outbox: [], sentWatermarks: [] });
+    this.#sessions.set(peer, { stream, outbox: [] });
     trace('session-begun', { peer });
     onConnected(peer);
   }
@@ -260,9 +257,8 @@ export class PeerConnections {
       this.disconnect(peer);
       return;
     }
-    const watermarks = registry.watermarks.entries();
-    const done = watermarks !== session.sentWatermarks || messages.some(isHeartbeat) ? watermarks : [];
-    session.sentWatermarks = watermarks;
+    // Each new watermark costs the receiver a log record and a truncation, so only heartbeats carry them.
+    const done = messages.some(isHeartbeat) ? registry.watermarks.entries() : [];
     for (const frame of packFrames(messages)) session.stream.send(registry.envelope(peer, frame, done));
   }
 }

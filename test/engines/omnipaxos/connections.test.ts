@@ -275,7 +275,7 @@ describe('PeerConnections', () => {
     expect(clock.waiting).to.equal(0);
   });
 
-  it('sends the watermarks after a change, and with heartbeats', async () => {
+  it('sends the watermarks only with heartbeats', async () => {
     open(3);
     const { stream } = incoming(1);
     const sentWith = async (message: Message) => {
@@ -285,7 +285,6 @@ describe('PeerConnections', () => {
     };
     for (const through of [4, 5]) {
       registry.watermarks.merge({ replica: three, incarnation: registry.incarnation, through });
-      expect(await sentWith(numbered(1))).to.deep.equal([through]);
       expect(await sentWith(numbered(2))).to.deep.equal([]);
     }
     expect(await sentWith({ kind: 'heartbeat-request', round: 1, sent: undefined })).to.deep.equal([5]);
