@@ -266,8 +266,8 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/read-barrier.js',
-        find: 'const end = Math.max(peer.decidedEnd, peer.adoptedEnd);',
-        replace: 'const end = peer.decidedEnd;',
+        find: 'return Math.max(peer.decidedEnd, peer.adoptedEnd);',
+        replace: 'return peer.decidedEnd;',
       },
     ],
   },
@@ -275,6 +275,8 @@ export const omnipaxosMutants: readonly Mutant[] = [
     name: 'omni-read-index-unconfirmed',
     rule: 'R7: a leader answers a follower only after a majority has confirmed its ballot',
     engine,
+    // With three replicas, the request itself is the confirmation.
+    replicas: 5,
     edits: [
       {
         file: 'engines/omnipaxos/read-barrier.js',

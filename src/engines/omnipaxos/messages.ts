@@ -176,6 +176,8 @@ export interface Submitted {
 export interface ReadIndexRequest {
   readonly kind: 'read-index-request';
   readonly number: number;
+  /** The promise of the sender after its reads arrived. Earlier releases omit it. */
+  readonly promised?: Ballot | undefined;
 }
 
 /** Every write that was answered before request `number` is in a slot below `end`. */

@@ -1,3 +1,4 @@
+import { compareBallots } from '../../replicated-log/ballot.js';
 import { firstNumber } from '../../replicated-log/batch.js';
 import { LogError, type LogFailure } from '../../replicated-log/errors.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
@@ -5,6 +6,7 @@ import { includesMajority } from '../../replicated-log/membership.js';
 import { PendingReads, type PendingRead } from '../../replicated-log/pending-reads.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Trace } from '../../runtime/events.js';
+import type { ReadIndexRequest } from './messages.js';
 import type { OmnipaxosPeer } from './peer.js';
 
 export interface ReadBarrierOptions {
@@ -41,7 +43,7 @@ type Round = {
  * written to disk.
  *
  * One round runs at a time. A read or a request that arrives after the first message of a round was sent joins the next
- * round.
+ * round. A request needs no round if its sender and the leader are a majority, because it carries the sender's promise.
  */
 export class ReadBarrier {
   readonly #options: ReadBarrierOptions;
@@ -68,7 +70,7 @@ export class ReadBarrier {
       else if (event.kind === 'disconnected') this.#askAll();
       else if (event.kind === 'client-message') {
         const { message } = event;
-        if (message.kind === 'read-index-request') this.#requested(event.peer, message.number);
+        if (message.kind === 'read-index-request') this.#requested(event.peer, message);
         else if (message.kind === 'read-index') this.#received(message.number, message.end);
       }
     });
@@ -119,7 +121,7 @@ export class ReadBarrier {
     this.#lastNumber += 1;
     const common = { number: this.#lastNumber, epoch: core.epoch.number, reads: this.#reads.takeQueued() };
     if (core.submissionBallot.replica === registry.me) {
-      const end = Math.max(peer.decidedEnd, peer.adoptedEnd);
+      const end = this.#readIndex;
       const requests = this.#requests;
       this.#requests = new Map();
       this.#round = { ...common, kind: 'confirming', requests, end, confirmed: new Set() };
@@ -143,11 +145,23 @@ export class ReadBarrier {
     if (round?.kind === 'confirming') peer.confirmLeadership(round.number, this.#confirmers);
     const leader = peer.core.submissionBallot?.replica;
     if (round?.kind !== 'asking' || leader === undefined) return;
-    peer.send(leader, { kind: 'read-index-request', number: round.number });
+    peer.send(leader, { kind: 'read-index-request', number: round.number, promised: peer.core.log.promised });
   }
 
-  #requested(from: ReplicaId, number: number): void {
-    if (this.#options.peer.leadership.kind !== 'leading') return;
+  get #readIndex(): Slot {
+    const { peer } = this.#options;
+    return Math.max(peer.decidedEnd, peer.adoptedEnd);
+  }
+
+  #requested(from: ReplicaId, { number, promised }: ReadIndexRequest): void {
+    const { leadership, core, registry } = this.#options.peer;
+    if (leadership.kind !== 'leading') return;
+    const confirms = compareBallots(promised, leadership.ballot) === 0;
+    if (confirms && includesMajority(core.epoch, new Set([registry.me, from]))) {
+      // Other reads may have arrived after the request was sent, so it confirms nothing for them.
+      this.#respond(new Map([[from, number]]), this.#readIndex);
+      return;
+    }
     this.#requests.set(from, number);
     this.#begin();
   }
@@ -159,11 +173,15 @@ export class ReadBarrier {
     round.confirmed.add(from);
     if (!includesMajority(peer.core.epoch, round.confirmed)) return;
     this.#confirmers ??= [...round.confirmed].filter((id) => id !== peer.registry.me);
-    const { requests, end } = round;
+    this.#respond(round.requests, round.end);
+    this.#finish(round, round.end);
+  }
+
+  #respond(requests: ReadonlyMap<ReplicaId, number>, end: Slot): void {
+    const { peer } = this.#options;
     // The followers apply the log up to the index without further delay.
     if (requests.size > 0) peer.sendDecided(requests.keys());
     for (const [follower, asked] of requests) peer.send(follower, { kind: 'read-index', number: asked, end });
-    this.#finish(round, end);
   }
 
   #received(number: number, end: Slot): void {

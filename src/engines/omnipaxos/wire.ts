@@ -85,7 +85,10 @@ function kindToWire(message: Message): WireKind {
     case 'submitted':
       return { $case: 'submitted', value: { ...message, ballot: ballotToWire(message.ballot) } };
     case 'read-index-request':
-      return { $case: 'readIndexRequest', value: message };
+      return {
+        $case: 'readIndexRequest',
+        value: { number: message.number, promised: optionalBallotToWire(message.promised) },
+      };
     case 'read-index':
       return { $case: 'readIndex', value: message };
   }
@@ -129,7 +132,7 @@ const promiseFromWire = (message: PromiseMessage): Promised => ({
 });
 
 /** @throws Error unless the value is a batch of the sender */
-function submitFromWire(value: Uint8Array, { from, incarnation }: Header): Submit {
+export function submitFromWire(value: Uint8Array, { from, incarnation }: Header): Submit {
   const batch = decodeBatch(value);
   if (batch.origin !== from || batch.incarnation !== incarnation) {
     throw new Error(
@@ -189,7 +192,11 @@ function kindFromWire({ $case, value }: WireKind, header: Header): Message {
     case 'submitted':
       return { kind: 'submitted', ballot: ballotFromWire(value.ballot), number: value.number };
     case 'readIndexRequest':
-      return { kind: 'read-index-request', number: value.number };
+      return {
+        kind: 'read-index-request',
+        number: value.number,
+        promised: optionalBallotFromWire(value.promised),
+      };
     case 'readIndex':
       return { kind: 'read-index', number: value.number, end: plausible('end', value.end) };
   }

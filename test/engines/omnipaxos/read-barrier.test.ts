@@ -4,6 +4,7 @@ import { ReadBarrier } from '../../../src/engines/omnipaxos/read-barrier.js';
 import type { Ballot } from '../../../src/replicated-log/ballot.js';
 import { LogError } from '../../../src/replicated-log/errors.js';
 import { ballotOf, valueOf } from '../../support/paxos-values.js';
+import { registryOf } from '../../support/registries.js';
 import { electionTimeoutMs, OmnipaxosPeerFixture } from './fixtures.js';
 import type { FakeRemote } from './fake-remote.js';
 import { acceptSyncOf, prepareOf, promiseTo } from './omnipaxos-machine.js';
@@ -265,6 +266,7 @@ describe('the OmniPaxos read barrier', () => {
     await fixture.settle();
     const [request] = fixture.two.of('read-index-request');
     expect(fixture.two.of('read-index-request'), 'one request at a time').to.have.length(1);
+    expect(request!.promised).to.deep.equal(ballotOf(5, 2));
     fixture.two.send({ kind: 'read-index', number: request!.number - 1, end: 3 });
     await fixture.settle();
     expect(slots(), 'an answer to an earlier request').to.deep.equal([]);
@@ -307,6 +309,32 @@ describe('the OmniPaxos read barrier', () => {
     expect(fixture.three.of('read-index')).to.deep.equal([{ kind: 'read-index', number: 40, end: 1 }]);
     expect(fixture.three.of('accept-decide').at(-1)!.decidedEnd, 'sent with the answer').to.equal(1);
     expect([slots(), own()]).to.deep.equal([[0, 0], 'waits']);
+  });
+
+  it('takes the promise in a request as the confirmation of that request alone', async () => {
+    await fixture.lead();
+    fixture.peer.proposal(valueOf('a'));
+    await fixture.settle();
+    holdConfirms();
+    const own = outcome(barrier.wait(never()));
+    fixture.two.send({ kind: 'read-index-request', number: 30, promised: ballotOf(9, 3) });
+    fixture.three.send({ kind: 'read-index-request', number: 40, promised: fixture.peer.core.log.promised });
+    await fixture.settle();
+    expect(fixture.three.of('read-index')).to.deep.equal([{ kind: 'read-index', number: 40, end: 1 }]);
+    expect(fixture.three.of('accept-decide').at(-1)!.decidedEnd, 'sent with the response').to.equal(1);
+    expect(fixture.two.of('read-index'), 'another promise').to.deep.equal([]);
+    expect([slots(), own()]).to.deep.equal([[], 'waits']);
+  });
+
+  it('needs a round for a request whose sender forms no majority with the leader', async () => {
+    over(new OmnipaxosPeerFixture({ registry: registryOf(1, 5) }));
+    await fixture.lead();
+    holdConfirms();
+    fixture.two.send({ kind: 'read-index-request', number: 30, promised: fixture.peer.core.log.promised });
+    await fixture.settle();
+    expect(fixture.two.of('read-index')).to.deep.equal([]);
+    for (const remote of fixture.remotes) await confirm(remote);
+    expect(fixture.two.of('read-index')).to.have.length(1);
   });
 
   it('does not answer followers while it does not lead', async () => {

@@ -308,6 +308,11 @@ export interface Submitted {
 export interface ReadIndexRequest {
   /** Number of the request at the sender. */
   number: number;
+  /**
+   * Promise of the sender after its reads arrived. It counts as a Confirmed for this
+   * request alone. Older versions omit it.
+   */
+  promised: Ballot | undefined;
 }
 
 /** ReadIndex responds to a ReadIndexRequest after a majority has confirmed the leader. */
@@ -1832,13 +1837,16 @@ export const Submitted: MessageFns<Submitted> = {
 };
 
 function createBaseReadIndexRequest(): ReadIndexRequest {
-  return { number: 0 };
+  return { number: 0, promised: undefined };
 }
 
 export const ReadIndexRequest: MessageFns<ReadIndexRequest> = {
   encode(message: ReadIndexRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.number !== 0) {
       writer.uint32(8).uint64(message.number);
+    }
+    if (message.promised !== undefined) {
+      Ballot.encode(message.promised, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -1862,6 +1870,14 @@ export const ReadIndexRequest: MessageFns<ReadIndexRequest> = {
             }
 
             message.number = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.promised = Ballot.decode(reader, reader.uint32());
             continue;
           }
         }
