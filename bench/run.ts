@@ -108,9 +108,8 @@ export async function runStage(workspace: Workspace, system: System, plan: Stage
   if (!plan.isFresh) await warm({ ...context, leader: await cluster.leader() }, loads);
   const samples = [];
   for (const load of loads) {
-    // Gets of one key and sequential requests must not pay for a commit that a heavier load has started.
-    if (isSequential(load) || (load.kind === 'unary' && load.operation === 'get'))
-      await untilIdle(() => cpuSecondsOf(cluster.processes));
+    // A load on one key must not pay for a commit that the load before it has started.
+    if (load.kind === 'unary') await untilIdle(() => cpuSecondsOf(cluster.processes));
     // Elections are possible under load.
     const leader = await cluster.leader();
     const sample = await measure({ ...context, leader }, load, system.checkout);
