@@ -76,7 +76,7 @@ export const headerToWire = (header: Header): HeaderMessage => ({
 });
 
 /** Far more watermarks than a cluster has members. */
-const watermarkLimit = 1000;
+export const watermarkLimit = 1000;
 
 /** @throws Error if the header is missing or has an invalid replica id, incarnation or number */
 export function headerFromWire(message: HeaderMessage | undefined): Header {

@@ -1,4 +1,5 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
+import type { CallError } from './call-error.js';
 
 export interface CallOptions {
   readonly timeoutMs: number;
@@ -36,3 +37,16 @@ export interface DuplexEvents<Message> {
 }
 
 export type OpenDuplex<Sent, Received = Sent> = (events: DuplexEvents<Received>) => Duplex<Sent>;
+
+/** The client's end of a bidirectional stream of encoded messages. */
+export interface ByteStream {
+  /** Calls `onSent` when the transport has accepted the message. */
+  write(message: Buffer, onSent: () => void): void;
+  cancel(): void;
+}
+
+/** Either can still be called after `cancel`. */
+export interface ByteStreamEvents {
+  readonly onMessage: (message: Buffer) => void;
+  readonly onEnd: (error: CallError | undefined) => void;
+}

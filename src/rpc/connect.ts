@@ -21,14 +21,14 @@ export const connectionLimits = {
   silenceMs: 800,
 } as const;
 
-/** Resolves once the peer accepts a connection, which is closed. Rejects if the peer refuses it, or after `limitMs`. */
-export const probe = (address: Address, limitMs: number): Promise<void> =>
+/** Resolves to the first connection that the peer accepts. Rejects if the peer refuses one, or after `limitMs`. */
+const firstSocket = (address: Address, limitMs: number): Promise<Socket> =>
   new Promise((resolve, reject) => {
     const sockets: Socket[] = [];
-    const end = () => {
+    const end = (kept?: Socket) => {
       clearInterval(attempts);
       clearTimeout(timeout);
-      for (const socket of sockets) socket.destroy();
+      for (const socket of sockets.splice(0)) if (socket !== kept) socket.destroy();
     };
     const fail = (error: Error) => {
       end();
@@ -36,8 +36,8 @@ export const probe = (address: Address, limitMs: number): Promise<void> =>
     };
     const attempt = () => {
       const socket = connect(address, () => {
-        end();
-        resolve();
+        end(socket);
+        resolve(socket);
       });
       sockets.push(socket.once('error', fail));
     };
@@ -49,6 +49,10 @@ export const probe = (address: Address, limitMs: number): Promise<void> =>
     );
     attempt();
   });
+
+/** As `firstSocket`, but closes the connection. */
+export const probe = async (address: Address, limitMs: number): Promise<void> =>
+  void (await firstSocket(address, limitMs)).destroy();
 
 /**
  * Credentials that limit the time to connect: grpc-js waits for a connection as long as the operating system does. A probe first
@@ -78,18 +82,30 @@ export class CredentialsWithinLimits extends ChannelCredentials {
 
   override _createSecureConnector(...args: ConnectorArguments): experimental.SecureConnector {
     const connector = credentials.createInsecure()._createSecureConnector(...args);
-    const { address, tls } = this;
-    const host = address.kind === 'tcp' ? address.host : 'localhost';
     return {
       ...connector,
-      waitForReady: () => probe(address, connectionLimits.connectMs),
-      connect: async (socket) => {
-        this.bytes?.add(socket);
-        if (this.detectsSilence) endWhenSilent(socket, this.#patience);
-        if (tls === undefined) return connector.connect(socket);
-        return { socket: await secureSocket(socket, host, tls), secure: true };
-      },
+      waitForReady: () => probe(this.address, connectionLimits.connectMs),
+      connect: async (socket) => ({ socket: await this.#prepare(socket), secure: this._isSecure() }),
     };
+  }
+
+  /** Opens a connection outside of grpc-js, with the same limits and encryption. */
+  async dial(): Promise<Socket> {
+    const socket = await firstSocket(this.address, connectionLimits.connectMs);
+    try {
+      return await this.#prepare(socket.setNoDelay());
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
+  }
+
+  async #prepare(socket: Socket): Promise<Socket> {
+    const { address, tls } = this;
+    this.bytes?.add(socket);
+    if (this.detectsSilence) endWhenSilent(socket, this.#patience);
+    if (tls === undefined) return socket;
+    return secureSocket(socket, address.kind === 'tcp' ? address.host : 'localhost', tls);
   }
 }
 

@@ -1,32 +1,28 @@
-import {
-  status,
-  type Client,
-  type ClientDuplexStream,
-  type MethodDefinition,
-  type ServiceError,
-  type StatusObject,
-} from '@grpc/grpc-js';
+import type { Client, MethodDefinition } from '@grpc/grpc-js';
 import type { Envelope } from '../replicated-log/header.js';
 import type { ReplicaId } from '../replicated-log/ids.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Duplex, DuplexEvents, OpenDuplex } from './call.js';
 import { toCallError, type CallError } from './call-error.js';
-import { clientCancelled, serveStream } from './handlers.js';
+import { openByteStream } from './channel.js';
+import { checkedDecoder } from './decoding.js';
+import { clientCancelled, mountStream } from './handlers.js';
 import { countMalformed, decodeRequest, recordRefusal, translateRefusal, type Codec } from './peer-method.js';
 import type { Server } from './server.js';
-import { fromServiceError } from './status.js';
 
-const identity = (bytes: Buffer): Buffer => bytes;
+/** Converts the messages of one stream faster than generated code. It returns undefined for those that it leaves to that code. */
+export interface DirectCodec<Body> {
+  encode(envelope: Envelope<Body>): Buffer | undefined;
+  decode(bytes: Buffer): Envelope<Body> | undefined;
+}
 
-/** Returns the method with replies as bytes. */
-const withEncodedReplies = <Request, Reply>(
-  method: MethodDefinition<Request, Reply>,
-): MethodDefinition<Request, Buffer> => ({
-  ...method,
-  responseSerialize: identity,
-  responseDeserialize: identity,
-});
+export interface DuplexMethod<Body, Message> {
+  readonly method: MethodDefinition<Message, Message>;
+  readonly codec: Codec<Body, Message>;
+  /** Called once for each stream. */
+  readonly directCodec: () => DirectCodec<Body>;
+}
 
 /**
  * Queue in front of the transport. Hands over one frame at a time, so that closing the stream drops all others even if the
@@ -81,8 +77,7 @@ export function peerDuplex<Body, Message>(
   registry: PeerRegistry,
   peer: ReplicaId,
   channel: Client,
-  method: MethodDefinition<Message, Message>,
-  codec: Codec<Body, Message>,
+  { method, codec, directCodec }: DuplexMethod<Body, Message>,
 ): OpenDuplex<Envelope<Body>> {
   const read = (frame: Buffer): Envelope<Body> => {
     try {
@@ -93,8 +88,8 @@ export function peerDuplex<Body, Message>(
   };
   return (events) => {
     let isOpen = true;
-    let call: ClientDuplexStream<Buffer, Buffer> | undefined;
-    const outbox = new Outbox((frame, onSent) => call?.write(frame, onSent));
+    const direct = directCodec();
+    const outbox = new Outbox((frame, onSent) => call.write(frame, onSent));
     const close = (): boolean => {
       if (!isOpen) return false;
       isOpen = false;
@@ -108,35 +103,26 @@ export function peerDuplex<Body, Message>(
       if (!isOpen) return;
       registry.markAccepting(peer);
       try {
-        events.onMessage(read(frame));
+        events.onMessage(direct.decode(frame) ?? read(frame));
       } catch (error) {
-        call?.cancel();
         finish(toCallError(translateRefusal(error)));
+        call.cancel();
       }
     };
-    const fail = (failure: ServiceError) => {
-      const error = fromServiceError(failure);
-      if (isOpen) recordRefusal(registry, peer, error);
-      finish(error);
-    };
-    try {
-      call = channel.makeBidiStreamRequest(method.path, identity, identity);
-      call.on('data', receive);
-      call.on('error', fail);
-      call.on('status', ({ code }: StatusObject) => {
-        if (code === status.OK) finish(undefined);
-      });
-    } catch (error) {
-      // The channel is closed. `onEnd` is called later, because the caller does not have the stream yet.
-      queueMicrotask(() => finish(toCallError(error)));
-    }
+    const call = openByteStream(channel, method.path, {
+      onMessage: receive,
+      onEnd: (error) => {
+        if (isOpen) recordRefusal(registry, peer, error);
+        finish(error);
+      },
+    });
     return {
-      send: (message) => outbox.put(method.requestSerialize(codec.write(message))),
+      send: (message) => outbox.put(direct.encode(message) ?? method.requestSerialize(codec.write(message))),
       get pendingBytes() {
         return outbox.pendingBytes;
       },
       end: () => {
-        if (close()) call?.cancel();
+        if (close()) call.cancel();
       },
     };
   };
@@ -153,18 +139,21 @@ export type AcceptDuplex<Message> = (stream: Duplex<Message>) => DuplexEvents<Me
 export function servePeerDuplex<Body, Message>(
   server: Server,
   registry: PeerRegistry,
-  method: MethodDefinition<Message, Message>,
-  codec: Codec<Body, Message>,
+  { method, codec, directCodec }: DuplexMethod<Body, Message>,
   accept: AcceptDuplex<Envelope<Body>>,
 ): void {
-  serveStream(
+  const decode = checkedDecoder(method);
+  mountStream(
     server,
-    // Encoded here, to count the bytes that wait.
-    withEncodedReplies(method),
+    method.path,
+    // Replies are encoded earlier, to count the bytes that wait.
+    (bytes: Buffer) => bytes,
     (send, { end }) => {
       const outbox = new Outbox(send);
+      const direct = directCodec();
       const events = accept({
-        send: (message) => outbox.put(method.responseSerialize(codec.write(message))),
+        send: (message) =>
+          outbox.put(direct.encode(message) ?? method.responseSerialize(codec.write(message))),
         get pendingBytes() {
           return outbox.pendingBytes;
         },
@@ -174,9 +163,9 @@ export function servePeerDuplex<Body, Message>(
         },
       });
       return {
-        onMessage: (message) => {
+        onMessage: (bytes) => {
           try {
-            events.onMessage(decodeRequest(registry, codec, message));
+            events.onMessage(direct.decode(bytes) ?? decodeRequest(registry, codec, decode(bytes)));
           } catch (error) {
             throw translateRefusal(error);
           }

@@ -1,7 +1,10 @@
 import { Metadata, status, type ServiceError } from '@grpc/grpc-js';
+import { unescape } from 'node:querystring';
 import { ErrorInfo } from '../../gen/google/rpc/error_details.js';
 import { Status } from '../../gen/google/rpc/status.js';
 import type { CallStatus, MetadataEntry } from '../grpc-server/call.js';
+import type { HeaderField } from '../grpc-server/hpack.js';
+import { ReceivedMetadata } from '../grpc-server/metadata.js';
 import { CallError, type CallCode, type CallReason } from './call-error.js';
 import { clusterKey } from './metadata.js';
 
@@ -142,6 +145,18 @@ export function fromRpcStatus(error: Status): CallError {
     ...(Number.isFinite(retryAfterMs) ? { retryAfterMs } : {}),
     ...(leader === undefined ? {} : { leader }),
     ...(clusterId === undefined ? {} : { clusterId }),
+  });
+}
+
+/** Decodes the code, reason and message of `toCallStatus`. Returns undefined for the status OK. */
+export function fromTrailers(fields: readonly HeaderField[]): CallError | undefined {
+  const trailers = new ReceivedMetadata(fields);
+  const [code, details] = [trailers.get('grpc-status'), trailers.getBinary(detailsKey)];
+  if (code === '0') return undefined;
+  return new CallError({
+    code: codeOf(Number(code)),
+    reason: details === undefined ? 'UNKNOWN' : reasonOf(details),
+    message: unescape(trailers.get('grpc-message') ?? ''),
   });
 }
 

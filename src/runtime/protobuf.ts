@@ -6,7 +6,7 @@ import { bufferOf } from './bytes.js';
  * than the rest of the request. Generated code handles all other messages.
  */
 
-/** The numbers of fields by their names. Each is below 16, so that it shares one byte with its wire type. */
+/** The numbers of fields by their names. Each is below 32, so that the first byte of a field identifies it. */
 type Tags = Readonly<Record<string, number>>;
 
 /** The declarations of all loaded modules, which a test compares with the descriptors of proto/. */
@@ -75,6 +75,21 @@ export class Reader {
   /** Returns `value` if the whole message was read and not rejected. */
   complete<Value>(value: Value): Value | undefined {
     return this.#position === this.source.length ? value : undefined;
+  }
+
+  /** 0 at the end of a message. */
+  get nextTag(): number {
+    return this.#position < this.#end ? (this.source[this.#position] ?? 0) >> 3 : 0;
+  }
+
+  /** Skips these encoded fields, and returns true, if they come next. */
+  skipFields(fields: Uint8Array): boolean {
+    const { source, position } = this;
+    if (position + fields.length > this.#end) return false;
+    for (let index = 0; index < fields.length; index += 1)
+      if (source[position + index] !== fields[index]) return false;
+    this.#position += fields.length;
+    return true;
   }
 
   isNext(tag: number): boolean {
@@ -161,7 +176,8 @@ export class Reader {
   private varint(wireType: number): number {
     const { source } = this;
     let position = this.#position;
-    if (((source[position++] ?? 0) & 7) !== wireType) return this.reject(0);
+    const first = source[position++] ?? 0;
+    if ((first & 7) !== wireType || (first >= 128 && source[position++] !== 1)) return this.reject(0);
     let value = 0;
     for (let factor = 1; factor <= 2 ** 49 && position < this.#end; factor *= 128) {
       const byte = source[position++] ?? 0;
@@ -274,7 +290,7 @@ export class Writer {
     if (value === undefined) return this;
     const number = Number(value);
     if (number >= 0 && number <= Number.MAX_SAFE_INTEGER) return this.varint(tag, varintType, number);
-    const bytes = [(tag << 3) | varintType];
+    const bytes = [(tag << 3) | varintType, ...(tag > 15 ? [1] : [])];
     let rest = BigInt.asUintN(64, BigInt(value));
     for (; rest >= 128n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128);
     bytes.push(Number(rest));
@@ -325,6 +341,8 @@ export class Writer {
   begin(tag: number): this {
     const index = this.#lengthCount++;
     if (this.#target !== undefined) return this.varint(tag, delimitedType, this.#lengths[index] ?? 0);
+    // A tag above 15 has a second byte.
+    this.#position += tag >> 4;
     this.#lengths[index] = this.#position;
     this.#open[this.#depth++] = index;
     return this;
@@ -355,9 +373,10 @@ export class Writer {
   /** Writes the tag of a field and the number after it. */
   private varint(tag: number, wireType: number, value: number): this {
     const target = this.#target;
-    if (target === undefined) this.#position += 1 + varintBytes(value);
+    if (target === undefined) this.#position += 1 + (tag >> 4) + varintBytes(value);
     else {
       target[this.#position] = (tag << 3) | wireType;
+      if (tag > 15) target[++this.#position] = 1;
       this.#position = writeVarint(target, value, this.#position + 1);
     }
     return this;

@@ -1,6 +1,7 @@
 import { agreementMutants } from './agreement.js';
 import { apiMutants } from './api.js';
 import { durabilityMutants } from './durability.js';
+import { fastPathMutants } from './fast-paths.js';
 import { logMutants } from './log.js';
 import { membershipMutants } from './membership.js';
 import type { Mutant } from './mutant.js';
@@ -19,6 +20,7 @@ export const mutants: readonly Mutant[] = [
   ...logMutants,
   ...readMutants,
   ...omnipaxosMutants,
+  ...fastPathMutants,
   ...peerMessageMutants,
   ...primaryBackupMutants,
   ...versionedStoreMutants,

@@ -15,11 +15,11 @@ import {
   type End,
 } from '../support/peer-streams.js';
 
-describe('frames of peerDuplex and servePeerDuplex', () => {
+function suite(transport: 'direct' | 'grpc-js'): void {
   let streams: PeerStreams;
 
   beforeEach(async () => {
-    streams = await PeerStreams.open();
+    streams = await PeerStreams.open(transport);
   });
 
   afterEach(() => streams.close());
@@ -135,4 +135,7 @@ describe('frames of peerDuplex and servePeerDuplex', () => {
       expect([far!.frames, far!.ends]).to.deep.equal([[], []]);
     });
   });
-});
+}
+
+for (const transport of ['direct', 'grpc-js'] as const)
+  describe(`frames of peerDuplex and servePeerDuplex (${transport})`, () => suite(transport));

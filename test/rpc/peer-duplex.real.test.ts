@@ -12,11 +12,11 @@ import { hangLimitMs } from '../support/run-settings.js';
 
 const { silenceMs } = connectionLimits;
 
-describe('peerDuplex and servePeerDuplex', () => {
+function suite(transport: 'direct' | 'grpc-js'): void {
   let streams: PeerStreams;
 
   beforeEach(async () => {
-    streams = await PeerStreams.open();
+    streams = await PeerStreams.open(transport);
   });
 
   afterEach(() => streams.close());
@@ -285,4 +285,7 @@ describe('peerDuplex and servePeerDuplex', () => {
       expect(far.end).to.deep.equal(near.end);
     });
   });
-});
+}
+
+for (const transport of ['direct', 'grpc-js'] as const)
+  describe(`peerDuplex and servePeerDuplex (${transport})`, () => suite(transport));

@@ -10,7 +10,7 @@ const camelCase = (name: string): string =>
   name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
 
 describe('the tags of hand-written codecs', () => {
-  it('are the field numbers in proto/, and fit into one byte', async () => {
+  it('are the field numbers in proto/, and differ in their first byte', async () => {
     const modules = readdirSync(new URL('src/', build), { recursive: true, encoding: 'utf8' })
       .filter((path) => path.endsWith('.js'))
       .map((path) => new URL(`src/${path}`, build))
@@ -24,7 +24,7 @@ describe('the tags of hand-written codecs', () => {
     for (const { message, tags } of declaredTags) {
       for (const [name, tag] of Object.entries(tags)) {
         const number = registry.getMessage(message)?.field[camelCase(name)]?.number;
-        expect(tag, `${message}.${name}`).to.equal(number).and.to.be.below(16);
+        expect(tag, `${message}.${name}`).to.equal(number).and.to.be.below(32);
       }
     }
   });

@@ -1,4 +1,10 @@
-import type { Client, ClientDuplexStream, Interceptor, StatusObject } from '@grpc/grpc-js';
+import {
+  InterceptingCall,
+  type Client,
+  type ClientDuplexStream,
+  type Interceptor,
+  type StatusObject,
+} from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2';
@@ -152,6 +158,7 @@ export class PeerStreams {
   readonly #closing: (() => void)[] = [];
 
   private constructor(
+    private readonly transport: 'direct' | 'grpc-js',
     /** Set once the server listens. */
     public port = 0,
   ) {
@@ -164,8 +171,8 @@ export class PeerStreams {
     });
   }
 
-  static async open(): Promise<PeerStreams> {
-    const streams = new PeerStreams();
+  static async open(transport: 'direct' | 'grpc-js' = 'direct'): Promise<PeerStreams> {
+    const streams = new PeerStreams(transport);
     const address = await streams.server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 });
     if (address.kind === 'tcp') streams.port = address.port;
     return streams;
@@ -184,12 +191,15 @@ export class PeerStreams {
 
   channelTo(port: number, ...interceptors: Interceptor[]): Client {
     const address = { kind: 'tcp', host: '127.0.0.1', port } as const;
+    if (this.transport === 'grpc-js')
+      interceptors.push((options, next) => new InterceptingCall(next(options)));
     return this.keep(openChannel(address, interceptors));
   }
 
   dial(channel = this.channelTo(this.port)): End {
     const end = new End(this.dialing, 2);
     end.stream = omnipaxosLink(this.dialing, replicaId(2), channel).exchange(end);
+    this.#closing.push(() => end.stream.end());
     return end;
   }
 

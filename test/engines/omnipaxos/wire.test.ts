@@ -5,6 +5,7 @@ import {
   ExchangeResponse,
   type Message as WireMessage,
 } from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
+import { FrequentCodec } from '../../../src/engines/omnipaxos/frequent-wire.js';
 import type { Message } from '../../../src/engines/omnipaxos/messages.js';
 import { exchangeCodec } from '../../../src/engines/omnipaxos/wire.js';
 import type { Ballot } from '../../../src/replicated-log/ballot.js';
@@ -12,6 +13,7 @@ import type { Batch } from '../../../src/replicated-log/batch.js';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
 import { limits } from '../../../src/replicated-log/limits.js';
 import { encodeBatch } from '../../../src/replicated-log/wire.js';
+import { requestDecoder } from '../../../src/rpc/decoding.js';
 import { headerOf } from '../../support/registries.js';
 import { thrown } from '../../support/rejection.js';
 
@@ -79,7 +81,7 @@ const messages: Readonly<Record<Kind, fc.Arbitrary<Message>>> = {
   confirmed: of('confirmed', { ballot, number: count }),
   submit: batchNumber.map((number) => ({ kind: 'submit', number, value: submittedBatch({ number }) })),
   submitted: of('submitted', { ballot, number: batchNumber }),
-  'read-index-request': of('read-index-request', { number: batchNumber }),
+  'read-index-request': of('read-index-request', { number: batchNumber, promised: anyBallot }),
   'read-index': of('read-index', { number: batchNumber, end: count }),
 };
 
@@ -95,6 +97,7 @@ const optionalBallots: ReadonlySet<string> = new Set([
   'prepare.accepted',
   'promise.accepted',
   'prepareRequest.promised',
+  'readIndexRequest.promised',
 ]);
 
 const wireOf = (message: Message): WireMessage =>
@@ -161,7 +164,7 @@ describe('the OmniPaxos wire format', () => {
         expect(readingFails(withField(sample, name, undefined)), field).to.include('no ballot');
       }
     }
-    expect(refused).to.have.property('size', 15);
+    expect(refused).to.have.property('size', 16);
   });
 
   it('preserves the order of several messages, and an empty frame', () => {
@@ -228,5 +231,85 @@ describe('the OmniPaxos wire format', () => {
     const bytes = ExchangeRequest.encode(exchangeCodec.write({ header, body: [body] })).finish();
     const [read] = exchangeCodec.read(ExchangeRequest.decode(bytes)).body;
     expect(read?.kind === 'accept-decide' && [...read.values[0]!]).to.deep.equal([7, 6, 5]);
+  });
+});
+
+describe('FrequentCodec', () => {
+  const rare = [
+    'prepare',
+    'promise',
+    'accept-sync',
+    'page-received',
+    'not-accepted',
+    'prepare-request',
+    'compacted',
+  ];
+  const frequent = Object.entries(messages).flatMap(([kind, each]) => (rare.includes(kind) ? [] : [each]));
+  const slot = fc.option(count, { nil: undefined });
+  const watermark = slot.map((through) => ({
+    replica: replicaId(3),
+    incarnation: incarnation('é'),
+    through,
+  }));
+  const identity = fc.constantFrom(
+    {},
+    { protocolVersion: 2 },
+    { clusterId: 'other' },
+    { groupId: 1 },
+    { configEpoch: 1 },
+    { configEpoch: 2 },
+    { to: replicaId(9) },
+  );
+  const progress = fc.record({
+    done: fc.array(watermark, { maxLength: 2 }),
+    decidedThrough: slot,
+    durableLsn: count,
+  });
+  const envelope = fc
+    .tuple(identity, progress, fc.array(fc.oneof(...frequent), { maxLength: 3 }))
+    .map(([first, last, body]) => ({ header: { ...header, ...first, ...last }, body }));
+  const generated = (message: ExchangeRequest) => Buffer.from(ExchangeRequest.encode(message).finish());
+  const decode = requestDecoder({ requestDeserialize: (bytes) => ExchangeRequest.decode(bytes) });
+
+  it('writes and reads the bytes of generated code while the headers of a stream change', () => {
+    const codec = new FrequentCodec();
+    const property = fc.property(envelope, (sent) => {
+      const bytes = generated(exchangeCodec.write(sent));
+      expect(codec.encode(sent)).to.deep.equal(bytes);
+      expect(codec.decode(bytes)).to.deep.equal(sent);
+    });
+    fc.assert(property, { numRuns: 500 });
+  });
+
+  it('reads damaged bytes as generated code does, or not at all', () => {
+    const codec = new FrequentCodec();
+    let readCount = 0;
+    const property = fc.property(envelope, fc.nat(), fc.nat(255), (sent, position, byte) => {
+      const bytes = codec.encode(sent)!;
+      codec.decode(bytes);
+      bytes[position % bytes.length] = byte;
+      const read = codec.decode(bytes);
+      if (read === undefined) return;
+      readCount += 1;
+      expect(read).to.deep.equal(exchangeCodec.read(decode(bytes)));
+    });
+    fc.assert(property, { numRuns: 2000 });
+    expect(readCount).to.be.above(100);
+  });
+
+  it('leaves rare messages and implausible numbers to generated code', () => {
+    const codec = new FrequentCodec();
+    const sent = { header, body: [{ kind: 'prepare-request', promised: undefined } as const] };
+    expect([codec.encode(sent), codec.decode(generated(exchangeCodec.write(sent)))]).to.deep.equal([
+      undefined,
+      undefined,
+    ]);
+    for (const sample of samples) {
+      for (const [name, value] of fieldsOf(sample)) {
+        if (typeof value !== 'number' || countsFromBoot.has(`${sample.kind!.$case}.${name}`)) continue;
+        const messages = [withField(sample, name, limits.highestNumber + 1)];
+        expect(codec.decode(generated({ ...exchangeCodec.write(sent), messages })), name).to.equal(undefined);
+      }
+    }
   });
 });

@@ -1,0 +1,167 @@
+import type { Duplex } from 'node:stream';
+import { FrameReader, preface } from '../../grpc-server/frame-reader.js';
+import { FrameWriter } from '../../grpc-server/frame-writer.js';
+import {
+  defaultWindowBytes,
+  frameFlag,
+  frameType,
+  maxStreamId,
+  maxWindowBytes,
+  protocolError,
+  setting,
+} from '../../grpc-server/frames.js';
+import { HeaderBlocks, withoutPadding } from '../../grpc-server/header-blocks.js';
+import { HeaderDecoder } from '../../grpc-server/hpack.js';
+import { Overhead } from '../../grpc-server/overhead.js';
+import { Backlog, SendQueue } from '../../grpc-server/send-queue.js';
+import { encodeSettings, readSettings } from '../../grpc-server/settings.js';
+import type { Stream, StreamHost } from '../../grpc-server/stream.js';
+import { errorMessage } from '../../runtime/errors.js';
+import type { ByteStreamEvents } from '../call.js';
+import { connectionLimits } from '../connect.js';
+import { DirectCall, type CallTarget } from './call.js';
+
+/** A smaller window would let a follower receive less in a round trip than a busy leader appends. */
+const windowBytes = 8 * 1024 * 1024;
+const headerLimitBytes = 65_536;
+const overheadPerSecond = 10_000;
+/** DATA waits long before this, so only a server that sends pings and reads nothing reaches it. */
+const unsentLimitBytes = 4 * 1024 * 1024;
+
+/** The client's end of an HTTP/2 connection, made of the parts of the server. Any protocol error closes it. */
+export class DirectConnection implements StreamHost {
+  readonly writer: FrameWriter;
+  readonly sendQueue: SendQueue;
+  readonly overhead = new Overhead(overheadPerSecond);
+  readonly streamWindow = windowBytes;
+  readonly maxRequestBytes = Infinity;
+  requestBytes = 0;
+  readonly #calls = new Map<number, DirectCall>();
+  readonly #decoder = new HeaderDecoder();
+  readonly #headerBlocks = new HeaderBlocks(headerLimitBytes, (id, endsStream, block, start, end) => {
+    const fields = this.#decoder.decode(block, start, end, headerLimitBytes);
+    if (fields === undefined) throw protocolError('the headers are too large');
+    this.#calls.get(id)?.receiveHeaders(fields, endsStream);
+  });
+  readonly #pings = setInterval(() => this.#pingIfSilent(), connectionLimits.pingMs).unref();
+  #nextId = 1;
+  #unacknowledgedBytes = 0;
+  #isSilent = false;
+  #isDraining = false;
+
+  constructor(readonly socket: Duplex) {
+    this.writer = new FrameWriter(socket, () => this.sendQueue.run());
+    this.sendQueue = new SendQueue(this.writer, new Backlog(Infinity));
+    const reader = new FrameReader(this.#receiveFrame.bind(this), 'server');
+    socket.on('data', (chunk: Buffer) => {
+      this.#isSilent = false;
+      try {
+        reader.push(chunk);
+      } catch (error) {
+        this.#close(errorMessage(error));
+      }
+    });
+    socket.on('error', (error) => this.#close(error.message));
+    for (const event of ['end', 'close']) socket.on(event, () => this.#close('the connection was closed'));
+    socket.write(preface);
+    const settings = encodeSettings([
+      [setting.enablePush, 0],
+      [setting.initialWindowSize, windowBytes],
+    ]);
+    this.writer.frame(frameType.settings, 0, 0, settings);
+    this.writer.windowUpdate(0, windowBytes - defaultWindowBytes);
+  }
+
+  get acceptsCalls(): boolean {
+    return !this.#isDraining;
+  }
+
+  call(target: CallTarget, events: ByteStreamEvents): DirectCall {
+    const call = new DirectCall(this.#nextId, this, target, events);
+    this.#calls.set(call.id, call);
+    call.start();
+    this.#nextId += 2;
+    if (this.#nextId > maxStreamId) this.drain();
+    return call;
+  }
+
+  /** Closes the connection after its running calls. */
+  drain(): void {
+    this.#isDraining = true;
+    if (this.#calls.size === 0) this.#close('');
+  }
+
+  remove({ id }: Stream): void {
+    this.#calls.delete(id);
+    if (this.#isDraining) this.drain();
+  }
+
+  /** The response shows the `SilenceDetector` that a server with nothing to send is alive. */
+  #pingIfSilent(): void {
+    if (this.#isSilent) this.writer.frame(frameType.ping, 0, 0, Buffer.alloc(8));
+    this.#isSilent = true;
+  }
+
+  #receiveFrame(type: number, flags: number, id: number, payload: Buffer, start: number, end: number): void {
+    if (this.#headerBlocks.isOpen && type !== frameType.continuation)
+      throw protocolError('interrupted header block');
+    if (type === frameType.data) {
+      this.#receiveData(flags, id, payload, start, end);
+      return;
+    }
+    this.overhead.add();
+    if (this.writer.unsentBytes > unsentLimitBytes) throw protocolError('the server is not reading');
+    if (type === frameType.headers) this.#headerBlocks.receiveHeaders(flags, id, payload, start, end);
+    else if (type === frameType.continuation)
+      this.#headerBlocks.receiveContinuation(flags, id, payload, start, end);
+    else this.#receiveControl(type, (flags & frameFlag.ack) !== 0, id, payload.subarray(start, end));
+  }
+
+  #receiveData(flags: number, id: number, payload: Buffer, start: number, end: number): void {
+    this.#unacknowledgedBytes += end - start;
+    if (this.#unacknowledgedBytes > windowBytes / 2) {
+      this.writer.windowUpdate(0, this.#unacknowledgedBytes);
+      this.#unacknowledgedBytes = 0;
+    }
+    const call = this.#calls.get(id);
+    if (call === undefined) return;
+    call.countReceived(end - start);
+    if ((flags & frameFlag.padded) === 0) call.receive(payload, start, end);
+    else call.receive(payload, ...withoutPadding(payload, start, end));
+    if ((flags & frameFlag.endStream) !== 0) call.receiveEnd();
+  }
+
+  #receiveControl(type: number, isAck: boolean, id: number, payload: Buffer): void {
+    if (type === frameType.windowUpdate)
+      (id === 0 ? this.sendQueue : this.#calls.get(id))?.extendWindow(
+        payload.readUInt32BE() & maxWindowBytes,
+      );
+    else if (type === frameType.rstStream)
+      this.#calls.get(id)?.fail(`the server reset the stream with code ${payload.readUInt32BE()}`);
+    else if (type === frameType.ping && !isAck) this.writer.frame(type, frameFlag.ack, 0, payload);
+    else if (type === frameType.settings && !isAck) this.#receiveSettings(payload);
+    else if (type === frameType.goaway) {
+      const lastId = payload.readUInt32BE() & maxStreamId;
+      this.drain();
+      for (const call of this.#calls.values()) if (call.id > lastId) call.fail('the server is shutting down');
+    } else if (type === frameType.pushPromise) throw protocolError('PUSH_PROMISE is disabled');
+  }
+
+  #receiveSettings(payload: Buffer): void {
+    const { window = this.sendQueue.streamWindow, shrinksHeaderTable } = readSettings(payload);
+    this.writer.frame(frameType.settings, frameFlag.ack, 0, Buffer.alloc(0));
+    if (shrinksHeaderTable) this.writer.dropHeaderTable();
+    const changeBytes = window - this.sendQueue.streamWindow;
+    this.sendQueue.streamWindow = window;
+    for (const call of this.#calls.values()) call.extendWindow(changeBytes);
+  }
+
+  #close(reason: string): void {
+    this.#isDraining = true;
+    clearInterval(this.#pings);
+    this.writer.end();
+    this.sendQueue.close();
+    this.socket.destroy();
+    for (const call of this.#calls.values()) call.fail(reason);
+  }
+}

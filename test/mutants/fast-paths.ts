@@ -1,0 +1,142 @@
+import type { Mutant } from './mutant.js';
+
+const engine = 'omnipaxos';
+
+/** Bugs in shortcuts. The simulator passes objects instead of bytes, so test files detect those of codecs and of HTTP/2. */
+export const fastPathMutants: readonly Mutant[] = [
+  {
+    name: 'omni-read-index-any-promise',
+    rule: 'R7: a request for the read index confirms only the ballot that its sender has promised',
+    engine,
+    detectedBy: 'engines/omnipaxos/read-barrier',
+    edits: [
+      {
+        file: 'engines/omnipaxos/read-barrier.js',
+        find: 'compareBallots(promised, leadership.ballot) === 0',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'omni-read-index-of-minority',
+    rule: 'R7: a leader responds at once only if it forms a majority with the sender',
+    engine,
+    detectedBy: 'engines/omnipaxos/read-barrier',
+    edits: [
+      {
+        file: 'engines/omnipaxos/read-barrier.js',
+        find: 'includesMajority(core.epoch, new Set([registry.me, from]))',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'distance-taken-for-load',
+    rule: 'batches over a long distance do not wait longer for each other',
+    engine,
+    detectedBy: 'engines/omnipaxos/batch-pace',
+    edits: [
+      {
+        file: 'engines/omnipaxos/batch-pace.js',
+        find: 'roundTripMs - this.#shortestMs',
+        replace: 'roundTripMs',
+      },
+    ],
+  },
+  {
+    name: 'sent-header-keeps-epoch',
+    rule: 'R20: each header has the present epoch of its sender',
+    engine,
+    detectedBy: 'engines/omnipaxos/wire',
+    edits: [
+      {
+        file: 'replicated-log/header-codec.js',
+        find: 'one.configEpoch === other.configEpoch',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'received-header-assumed-equal',
+    rule: 'R11: the identity in each header is the one that was sent',
+    engine,
+    detectedBy: 'engines/omnipaxos/wire',
+    edits: [
+      { file: 'runtime/protobuf.js', find: 'source[position + index] !== fields[index]', replace: 'false' },
+    ],
+  },
+  {
+    name: 'frequent-message-unchecked',
+    rule: 'implausible numbers are refused in frequent messages too',
+    engine,
+    detectedBy: 'engines/omnipaxos/wire',
+    edits: [
+      {
+        file: 'engines/omnipaxos/frequent-wire.js',
+        find: "plausible('number', reader.number(tag))",
+        replace: 'reader.number(tag)',
+      },
+    ],
+  },
+  {
+    name: 'request-routed-as-similar-one',
+    rule: 'only the timeout of a request may differ from that of a known one',
+    engine,
+    detectedBy: 'grpc-server/go-clients',
+    edits: [
+      { file: 'grpc-server/request-decoder.js', find: 'index !== known.timeoutIndex', replace: 'false' },
+    ],
+  },
+  {
+    name: 'window-probe-never-acknowledged',
+    rule: 'every ping is acknowledged',
+    engine,
+    detectedBy: 'grpc-server/go-clients',
+    edits: [
+      {
+        file: 'grpc-server/probe-pace.js',
+        find: 'setTimeout(this.#acknowledge, delayMs)',
+        replace: 'setTimeout(() => undefined, delayMs)',
+      },
+    ],
+  },
+  {
+    name: 'window-probe-delayed-in-bulk',
+    rule: 'the window of a client grows without delay',
+    engine,
+    detectedBy: 'grpc-server/go-clients',
+    edits: [{ file: 'grpc-server/connection.js', find: 'this.probes.check();', replace: '' }],
+  },
+  {
+    name: 'put-options-ignored',
+    rule: 'a put with options is left to the generated decoder',
+    engine,
+    detectedBy: 'api/etcd/transaction-wire',
+    edits: [
+      {
+        file: 'api/etcd/transaction-request.js',
+        find: 'reader.complete({ compares: [], success: [readPut(reader)]',
+        replace: '({ compares: [], success: [readPut(reader)]',
+      },
+    ],
+  },
+  {
+    name: 'moved-history-unlinked',
+    rule: 'the move to a state file keeps what each change has superseded',
+    engine,
+    edits: [
+      {
+        file: 'state/mvcc/disk/builder.js',
+        find: 'change.index), change, { previous })',
+        replace: 'change.index), change)',
+      },
+    ],
+  },
+  {
+    name: 'repeated-change-counts-fully',
+    rule: 'changes of one key are not throttled like those of many',
+    engine,
+    detectedBy: 'state/mvcc/unstored',
+    edits: [{ file: 'state/mvcc/unstored.js', find: '? repeatedChange : 1', replace: '? 1 : 1' }],
+  },
+];

@@ -1,0 +1,78 @@
+import { expect } from 'chai';
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo } from 'node:net';
+import { OmniPaxosPeerServiceService as definition } from '../../gen/synod/omnipaxos/v1/omnipaxos.js';
+import { frameFlag, frameType } from '../../src/grpc-server/frames.js';
+import { encodeFields } from '../../src/grpc-server/hpack.js';
+import { DirectChannel } from '../../src/rpc/direct/channel.js';
+import { frame, uint32 } from '../grpc-server/frame-client.js';
+import { filled, PeerStreams, untilTrue } from '../support/peer-streams.js';
+
+describe('streams without grpc-js', () => {
+  let streams: PeerStreams;
+  beforeEach(async () => (streams = await PeerStreams.open()));
+  afterEach(() => streams.close());
+
+  it('carry more than all flow control windows in both directions', async () => {
+    const { near, far } = await streams.connected();
+    const message = filled(10 * 2 ** 20);
+    far.onFrame = ({ body }) => far.send(...body);
+    for (let count = 0; count < 3; count += 1) near.send(message);
+    await untilTrue('all messages have returned', () => near.frames.length === 4 || near.ends.length > 0);
+    expect(near.ends).to.deep.equal([]);
+    const [sent, returned] = [message, near.frames[3]!.body[0]!].map((each) =>
+      'values' in each ? each.values[0] : undefined,
+    );
+    expect(Buffer.compare(sent!, returned!)).to.equal(0);
+  });
+
+  it('leave a slow connection to the next stream, and close it with the channel', async () => {
+    const socket = connect(streams.port, '127.0.0.1');
+    let dials = 0;
+    const dial = async () => {
+      dials += 1;
+      await once(socket, 'connect');
+      return socket;
+    };
+    const channel = new DirectChannel(dial, { scheme: 'http', authority: 'peer', receiveLimitBytes: 100 });
+    const open = () =>
+      channel.open(definition.exchange.path, { onMessage: () => undefined, onEnd: () => undefined });
+    open().cancel();
+    const second = open();
+    await untilTrue('a stream has arrived', () => streams.accepted.length > 0);
+    channel.close();
+    expect([dials, streams.accepted.length, socket.destroyed]).to.deep.equal([1, 1, false]);
+    second.cancel();
+    expect(socket.destroyed).to.equal(true);
+  });
+
+  const responses: Record<string, [Buffer, string]> = {
+    'HTTP/1.1': [Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), 'exceeds the limit'],
+    'the error page of a proxy': [
+      frame(frameType.headers, frameFlag.endHeaders, 1, encodeFields([{ name: ':status', value: '502' }])),
+      'HTTP status 502',
+    ],
+    'invalid headers': [
+      frame(frameType.headers, frameFlag.endHeaders, 1, Buffer.from([0xfe])),
+      'invalid header block',
+    ],
+    'an end without a status': [frame(frameType.data, frameFlag.endStream, 1), 'without a status'],
+    'a message of 1 GiB': [frame(frameType.data, 0, 1, Buffer.from([0, 64, 0, 0, 0])), 'larger than max'],
+    'a reset': [frame(frameType.rstStream, 0, 1, uint32(7)), 'code 7'],
+    'a GOAWAY before the stream': [frame(frameType.goaway, 0, 0, uint32(0, 0)), 'shutting down'],
+    'a truncated frame': [frame(frameType.windowUpdate, 0, 0), 'buffer bounds'],
+  };
+
+  for (const [what, [bytes, message]] of Object.entries(responses)) {
+    it(`end with UNAVAILABLE after ${what}`, async () => {
+      const server = createServer((socket) =>
+        socket.on('error', () => undefined).once('data', () => socket.write(bytes)),
+      );
+      await once(streams.keep(server).listen(0, '127.0.0.1'), 'listening');
+      const near = streams.dial(streams.channelTo((server.address() as AddressInfo).port));
+      await untilTrue('the stream has ended', () => near.ends.length > 0);
+      expect(near.end.code).to.equal('UNAVAILABLE');
+      expect(near.end.message).to.include(message);
+    });
+  }
+});
