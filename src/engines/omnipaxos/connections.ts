@@ -51,7 +51,7 @@ export interface PeerConnectionsOptions {
   readonly trace: Trace;
 }
 
-/** Delay before a stream is opened again. Without a connection that costs nothing, and any delay prolongs an outage. */
+/** Delay before a stream is opened again. It is short, because any delay prolongs an outage. */
 const retryMs = 50;
 /** A peer that reads too slowly is disconnected and synchronized again later. Each of three replicas can submit the largest command at once. */
 const pendingLimitBytes = 3 * limits.commandBytes;
