@@ -1,7 +1,6 @@
 import {
   Client,
   Metadata,
-  status,
   type ChannelOptions,
   type ClientDuplexStream,
   type ClientReadableStream,
@@ -11,13 +10,12 @@ import {
   type StatusObject,
 } from '@grpc/grpc-js';
 import type { ConnectionTls } from '../tls/connect.js';
-import { formatAddress, type Address } from './address.js';
+import type { Address } from './address.js';
 import type { ByteCounter } from './byte-counter.js';
 import type { ByteStream, ByteStreamEvents, Call, OpenDuplex, StreamCall } from './call.js';
 import { CallError, toCallError } from './call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { connectionLimits, CredentialsWithinLimits } from './connect.js';
-import { DirectChannel } from './direct/channel.js';
 import { channelTarget } from './host-resolver.js';
 import { clusterMetadata, fromServiceError, leaderOf } from './status.js';
 import { requestIdKey } from './metadata.js';
@@ -53,10 +51,14 @@ const channelOptions: ChannelOptions = {
  * grpc-js starts to connect one tick after a call, even if the channel was closed meanwhile. Without a second `close`, such a channel
  * keeps its connection, or tries to connect for as long as the process runs.
  */
-class ClosableClient extends Client {
-  direct: DirectChannel | undefined;
+export class ClosableClient extends Client {
+  /** Undefined after `close`, or if interceptors must see every call. */
+  route: CredentialsWithinLimits | undefined;
+  /** Set by `openByteStream`, whose code clerks do not load. */
+  direct: { open(path: string, events: ByteStreamEvents): ByteStream; close(): void } | undefined;
 
   override close(): void {
+    this.route = undefined;
     this.direct?.close();
     super.close();
     setImmediate(() => super.close());
@@ -75,35 +77,8 @@ export function openChannel(
     ...channelOptions,
     interceptors: [...interceptors],
   });
-  if (interceptors.length === 0) {
-    channel.direct = new DirectChannel(() => credentials.dial(), {
-      scheme: tls === undefined ? 'http' : 'https',
-      authority: address.kind === 'tcp' ? formatAddress(address) : 'localhost',
-      receiveLimitBytes,
-    });
-  }
+  if (interceptors.length === 0) channel.route = credentials;
   return channel;
-}
-
-const identity = (bytes: Buffer): Buffer => bytes;
-
-/** Opens a bidirectional stream, on a second connection unless interceptors must see it. Failures are reported in a later turn. */
-export function openByteStream(channel: Client, path: string, events: ByteStreamEvents): ByteStream {
-  if (channel instanceof ClosableClient && channel.direct !== undefined)
-    return channel.direct.open(path, events);
-  try {
-    const call = channel.makeBidiStreamRequest(path, identity, identity);
-    call.on('data', events.onMessage);
-    call.on('error', (error: ServiceError) => events.onEnd(fromServiceError(error)));
-    call.on('status', ({ code }: StatusObject) => {
-      if (code === status.OK) events.onEnd(undefined);
-    });
-    return call;
-  } catch (error) {
-    // The channel is closed.
-    queueMicrotask(() => events.onEnd(toCallError(error)));
-    return { write: () => undefined, cancel: () => undefined };
-  }
 }
 
 /** etcd closes the connection of a client that pings more often than every 5 s. */

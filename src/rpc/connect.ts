@@ -63,7 +63,7 @@ export class CredentialsWithinLimits extends ChannelCredentials {
   readonly #patience = new Patience(performance);
 
   constructor(
-    private readonly address: Address,
+    readonly address: Address,
     private readonly tls?: ConnectionTls,
     private readonly bytes?: ByteCounter,
     /** Without frequent pings, a slow response cannot be distinguished from silence. */

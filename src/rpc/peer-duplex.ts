@@ -5,7 +5,7 @@ import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Duplex, DuplexEvents, OpenDuplex } from './call.js';
 import { toCallError, type CallError } from './call-error.js';
-import { openByteStream } from './channel.js';
+import { openByteStream } from './byte-stream.js';
 import { checkedDecoder } from './decoding.js';
 import { clientCancelled, mountStream } from './handlers.js';
 import { countMalformed, decodeRequest, recordRefusal, translateRefusal, type Codec } from './peer-method.js';

@@ -2,9 +2,7 @@ import { Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import { unescape } from 'node:querystring';
 import { ErrorInfo } from '../../gen/google/rpc/error_details.js';
 import { Status } from '../../gen/google/rpc/status.js';
-import type { CallStatus, MetadataEntry } from '../grpc-server/call.js';
-import type { HeaderField } from '../grpc-server/hpack.js';
-import { ReceivedMetadata } from '../grpc-server/metadata.js';
+import type { CallStatus, MetadataEntry, RequestMetadata } from '../grpc-server/call.js';
 import { CallError, type CallCode, type CallReason } from './call-error.js';
 import { clusterKey } from './metadata.js';
 
@@ -149,8 +147,7 @@ export function fromRpcStatus(error: Status): CallError {
 }
 
 /** Decodes the code, reason and message of `toCallStatus`. Returns undefined for the status OK. */
-export function fromTrailers(fields: readonly HeaderField[]): CallError | undefined {
-  const trailers = new ReceivedMetadata(fields);
+export function fromTrailers(trailers: RequestMetadata): CallError | undefined {
   const [code, details] = [trailers.get('grpc-status'), trailers.getBinary(detailsKey)];
   if (code === '0') return undefined;
   return new CallError({

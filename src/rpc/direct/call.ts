@@ -2,6 +2,7 @@ import { errorCode } from '../../grpc-server/frames.js';
 import { encodeFields, type HeaderField } from '../../grpc-server/hpack.js';
 import { MessageReader } from '../../grpc-server/message-reader.js';
 import { MessageStream } from '../../grpc-server/message-stream.js';
+import { ReceivedMetadata } from '../../grpc-server/metadata.js';
 import type { StreamHost } from '../../grpc-server/stream.js';
 import { CallError } from '../call-error.js';
 import type { ByteStream, ByteStreamEvents } from '../call.js';
@@ -59,7 +60,10 @@ export class DirectCall extends MessageStream implements ByteStream {
   receiveHeaders(fields: readonly HeaderField[], endsStream: boolean): void {
     const httpStatus = fields.find(({ name }) => name === ':status')?.value ?? '200';
     if (httpStatus === '200' && !endsStream) return;
-    this.#error = httpStatus === '200' ? fromTrailers(fields) : unavailable(`HTTP status ${httpStatus}`);
+    this.#error =
+      httpStatus === '200'
+        ? fromTrailers(new ReceivedMetadata(fields))
+        : unavailable(`HTTP status ${httpStatus}`);
     this.cancel();
   }
 
