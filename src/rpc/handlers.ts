@@ -173,21 +173,6 @@ export const clientCancelled = (): CallError =>
   });
 
 /** Serves a bidirectional method. `open` is called once for each stream. An error that it throws ends the stream. */
-export function serveStream<Request, Reply>(
-  server: Server,
-  method: ServedMethod<Request, Reply>,
-  open: (send: SendReply<Reply>, context: StreamContext) => StreamHandler<Request>,
-  hooks: HandlerHooks = {},
-): void {
-  const decode = checkedDecoder(method);
-  const openDecoding = (send: SendReply<Reply>, context: StreamContext): StreamHandler<Buffer> => {
-    const handler = open(send, context);
-    return { ...handler, onMessage: (bytes) => handler.onMessage(decode(bytes)) };
-  };
-  mountStream(server, method.path, method.responseSerialize, openDecoding, hooks);
-}
-
-/** As `serveStream`, for a handler that decodes its requests. */
 export function mountStream<Reply>(
   server: Server,
   path: string,

@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import { WatchResponse, WatchService } from '../../gen/etcdserverpb/rpc.js';
 import { storeConnection } from '../../src/client/store-service.js';
 import { CallError } from '../../src/rpc/call-error.js';
-import { serveStream } from '../../src/rpc/handlers.js';
 import { rejection } from '../support/rejection.js';
 import { serve } from '../support/served.js';
+import { serveStream } from '../support/serve-stream.js';
 
 const refusal = new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: 'no leader' });
 

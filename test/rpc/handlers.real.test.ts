@@ -9,7 +9,7 @@ import {
 } from '../../gen/synod/kv/v1/kv.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { unaryCall } from '../../src/rpc/channel.js';
-import { serveStream, serveUnary, type CallContext, type StreamHandler } from '../../src/rpc/handlers.js';
+import { serveUnary, type CallContext, type StreamHandler } from '../../src/rpc/handlers.js';
 import { fromServiceError } from '../../src/rpc/status.js';
 import type { CancelSignal } from '../../src/runtime/cancellation.js';
 import { turns } from '../support/fake-clock.js';
@@ -18,6 +18,7 @@ import { rawMethod } from '../support/raw-method.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { serve, type Served } from '../support/served.js';
+import { serveStream } from '../support/serve-stream.js';
 
 const timeoutMs = hangLimitMs;
 

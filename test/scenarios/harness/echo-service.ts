@@ -6,8 +6,9 @@ import { GetRequest } from '../../../gen/synod/kv/v1/kv.js';
 import type { InjectFault } from '../../../src/grpc-server/call.js';
 import type { Call } from '../../../src/rpc/call.js';
 import { openChannel, unaryCall } from '../../../src/rpc/channel.js';
-import { serveStream, serveUnary } from '../../../src/rpc/handlers.js';
+import { serveUnary } from '../../../src/rpc/handlers.js';
 import { Server } from '../../../src/rpc/server.js';
+import { serveStream } from '../../support/serve-stream.js';
 
 const toBytes = (text: string): Buffer => Buffer.from(GetRequest.encode({ key: text }).finish());
 const toText = (bytes: Buffer): string => GetRequest.decode(bytes).key;
