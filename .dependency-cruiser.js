@@ -89,6 +89,8 @@ const codecs = [
   '/[a-z]+-wire\\.ts$',
   '^src/state/codec/',
   '^src/api/',
+  // The state of shards is kept in its messages.
+  '^src/(state|replica|sim)/shards/',
   '^src/sim/clusters/[a-z]+-connection\\.ts$',
 ];
 

@@ -3,9 +3,10 @@ import type { Frontend, Origin, ServiceBackend } from '../replica/service-backen
 import { LogError } from '../replicated-log/errors.js';
 import { CallError } from '../rpc/call-error.js';
 import { importKey, requestedCluster, requestIdKey } from '../rpc/metadata.js';
+import { toBinaryString } from '../runtime/bytes.js';
 import { Cancellation } from '../runtime/cancellation.js';
 import type { Login } from '../state/administration.js';
-import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded-write.js';
+import { keyOf, type EncodedStoreOperation, type EncodedWrite } from '../state/codec/encoded-write.js';
 import { encodeIssuer } from '../state/codec/issuer.js';
 import type { ImportStep } from '../state/import-steps.js';
 import { encodeStoreOperation } from '../state/codec/store-wire.js';
@@ -16,16 +17,25 @@ import type { LeaseId } from '../state/mvcc/version.js';
 import type { GetOperation, Result, Session, SessionOperation, SessionRequest } from '../state/operation.js';
 import type { SetAlarm } from '../state/quota.js';
 import { StoreRefused, type ReadView } from '../state/read-view.js';
+import { rootGroup } from '../state/shards/map.js';
+import type { Sharding } from '../state/shards/messages.js';
+import { acceptsKey, servesKey } from '../state/shards/ownership.js';
 import { storeOperationProblem } from '../state/store-validate.js';
 import type { AccessControl } from './access/access-control.js';
 import type { User } from './access/policy.js';
 import type { KeysOfLease, Rights } from './access/rights.js';
 import type { MethodContext } from './method.js';
+import { checkReadable, checkWritable, NotHere, notHereFor } from './shards/placement.js';
 
-export type CalledReplica = Pick<ServiceBackend, 'frontend' | 'view' | 'requestLimits'>;
+export type CalledReplica = Pick<ServiceBackend, 'frontend' | 'view' | 'requestLimits' | 'group'>;
 
 /** Throws unless a request is permitted. */
 type Check = (rights: Rights) => void;
+
+/** Throws unless a write can run in this group. */
+type Place = (sharding: Sharding) => void;
+
+const binaryKey = ({ key }: GetOperation): string => toBinaryString(Buffer.from(key));
 
 export const closedForImport = (): CallError =>
   new CallError({
@@ -70,7 +80,7 @@ export class Caller {
     return new Caller(
       replica,
       intercept?.(replica.frontend) ?? replica.frontend,
-      access,
+      context.isPassedOn ? undefined : access,
       context,
       { signal, clusterId, client: connection, waitsForLeader: waitsForLeader && clusterId === undefined },
       writes === 'one' ? metadata.get(requestIdKey) : undefined,
@@ -101,18 +111,41 @@ export class Caller {
   get(operation: GetOperation): Promise<Result> {
     return this.#read(
       (rights) => rights.checkGet(operation.key),
-      () => this.frontend.get(operation, this.origin),
+      () => {
+        const sharding = this.#sharding;
+        // The frontend rejects the empty key, and the requests for another cluster.
+        if (
+          sharding &&
+          operation.key !== '' &&
+          this.#isForThisGroup &&
+          !servesKey(sharding, binaryKey(operation))
+        )
+          throw notHereFor(sharding, binaryKey(operation), true);
+        return this.frontend.get(operation, this.origin);
+      },
     );
   }
 
-  write(write: EncodedWrite, session: Session | undefined): Promise<Result> {
-    return this.#write(write, session, (rights) => rights.checkWrite(write));
+  write(write: EncodedWrite, session: Session | undefined, requestId = this.requestId): Promise<Result> {
+    const place: Place = (sharding) => {
+      // Only the log can reject a write with a session, because an earlier copy may have run (S11).
+      if (session !== undefined) {
+        this.#checkHome();
+        return;
+      }
+      const key = toBinaryString(keyOf(write));
+      if (!acceptsKey(sharding, key)) throw notHereFor(sharding, key);
+    };
+    return this.#write(write, session, (rights) => rights.checkWrite(write), place, requestId);
   }
 
   changeSession(request: SessionRequest): Promise<Result> {
     return this.#ifPermitted(
       (rights) => rights.checkAnyWrite(),
-      () => this.frontend.propose(request, this.origin),
+      () => {
+        this.#checkHome();
+        return this.frontend.propose(request, this.origin);
+      },
     );
   }
 
@@ -123,7 +156,11 @@ export class Caller {
   read(ranges: readonly KeyRange[], isSerializable: boolean): Promise<ReadView> {
     return this.#read(
       (rights) => rights.checkRead(ranges),
-      () => this.frontend.read(isSerializable, this.origin),
+      () => {
+        if (this.#sharding && this.#isForThisGroup) checkReadable(this.#sharding, ranges);
+        return this.frontend.read(isSerializable, this.origin);
+      },
+      (view) => (view.checkOwnership = () => checkReadable(this.#sharding, ranges)),
     );
   }
 
@@ -166,7 +203,13 @@ export class Caller {
     const checkMemory =
       operation.kind === 'transaction' ? view.memoryCheck(operation.transaction) : undefined;
     if (checkMemory !== undefined) await this.#ifPermitted(check, checkMemory);
-    const result = await this.#write(write, undefined, check);
+    const result = await this.#write(
+      write,
+      undefined,
+      check,
+      (sharding) => checkWritable(sharding, operation, reveals),
+      this.requestId,
+    );
     if (result.kind !== 'stored') throw new Error(`an operation returned ${result.kind}`);
     if (typeof result.outcome === 'string') throw new StoreRefused(result.outcome);
     return result.outcome;
@@ -205,6 +248,28 @@ export class Caller {
     return (this.#knownRights ??= context.rights ?? access.rightsOf(context));
   }
 
+  get #sharding(): Sharding | undefined {
+    return this.replica.view().administration.sharding;
+  }
+
+  get #isForThisGroup(): boolean {
+    const { clusterId } = this.origin;
+    return clusterId === undefined || clusterId === this.replica.group?.options.registry.clusterId;
+  }
+
+  /** A client that names no cluster can call any group, so its session is in group 1 (S12). */
+  #checkHome(): void {
+    if (this.origin.clusterId === undefined && (this.#sharding?.group ?? rootGroup) !== rootGroup)
+      throw new NotHere(rootGroup);
+  }
+
+  /** After a refusal by the state, the next attempt here finds the owner. */
+  #routable(error: unknown, isRead: boolean): unknown {
+    const isRefusal =
+      error instanceof CallError && error.reason === 'NOT_HERE' && !(error instanceof NotHere);
+    return isRefusal ? new NotHere(this.#sharding?.group ?? rootGroup, isRead, error.message) : error;
+  }
+
   get #dependsOnLog(): boolean {
     return this.context !== undefined && this.access?.dependsOnLog(this.context) === true;
   }
@@ -235,12 +300,18 @@ export class Caller {
   }
 
   /** A permission can be withdrawn by a command that the read has waited for. */
-  #read<Value>(check: Check, run: () => Promise<Value>): Promise<Value> {
+  #read<Value>(check: Check, run: () => Promise<Value>, prepare?: (value: Value) => void): Promise<Value> {
     const { fence } = this.replica.view().administration;
-    return this.#ifPermitted(check, run).then((value) => {
-      if (this.replica.view().administration.fence !== fence) this.#check(check);
-      return value;
-    });
+    return this.#ifPermitted(check, run).then(
+      (value) => {
+        if (this.replica.view().administration.fence !== fence) this.#check(check);
+        prepare?.(value);
+        return value;
+      },
+      (error: unknown) => {
+        throw this.#routable(error, true);
+      },
+    );
   }
 
   /** If permissions change before the write is applied, it is rejected there, and checked again here (R23). */
@@ -248,18 +319,21 @@ export class Caller {
     plain: EncodedWrite | EncodedStoreOperation,
     session: Session | undefined,
     check: Check,
+    place: Place,
+    requestId: string | undefined,
   ): Promise<Result> {
     const propose = (): Promise<Result> => {
-      const { fence, isImporting } = this.replica.view().administration;
+      const { fence, isImporting, sharding } = this.replica.view().administration;
       if (isImporting) throw closedForImport();
+      if (sharding && this.#isForThisGroup) place(sharding);
       const user = this.user?.stored?.name ?? '';
       const write = fence === 0 && user === '' ? plain : { ...plain, issuer: encodeIssuer({ fence, user }) };
-      return this.frontend.propose({ kind: 'write', write, session, requestId: this.requestId }, this.origin);
+      return this.frontend.propose({ kind: 'write', write, session, requestId }, this.origin);
     };
     return this.#ifPermitted(check, propose).catch((error: unknown) => {
       if (!(error instanceof CallError) || error.reason !== 'RIGHTS_CHANGED' || this.origin.signal.aborted)
-        throw error;
-      return this.#write(plain, session, check);
+        throw this.#routable(error, false);
+      return this.#write(plain, session, check, place, requestId);
     });
   }
 

@@ -14,6 +14,8 @@ export interface MethodContext {
   readonly signal: CancelSignal;
   /** The rights of the client, if the table has already identified it. */
   readonly rights?: Rights;
+  /** A replica of another group has received the call, and has checked the rights. */
+  readonly isPassedOn?: boolean;
   /** Wraps the requests that the call makes to the replica, for tracing. */
   readonly intercept?: ((frontend: Frontend) => Frontend) | undefined;
 }

@@ -6,6 +6,12 @@ import { etcdMethods, type EtcdSettings } from './etcd/methods.js';
 import { keyValueMethods } from './kv/methods.js';
 import type { OperationObserver } from './kv/pipeline.js';
 import type { Method } from './method.js';
+import { exchangeMethod } from './shards/exchange-service.js';
+import { groupCalls } from './shards/group-calls.js';
+import type { ConnectToGroup } from './shards/links.js';
+import { shardMethods } from './shards/methods.js';
+import { isRouted, routedMethods } from './shards/routed-methods.js';
+import { Router } from './shards/router.js';
 
 export interface StoreMethodsOptions {
   readonly replica: ServiceBackend;
@@ -13,23 +19,42 @@ export interface StoreMethodsOptions {
   /** Undefined for an engine without the etcd API. */
   readonly etcd: EtcdSettings | undefined;
   readonly operations?: OperationObserver | undefined;
+  /** Without it, the replica offers no shards. */
+  readonly connectToGroup?: ConnectToGroup | undefined;
 }
 
 export interface StoreMethods {
   readonly methods: readonly Method[];
+  /** For the other groups. They check no rights, so they belong at the peer address. */
+  readonly peerMethods: readonly Method[];
   /** Undefined without the etcd API. */
   readonly watches: { readonly count: number } | undefined;
 }
 
 /** All methods that clients call on a replica, in a real process and in a simulated one. */
-export function storeMethods({ replica, access, etcd, operations }: StoreMethodsOptions): StoreMethods {
-  const ofEtcd = etcd && etcdMethods(replica, access, etcd);
+export function storeMethods({
+  replica,
+  access,
+  etcd,
+  operations,
+  connectToGroup,
+}: StoreMethodsOptions): StoreMethods {
+  const router = replica.group && connectToGroup && new Router(replica.group, connectToGroup);
+  const ofEtcd = etcd && etcdMethods(replica, access, etcd, router);
+  const ofKeyValues = keyValueMethods(replica, access, operations, router);
+  const others = [
+    ...adminMethods(replica),
+    ...(ofEtcd ? [importMethod(replica, access), ...ofEtcd.methods] : []),
+  ];
+  const watches = ofEtcd?.watches;
+  if (router === undefined) return { methods: [...ofKeyValues, ...others], peerMethods: [], watches };
+  const group = { replica, local: router.local, hasAccessFile: access?.file !== undefined };
+  others.push(...shardMethods(group, router));
   return {
-    methods: [
-      ...keyValueMethods(replica, access, operations),
-      ...adminMethods(replica),
-      ...(ofEtcd ? [importMethod(replica, access), ...ofEtcd.methods] : []),
+    methods: [...ofKeyValues, ...routedMethods(others, router)],
+    peerMethods: [
+      exchangeMethod(router.local, groupCalls(group, [...ofKeyValues, ...others.filter(isRouted)])),
     ],
-    watches: ofEtcd?.watches,
+    watches,
   };
 }

@@ -13,7 +13,12 @@ import { openClientChannel, type ClientCredentials } from '../rpc/client-channel
 import { parseTraceparent, sendTraceparent } from '../rpc/traceparent.js';
 import { BaseClerk } from './base-clerk.js';
 import { ClusterBinding } from './cluster-binding.js';
-import type { EndpointSelector, ReplicaConnection, ViewServiceConnection } from './endpoint-selector.js';
+import type {
+  EndpointSelector,
+  GroupAddresses,
+  ReplicaConnection,
+  ViewServiceConnection,
+} from './endpoint-selector.js';
 import { Pipeline } from './pipeline.js';
 import { pipelineMethod } from './pipeline-service.js';
 import type { Lease } from './lease.js';
@@ -22,6 +27,7 @@ import { MemberFollower } from './member-follower.js';
 import { PrimarySelector } from './primary-selector.js';
 import type { CallLimits } from './retry-loop.js';
 import { RoundRobinSelector } from './round-robin-selector.js';
+import { locateOver } from './shard-service.js';
 import { StoreClient, type ListOptions, type WatchOptions } from './store-client.js';
 import { memberListCall, storeConnection } from './store-service.js';
 import type { Bytes, Change, Entry, Keys, Transaction, TransactionResult } from './store.js';
@@ -55,7 +61,11 @@ export type ClerkOptions = ClerkTarget &
     readonly traceparent?: () => string | undefined;
   };
 
-type ConnectionOptions = ClientCredentials & Pick<ClerkOptions, 'traceparent'>;
+type ConnectionOptions = ClientCredentials &
+  Pick<ClerkOptions, 'traceparent'> & {
+    /** The replicas pass operations on to other groups, instead of rejecting them. */
+    readonly isIndirect?: boolean;
+  };
 
 /**
  * A client of the key/value store that fails over between replicas. Connects on the first call.
@@ -78,7 +88,18 @@ export class Clerk extends BaseClerk {
     const closing = new Cancellation();
     const selector = selectorFor(options, attemptTimeoutMs, closing);
     const common = { selector, attemptTimeoutMs, timeoutMs, clock: realClock };
-    super({ ...common, sequenceWindow: defaultSessionParameters.sequenceWindow });
+    const selectorOfGroup = (group?: GroupAddresses): EndpointSelector =>
+      selectorFor(
+        { ...options, ...(group ? { endpoints: group.clientAddresses } : { isIndirect: true }) },
+        attemptTimeoutMs,
+        closing,
+        group?.clusterId,
+      );
+    super({
+      ...common,
+      selectorFor: selectorOfGroup,
+      sequenceWindow: defaultSessionParameters.sequenceWindow,
+    });
     this.#closing = closing;
     this.#store = new StoreClient({ ...common, retryLoop: this.retryLoop, random: realRandom, closing });
   }
@@ -226,6 +247,7 @@ function selectorFor(
   }: ConnectionOptions & { readonly endpoints?: readonly string[]; readonly viewService?: string },
   timeoutMs: number,
   closing: CancelSignal,
+  clusterId?: string,
 ): EndpointSelector {
   const membersHash = new Listeners<[number]>();
   const connect = (endpoint: string) =>
@@ -244,7 +266,7 @@ function selectorFor(
   }
   if (endpoints === undefined) throw new RangeError('either endpoints or viewService is required');
   if (endpoints.length === 0) throw new RangeError('at least one endpoint is required');
-  const binding = new ClusterBinding(endpoints.map(connect), realClock);
+  const binding = new ClusterBinding(endpoints.map(connect), realClock, clusterId);
   const selector = new RoundRobinSelector(binding.endpoints, realRandom);
   const follower = new MemberFollower({
     ...{ selector, binding, connect, timeoutMs, closing },
@@ -276,7 +298,7 @@ function connectToViewService(endpoint: string, { tls }: ClientCredentials): Vie
 
 function connectToReplica(
   endpoint: string,
-  { traceparent, ...credentials }: ConnectionOptions,
+  { traceparent, isIndirect = false, ...credentials }: ConnectionOptions,
   onMembers: (hash: number) => void,
 ): ReplicaConnection {
   const address = parseAddress(endpoint);
@@ -284,7 +306,11 @@ function connectToReplica(
   const openSession = unaryCall(channel, definition.openSession);
   const closeSession = unaryCall(channel, definition.closeSession);
   const newPipeline = () =>
-    new Pipeline((clusterId) => streamTo(channel, pipelineMethod, clusterId), realClock, onMembers);
+    new Pipeline(
+      (clusterId) => streamTo(channel, pipelineMethod, clusterId, !isIndirect),
+      realClock,
+      onMembers,
+    );
   const shared = newPipeline();
   // A stream has one traceparent, so a sampled operation gets a stream of its own.
   const pipeline = () => (parseTraceparent(traceparent?.())?.isSampled ? newPipeline() : shared);
@@ -305,6 +331,7 @@ function connectToReplica(
     address: formatAddress(address),
     execute,
     store: storeConnection(channel),
+    locate: locateOver({ unary: (method) => unaryCall(channel, method) }),
     listMembers: memberListCall(channel),
     close: () => channel.close(),
   };

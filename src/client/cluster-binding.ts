@@ -23,10 +23,13 @@ export class ClusterBinding {
   /** The id is empty before the first answer. `members` are the addresses of the endpoints that have answered for the cluster. */
   #cluster = { id: '', members: new Set<string>() };
 
+  /** @param clusterId restricts the clerk to this cluster for good */
   constructor(
     connections: readonly ReplicaConnection[],
     private readonly clock: Clock,
+    clusterId = '',
   ) {
+    this.#cluster.id = clusterId;
     this.#connections = connections;
     this.endpoints = connections.map((connection) => this.admit(connection));
   }
@@ -38,12 +41,13 @@ export class ClusterBinding {
 
   /** Returns the connection for the cluster only. One to a further replica never shows that the cluster was replaced. */
   admit(connection: ReplicaConnection): ReplicaConnection {
-    const { address, store, listMembers } = connection;
+    const { address, store, listMembers, locate } = connection;
     return {
       address,
       execute: this.#restrict(connection, connection.execute.bind(connection)),
       ...(store && { store: this.#restrictStore(connection, store) }),
       ...(listMembers && { listMembers: this.#restrict(connection, listMembers) }),
+      ...(locate && { locate: this.#restrict(connection, locate) }),
       close: () => {
         if (this.#connections.includes(connection)) this.#closing.abort();
         connection.close();
@@ -138,4 +142,5 @@ export class ClusterBinding {
 export const inOneCluster = (
   connections: readonly ReplicaConnection[],
   clock: Clock,
-): readonly ReplicaConnection[] => new ClusterBinding(connections, clock).endpoints;
+  clusterId?: string,
+): readonly ReplicaConnection[] => new ClusterBinding(connections, clock, clusterId).endpoints;

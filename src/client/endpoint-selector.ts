@@ -34,8 +34,31 @@ export interface ReplicaConnection {
   readonly store?: StoreConnection;
   /** Returns the addresses of all members for clients; undefined for one that the replica does not know yet. */
   readonly listMembers?: Call<void, readonly (string | undefined)[]>;
+  readonly locate?: Locate;
   readonly close: () => void;
 }
+
+export interface GroupAddresses {
+  readonly number: number;
+  readonly clusterId: string;
+  readonly clientAddresses: readonly string[];
+}
+
+/** What a clerk needs of the map of shards. Keys have one code unit for each byte. */
+export interface ClientMap {
+  readonly version: number;
+  readonly groups: readonly GroupAddresses[];
+  readonly shards: readonly { readonly start: string; readonly group: number }[];
+}
+
+/** See `synod.shard.v1.LocateResponse`. */
+export interface Location {
+  readonly group: number;
+  readonly owner: number;
+  readonly map: ClientMap | undefined;
+}
+
+export type Locate = Call<{ readonly key: string; readonly version: number | undefined }, Location>;
 
 /** The current view as clients receive it from the view service. */
 export interface View {

@@ -24,7 +24,8 @@ export type FinalFailure = Exclude<RetryDecision, RetryableFailure>;
 export function retryDecision({ code, reason, retryAfterMs, leader }: CallError): RetryDecision {
   switch (code) {
     case 'FAILED_PRECONDITION':
-      if (reason === 'VALUE_LIMIT' || reason === 'NOT_TEXT') return { kind: 'recorded' };
+      if (reason === 'VALUE_LIMIT' || reason === 'NOT_TEXT' || reason === 'NOT_HERE')
+        return { kind: 'recorded' };
       if (reason === 'WRONG_CLUSTER') return { kind: 'next-replica', executed: 'no' };
       return reason === 'SESSION_EXPIRED' ? { kind: 'session-expired' } : { kind: 'final' };
     case 'RESOURCE_EXHAUSTED':

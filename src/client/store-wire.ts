@@ -176,7 +176,9 @@ function cancelledWatch({ compactRevision, cancelReason }: WatchResponse): CallE
           'REVISION_COMPACTED',
           `the changes before revision ${compactRevision} have been compacted`,
         ]
-      : ['PERMISSION_DENIED', 'ACCESS_DENIED', cancelReason.replace(/^rpc error: code = \w+ desc = /, '')];
+      : cancelReason.startsWith('synod: ')
+        ? ['FAILED_PRECONDITION', 'SEVERAL_GROUPS', cancelReason]
+        : ['PERMISSION_DENIED', 'ACCESS_DENIED', cancelReason.replace(/^rpc error: code = \w+ desc = /, '')];
   return new CallError({ code, reason, message });
 }
 

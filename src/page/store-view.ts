@@ -1,7 +1,7 @@
 import type { User } from '../api/access/policy.js';
 import { endOf, oneKey, unlimited, withPrefix, type KeyRange } from '../state/mvcc/key-range.js';
 import type { ReadView } from '../state/read-view.js';
-import { isTombstone, type LeaseId, type Version } from '../state/mvcc/version.js';
+import { revisionOf, isTombstone, type LeaseId, type Version } from '../state/mvcc/version.js';
 import type { KeyChange, KeyDetail, KeyRow, LeaseView, StoreQuery, StoreView } from './protocol.js';
 
 export type Rights = Pick<User, 'read' | 'write'>;
@@ -101,10 +101,10 @@ export class StoreReader {
     for (
       let version = store.get(key);
       version !== undefined;
-      version = store.get(key, version.modRevision - 1)
+      version = store.get(key, revisionOf(version) - 1)
     ) {
       yield version;
-      if (version.modRevision <= store.compactRevision) return;
+      if (revisionOf(version) <= store.compactRevision) return;
     }
   }
 
@@ -112,19 +112,19 @@ export class StoreReader {
     const versions = this.#mayRead(key) ? take(this.#versions(key), limits.history) : [];
     const [newest] = versions;
     if (newest === undefined) return undefined;
-    const { value, modRevision } =
-      versions.find((version) => version.modRevision === this.query.revision) ?? newest;
+    const shown = versions.find((version) => revisionOf(version) === this.query.revision) ?? newest;
+    const { value } = shown;
     return {
       key,
       value: value.slice(0, limits.valueBytes),
       valueBytes: value.length,
-      revision: modRevision,
-      newestRevision: newest.modRevision,
+      revision: revisionOf(shown),
+      newestRevision: revisionOf(newest),
       createRevision: newest.createRevision,
       version: newest.version,
       lease: newest.lease && hexadecimal(newest.lease),
       isWritable: this.rights.write.covers(oneKey(key)),
-      history: versions.map((version) => ({ revision: version.modRevision, preview: previewOf(version) })),
+      history: versions.map((version) => ({ revision: revisionOf(version), preview: previewOf(version) })),
     };
   }
 
@@ -138,7 +138,7 @@ export class StoreReader {
     const groups = new Map<string, Version[]>();
     for (const { change } of take(store.changes(from), limits.scannedChanges)) {
       const { key } = change;
-      if (!key.startsWith(query.prefix) || !this.#mayRead(key)) continue;
+      if (change.origin || !key.startsWith(query.prefix) || !this.#mayRead(key)) continue;
       const name = key.slice(0, key.indexOf('/', query.prefix.length) + 1) || key;
       const group = groups.get(name) ?? [];
       if (group.push(change) === 1) groups.set(name, group);

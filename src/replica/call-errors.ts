@@ -14,6 +14,7 @@ const refusalDetails: Record<Refusal, Omit<CallErrorDetails, 'message'>> = {
   'not-text': { code: 'FAILED_PRECONDITION', reason: 'NOT_TEXT' },
   'request-id-reused': { code: 'INVALID_ARGUMENT', reason: 'REQUEST_ID_REUSED' },
   'no-space': { code: 'RESOURCE_EXHAUSTED', reason: 'QUOTA_EXCEEDED' },
+  'not-here': { code: 'FAILED_PRECONDITION', reason: 'NOT_HERE' },
   'never-issued': { code: 'INVALID_ARGUMENT', reason: 'SESSION_NEVER_ISSUED' },
   expired: { code: 'FAILED_PRECONDITION', reason: 'SESSION_EXPIRED' },
   'already-acknowledged': { code: 'FAILED_PRECONDITION', reason: 'ALREADY_ACKNOWLEDGED' },

@@ -49,6 +49,8 @@ export interface ReplicaSettings {
   readonly usedHistoryLimitBytes?: number;
   /** For tests: fewer fragments in each chunk of a snapshot. */
   readonly chunkLimitFragments?: number | undefined;
+  /** For tests: smaller pieces of a move between groups. */
+  readonly pieceBytes?: number | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;
   /** For tests: a shorter distance from a change of the members to its first slot. */

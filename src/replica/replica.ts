@@ -12,6 +12,7 @@ import type { ReplicaId, Slot } from '../replicated-log/ids.js';
 import { includesMajority, type Membership } from '../replicated-log/membership.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
+import { shareable } from '../runtime/abort.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
 import { divergedError, recoverReplica } from './directory/recovery.js';
@@ -30,8 +31,10 @@ import type { MemberOperations } from './membership/operations.js';
 import { initialStateVersionOf, maximumStateVersionOf, ownHello } from './membership/own-hello.js';
 import { raiseStateVersion } from './membership/state-version.js';
 import { newState, registryOf, spareHeapBytes } from './opening.js';
+import { actingReplica, precedenceOf } from './precedence.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { BackendIdentity, Space } from './service-backend.js';
+import { LocalGroup } from './shards/local-group.js';
 import { SnapshotManager } from './snapshots/manager.js';
 import { readyToSave, type SnapshotProvider } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -61,6 +64,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly helloProtocol: HelloProtocol;
   readonly frontend: KeyValueFrontend;
   readonly handover: Handover;
+  readonly group: LocalGroup;
   readonly #settings: ReplicaSettings;
   readonly #engineName: EngineName;
   readonly #state: KeyValueStateMachine;
@@ -143,20 +147,20 @@ export class Replica<Opened extends Engine = Engine> {
       fatal: this.fail,
     });
     this.handover = new Handover(registry.me, this.engine, clock);
-    const { log } = this.engine;
+    const [{ log }, closing] = [this.engine, shareable(this.#closing.signal)];
     const shared = { registry, links, state, divergenceDetector, log };
-    const turns = { precedence: () => this.#precedence(), isServing: () => this.serving, clock };
+    const turns = { precedence: this.#precedence, isServing: () => this.serving, clock };
+    this.group = new LocalGroup({ ...shared, settings, closing, leader: () => actingReplica(this) });
     this.frontend = new KeyValueFrontend({
-      log,
       parameters: settings.sessionParameters,
       reads: () => settings.reads,
       view: () => this.view(),
       hasLeader: () => this.hasLeader,
       isLeaving: () => this.#membership.isLeaving,
-      read: (operation) => state.store.get(operation),
+      read: (operation) => state.get(operation),
       prefetch: ({ key }) => state.versions?.stored && state.versions.prefetch(utf8Of(key).text),
       clusterId: () => registry.clusterId,
-      ...{ clock, random: settings.random, closing: this.#closing.signal },
+      ...{ log, clock, random: settings.random, closing: this.#closing.signal },
     });
     this.#leaseExpiry = new LeaseExpiry({
       versions: () => this.versions,
@@ -223,7 +227,7 @@ export class Replica<Opened extends Engine = Engine> {
     });
     void maintainLimits({
       ...{ settings: this.#settings, state: this.#state, registry: this.registry, log: this.engine.log },
-      ...{ isServing: () => this.serving, precedence: () => this.#precedence() },
+      ...{ isServing: () => this.serving, precedence: this.#precedence },
       ...{ helloProtocol: this.helloProtocol, closing: this.#closing.signal },
     });
   }
@@ -260,7 +264,12 @@ export class Replica<Opened extends Engine = Engine> {
 
   get identity(): BackendIdentity {
     const { clusterId, me } = this.registry;
-    return { clusterId, replica: me, round: this.engine.leader?.ballot?.round ?? 1 };
+    return {
+      clusterId,
+      rootClusterId: this.group.sharding?.rootClusterId,
+      replica: me,
+      round: this.engine.leader?.ballot?.round ?? 1,
+    };
   }
 
   get hasLeader(): boolean {
@@ -294,11 +303,13 @@ export class Replica<Opened extends Engine = Engine> {
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   async *save(signal: CancelSignal): AsyncIterable<TransferChunk> {
     await readyToSave(this.engine.log, this.#state, signal);
+    this.group.checkSave('synod');
     yield* this.snapshotProvider.chunks();
   }
 
   async stateToSave(signal: CancelSignal): Promise<StateView> {
     await readyToSave(this.engine.log, this.#state, signal);
+    this.group.checkSave('etcd');
     return this.#state.snapshot().view;
   }
 
@@ -407,14 +418,7 @@ export class Replica<Opened extends Engine = Engine> {
       : this.helloProtocol.lastHello(id)?.isDiskFull === true;
   }
 
-  /** The leader acts first on behalf of all replicas, then the others in the order of their ids. */
-  #precedence(): number {
-    const { me } = this.registry;
-    const leader = this.engine.leader?.replica;
-    if (leader === me) return 0;
-    const before = this.registry.members.filter(({ id }) => id < me && id !== leader).length;
-    return leader === undefined ? before : before + 1;
-  }
+  readonly #precedence = (): number => precedenceOf(this.registry, this.engine);
 
   #onHello(peer: ReplicaId, hello: Hello, askedMs: number | undefined): void {
     this.#leaseExpiry.onReport(peer, hello.leases, askedMs);

@@ -12,11 +12,14 @@ import type { Listeners } from '../runtime/events.js';
 import type { Handover } from './handover.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
+import type { LocalGroup } from './shards/local-group.js';
 import type { TransferChunk } from './snapshots/transfer.js';
 import type { ReplicaStatus } from './status.js';
 
 export interface BackendIdentity {
   readonly clusterId: string;
+  /** That of group 1, in a cluster with shards. */
+  readonly rootClusterId?: string | undefined;
   readonly replica: number;
   /** Round of the leader's ballot; 1 without a leader. */
   readonly round: number;
@@ -72,9 +75,10 @@ export interface ServiceBackend {
   readonly frontend: Frontend;
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   save(signal: CancelSignal): AsyncIterable<TransferChunk>;
-  /** As `save`, for other formats. This and the next four are absent if the engine has no etcd API. */
+  /** As `save`, for other formats. This and the next five are absent if the engine has no etcd API. */
   stateToSave?(signal: CancelSignal): Promise<StateView>;
   readonly stateFile?: { defragment(): Promise<void> } | undefined;
+  readonly group?: LocalGroup;
   readonly loggedIn?: Listeners<[Login]>;
   readonly handover?: Pick<Handover, 'moveTo'>;
   readonly helloProtocol?: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;

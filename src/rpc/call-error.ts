@@ -50,6 +50,10 @@ export type CallReason =
   | 'MEMBERS_REFUSED'
   | 'MEMBERS_NOT_READY'
   | 'MEMBER_REMOVED'
+  | 'NOT_HERE'
+  | 'SEVERAL_UNITS'
+  | 'SEVERAL_GROUPS'
+  | 'SHARDS_REFUSED'
   | 'UNKNOWN';
 
 export interface CallErrorDetails {

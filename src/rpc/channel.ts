@@ -18,7 +18,7 @@ import type { CancelSignal } from '../runtime/cancellation.js';
 import { connectionLimits, CredentialsWithinLimits } from './connect.js';
 import { channelTarget } from './host-resolver.js';
 import { clusterMetadata, fromServiceError, leaderOf } from './status.js';
-import { requestIdKey } from './metadata.js';
+import { directKey, requestIdKey } from './metadata.js';
 
 /** The header `grpc-timeout` has at most eight digits, and its largest unit is the hour. */
 const timeoutLimitMs = 99_999_998 * 3_600_000;
@@ -197,10 +197,12 @@ export function streamTo<Sent, Received>(
   channel: Client,
   method: MethodDefinition<Sent, Received>,
   clusterId: string | undefined,
+  isDirect = false,
 ): OpenDuplex<Sent, Received> {
   return ({ onMessage, onEnd }) => {
     const { path, requestSerialize, responseDeserialize } = method;
     const metadata = clusterMetadata(clusterId);
+    if (isDirect) metadata.set(directKey, 'true');
     const stream = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
     let isOpen = true;
     const close = (error: Error | undefined) => {

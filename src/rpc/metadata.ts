@@ -24,3 +24,6 @@ export const loginKey = 'synod-login';
 
 /** The id of an import, with which `synod migrate` reads a store that is closed to other clients. */
 export const importKey = 'synod-import';
+
+/** Sent by a client of `KVService` that finds the group of a key by itself. It gets `NOT_HERE` for the keys of other groups. */
+export const directKey = 'synod-direct';

@@ -12,7 +12,7 @@ import { countMalformed, decodeRequest, recordRefusal, translateRefusal, type Co
 import type { Server } from './server.js';
 
 /** Converts the messages of one stream faster than generated code. It returns undefined for those that it leaves to that code. */
-export interface DirectCodec<Body> {
+export interface FastCodec<Body> {
   encode(envelope: Envelope<Body>): Buffer | undefined;
   decode(bytes: Buffer): Envelope<Body> | undefined;
 }
@@ -21,7 +21,7 @@ export interface DuplexMethod<Body, Message> {
   readonly method: MethodDefinition<Message, Message>;
   readonly codec: Codec<Body, Message>;
   /** Called once for each stream. */
-  readonly directCodec: () => DirectCodec<Body>;
+  readonly directCodec: () => FastCodec<Body>;
 }
 
 /**

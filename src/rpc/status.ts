@@ -54,6 +54,10 @@ const reasons: ReadonlySet<string> = new Set<CallReason>([
   'MEMBERS_REFUSED',
   'MEMBERS_NOT_READY',
   'MEMBER_REMOVED',
+  'NOT_HERE',
+  'SEVERAL_UNITS',
+  'SEVERAL_GROUPS',
+  'SHARDS_REFUSED',
   'UNKNOWN',
 ]);
 const isReason = (text: string): text is CallReason => reasons.has(text);

@@ -9,6 +9,7 @@ import {
   type SalvageReport,
 } from '../replica/directory/salvage.js';
 import type { Slot } from '../replicated-log/ids.js';
+import { backupProblem } from '../state/shards/holdings.js';
 import { silentLogger } from '../runtime/logger.js';
 import { beginSnapshotFile } from '../storage/snapshots/files.js';
 import { engineNamed } from './engines.js';
@@ -43,6 +44,8 @@ export type SavedSurvivors = SavedState & SalvageReport;
 export async function saveDirectory(dataDirectory: string, output: SnapshotOutput): Promise<SavedDirectory> {
   const { identity, state, problems } = await readDirectory(dataDirectory);
   if (state.applied === undefined) throw nothingToSave(dataDirectory, problems);
+  const partial = backupProblem(state.administration.sharding, 'synod');
+  if (partial !== undefined) throw new SnapshotError(partial);
   return { replica: identity.replica, ...(await writeState(state, state.applied, output)), problems };
 }
 

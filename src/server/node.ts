@@ -10,7 +10,7 @@ import { limitConnections } from './connection-limit.js';
 import { hasInterceptors, serverFactory } from './interceptors/option.js';
 import { listenAddresses, type ListenAddresses } from './listeners.js';
 import { Monitoring } from './monitoring/monitoring.js';
-import { openPeerChannel, PeerChannels } from './peer-channel.js';
+import { groupConnector, openPeerChannel, PeerChannels } from './peer-channel.js';
 import { closeGraceMs, serveClientServices } from './services/client-services.js';
 import { publishHealth } from './services/health.js';
 import { serveHealthAndReflection } from './services/operator-services.js';
@@ -116,6 +116,7 @@ export class Node {
       metricsServer: this.#metricsServer,
       dataDirectory,
       channelTo,
+      connectToGroup: groupConnector((address) => channelTo(address, 0)),
       isOff: hasInterceptors(config),
     };
     const health = await serveClientServices(clientServer, backend, config, monitoring, access, tls, page);

@@ -117,7 +117,7 @@ interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
   readonly segmentBytes?: number;
   /** For tests: intercepts disk access. */
   readonly wrapDisk?: (disk: Disk) => Disk;
-  /** Interceptors for requests to each peer. */
+  /** Interceptors for requests to each peer; 0 stands for the replicas of other groups. */
   readonly peerInterceptors?: (peer: number) => readonly Interceptor[];
 }
 

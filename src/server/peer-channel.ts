@@ -1,8 +1,10 @@
 import type { Client, Interceptor } from '@grpc/grpc-js';
+import { GroupServiceService as groups } from '../../gen/synod/group/v1/group.js';
+import type { ConnectToGroup } from '../api/shards/links.js';
 import type { Member } from '../replicated-log/peer-registry.js';
 import { parseAddress } from '../rpc/address.js';
 import type { ByteCounter } from '../rpc/byte-counter.js';
-import { openChannel } from '../rpc/channel.js';
+import { openChannel, streamTo } from '../rpc/channel.js';
 import type { ConnectionTls } from '../tls/connect.js';
 
 /** Opens the channel to another replica. @param address the peer address @throws RangeError if it cannot be parsed */
@@ -11,6 +13,20 @@ export const openPeerChannel = (
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
 ): Client => openChannel(parseAddress(address), interceptors, tls);
+
+/** Each stream to another group has its own channel, which would otherwise go on connecting to a replica that is gone. */
+export const groupConnector =
+  (open: (address: string) => Client): ConnectToGroup =>
+  (address) =>
+  (events) => {
+    const channel = open(address);
+    const stream = streamTo(channel, groups.exchange, undefined)(events);
+    const end = (error?: Error): void => {
+      stream.end(error);
+      channel.close();
+    };
+    return { send: (frame) => stream.send(frame), pendingBytes: 0, end };
+  };
 
 /** One channel for each peer. A channel connects again and again until it is closed. */
 export class PeerChannels {

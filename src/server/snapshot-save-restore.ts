@@ -5,6 +5,7 @@ import { SnapshotServiceService as definition } from '../../gen/synod/snapshot/v
 import { saveAsEtcd, type EtcdOutput } from '../etcd-data/save.js';
 import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
+import { backupProblem } from '../state/shards/holdings.js';
 import { realClock } from '../nodejs/clock.js';
 import { directoryContent, directoryMode, openDirectory } from '../nodejs/directory.js';
 import { lockDirectory } from '../nodejs/directory-lock.js';
@@ -153,6 +154,8 @@ async function saveFrom(
 export function saveForEtcd(state: KeyValueStateMachine, output: EtcdOutput): Promise<number> {
   if (state.administration.isImporting)
     throw new SnapshotError('the cluster holds an unfinished migration; nothing was saved');
+  const problem = backupProblem(state.administration.sharding, 'etcd');
+  if (problem !== undefined) throw new SnapshotError(problem);
   if (state.versions === undefined) state.beginCluster();
   return saveAsEtcd(state.snapshot().view, output, realClock);
 }

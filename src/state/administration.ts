@@ -6,8 +6,9 @@ import type { StoreOperation } from './mvcc/operation.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
+import type { Sharding } from './shards/messages.js';
 
-/** The part of the replicated state that decides who may use the store, from state version 7 on. Immutable. */
+/** The part of the replicated state that decides who may use which keys of the store, from state version 7 on. Immutable. */
 export interface Administration {
   /** Counts the changes that can withdraw a permission. A write that was checked before the last of them is rejected (R23). */
   readonly fence: number;
@@ -18,6 +19,8 @@ export interface Administration {
   readonly importStep: number;
   /** The first changes of a revision that continues in the next step of the import. */
   readonly pending: readonly ImportedChange[];
+  /** Absent in a cluster without shards. */
+  readonly sharding?: Sharding | undefined;
 }
 
 export const initialAdministration: Administration = {

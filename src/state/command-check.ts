@@ -7,6 +7,7 @@ import { importStepProblem } from './import-steps.js';
 import { requestLimitsProblem } from './limits.js';
 import type { KeyValueStateOptions } from './machine-options.js';
 import type { Session } from './operation.js';
+import { shardCommandProblem } from './shards/command-check.js';
 import { leaseProblem, storeOperationProblem } from './store-validate.js';
 import { decodeTransaction } from './codec/transaction-codec.js';
 import { operationProblem, requestIdProblem, sessionProblem } from './validate.js';
@@ -53,6 +54,8 @@ export function commandProblem(issued: Uint8Array, limits: CommandLimits): strin
         : `the offset ${command.idOffset} of session ids is too high`;
     case 'import':
       return importStepProblem(command);
+    case 'shard':
+      return shardCommandProblem(command.command);
     case 'log-in':
     case 'close-session':
     case 'set-alarm':

@@ -76,11 +76,12 @@ export function importStepProblem({ run, action }: ImportStep): string | undefin
 
 /** Whether an import would destroy nothing but an unfinished one. */
 export const canBeginImport = (
-  { isImporting, auth }: Administration,
+  { isImporting, auth, sharding }: Administration,
   store: { readonly revision: number; readonly leases: { readonly size: number } },
 ): boolean =>
   isImporting ||
-  (store.revision === initialCounters.revision &&
+  (sharding === undefined &&
+    store.revision === initialCounters.revision &&
     store.leases.size + auth.users.size + auth.roles.size === 0);
 
 /** Returns the changes that are left for the next step, or a problem. */

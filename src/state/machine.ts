@@ -1,6 +1,4 @@
-import { expireLease, renewLeases, run } from './mvcc/operation.js';
-import { untilCompacted } from './mvcc/history.js';
-import { expireLeaseInSlices, runInSlices, type Slicing } from './mvcc/sliced.js';
+import type { Slicing } from './mvcc/sliced.js';
 import { emptyStore, type VersionedStore } from './mvcc/store.js';
 import type { Slot } from '../replicated-log/ids.js';
 import {
@@ -20,18 +18,11 @@ import type {
 } from '../replicated-log/state-machine.js';
 import { Listeners } from '../runtime/events.js';
 import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
-import {
-  initialAdministration,
-  leaseDenial,
-  withAuthChange,
-  type Administration,
-  type Login,
-} from './administration.js';
-import type { AuthChange } from './auth/changes.js';
+import { initialAdministration, type Administration, type Login } from './administration.js';
 import { CheckpointSchedule } from './checkpoint-schedule.js';
 import { checkCommand } from './command-check.js';
 import { decodeCommand } from './codec/command.js';
-import { issuerOf, withoutIssuer } from './codec/issuer.js';
+import { withoutIssuer } from './codec/issuer.js';
 import { digestOf } from './digest.js';
 import { applyImportStep, type ImportStep } from './import-steps.js';
 import { Store } from './legacy/store.js';
@@ -42,7 +33,7 @@ import {
   usedHistoryLimitOf,
   type KeyValueStateOptions,
 } from './machine-options.js';
-import type { Command, Result, Session, StoreCommand, WriteResult } from './operation.js';
+import type { Command, GetOperation, Result } from './operation.js';
 import {
   applyLimitsCommand,
   inheritedLimits,
@@ -53,12 +44,17 @@ import {
 } from './quota.js';
 import { QuotaGuard } from './quota-guard.js';
 import { Sessions } from './sessions.js';
+import type { RecentRequests } from './recent-requests.js';
+import { applyShardCommand, configureStore, noResult, notUpgraded } from './shards/commands.js';
+import type { ShardCommand } from './shards/messages.js';
+import { notHere, servesKey } from './shards/ownership.js';
+import { StoreWrites } from './store-writes.js';
 import { prefetchSlot } from './slot-prefetch.js';
 import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.js';
 import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
 import type { StateStore } from './store.js';
-import { decodeSlot, spendIfShort, type Decoded, type UnboundedCommand } from './unbounded-commands.js';
-import { noSpace, VersionedTexts } from './versioned-texts.js';
+import { decodeSlot, spendIfShort, type Decoded } from './unbounded-commands.js';
+import { VersionedTexts } from './versioned-texts.js';
 import {
   latestVersion,
   stateVersionOf,
@@ -66,8 +62,7 @@ import {
   UnsupportedVersion,
   type StateVersion,
 } from './versions.js';
-import { bytesWriteOf, decodeBytesWrite, type BytesWrite } from './codec/write-decoder.js';
-import { storeWriteIdentity } from './write-identity.js';
+import { bytesWriteOf, decodeBytesWrite, utf8Of } from './codec/write-decoder.js';
 import { WriteLedger } from './write-ledger.js';
 
 export type { ApplyObserver, KeyValueStateOptions } from './machine-options.js';
@@ -82,6 +77,12 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   readonly loggedIn = new Listeners<[Login]>();
   isCongested?: () => boolean;
   readonly #quota = new QuotaGuard(this);
+  readonly #writes = new StoreWrites(
+    this,
+    this.#quota,
+    () => this.#ledger,
+    (next) => (this.#administration = next),
+  );
   readonly #options: KeyValueStateOptions;
   readonly #schedule: CheckpointSchedule;
   #store: StateStore;
@@ -116,7 +117,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   /** Whether no command has lengthened the history yet; see `usedHistoryLimitBytes`. */
   get hasShortHistory(): boolean {
-    return (this.versions?.limits.historyBytes ?? 0) < this.#usedHistoryLimitBytes;
+    return (this.versions?.limits.historyBytes ?? 0) < this.usedHistoryLimitBytes;
   }
 
   /** The short history of a store that only `KVService` uses does not count: it is cheap to copy. */
@@ -126,6 +127,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   get sessions(): Sessions {
     return this.#ledger.sessions;
+  }
+
+  get requests(): RecentRequests {
+    return this.#ledger.requests;
   }
 
   get stateVersion(): number {
@@ -185,6 +190,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#endSlot(slot, commands, results);
   }
 
+  get(operation: GetOperation): Result {
+    const { sharding } = this.#administration;
+    return sharding && !servesKey(sharding, utf8Of(operation.key).text)
+      ? notHere
+      : this.#store.get(operation);
+  }
+
   prefetch(commands: readonly Uint8Array[]): Promise<unknown> | undefined {
     return prefetchSlot(this.versions, commands);
   }
@@ -206,7 +218,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       const usedBefore = this.#quota.usedWhileFull;
       // An import can replace the store within a slot.
       const slicing = { ...on, store: this.versions ?? on.store };
-      results.push(command ? yield* this.#runInSlices(command, bytes, slicing) : this.#run(slot, bytes));
+      results.push(
+        command ? yield* this.#writes.executeInSlices(command, bytes, slicing) : this.#run(slot, bytes),
+      );
       this.#quota.clearAlarm(usedBefore);
     }
     this.#beforeSlot = undefined;
@@ -265,6 +279,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#store = store;
     this.#ledger = new WriteLedger(this, sessions, requests);
     this.#administration = built.administration;
+    if (store.versions) configureStore(store.versions, built.administration.sharding);
     this.#version = version;
     this.#membership = version.hasMembership ? membership : foundersOf(this.#options, membership.nextId);
     this.#quota.limits = built.limits;
@@ -275,7 +290,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   /**
-   * Makes this the initial state of a new cluster (R11): with its own members, without sessions, limits and alarms, and with the latest state
+   * Makes this the initial state of a new cluster (R11): with its own members, without sessions, shards, limits and alarms, and with the latest state
    * version. The cluster will issue ids that this state has never contained. The change is not in the log.
    * @param revisionBump is added to the revision; unless it is 0, all earlier revisions are compacted
    */
@@ -288,6 +303,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     );
     this.#setVersion(latestVersion);
     this.#membership = foundersOf(this.#options, nextId);
+    const { sharding, ...administration } = this.#administration;
+    if (sharding !== undefined && this.versions !== undefined) {
+      this.#administration = administration;
+      configureStore(this.versions, undefined);
+      // The history of moved keys cannot be read without the record of their moves.
+      if (revisionBump === 0 && sharding.map?.hasLanes === true) this.versions.bump(1);
+    }
     if (revisionBump > 0) this.versions?.bump(revisionBump);
     this.#quota.limits = inheritedLimits;
   }
@@ -304,7 +326,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     // A faulty replica that proposes the command before its state version must not stop the others.
     if (this.#quota.limits !== undefined && versions !== undefined) {
       this.#quota.limits = applyLimitsCommand(this.#quota.limits, command, usedBytes(versions));
-      if (!hasShortHistory || !this.hasShortHistory) versions.setHistoryLimit(this.#usedHistoryLimitBytes);
+      if (!hasShortHistory || !this.hasShortHistory) versions.setHistoryLimit(this.usedHistoryLimitBytes);
     }
     return { kind: 'limits-set' };
   }
@@ -314,7 +336,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const write = decoded === undefined ? decodeBytesWrite(bytes) : undefined;
     // For a store that holds only text, `decodeCommand` replaces bytes that are not valid UTF-8.
     if (write !== undefined && this.#store.canHold(write))
-      return this.#ledger.fenced(issued) ?? this.#write(write.session, write);
+      return this.#ledger.fenced(issued) ?? this.#writes.write(write.session, write);
     return this.#execute(slot, decoded ?? decodeCommand(bytes), issued);
   }
 
@@ -322,12 +344,12 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const { version, versions } = this;
     switch (command.kind) {
       case 'get':
-        return this.#store.get(command);
+        return this.get(command);
       case 'write': {
         const requestId = version.hasRequestIds ? command.requestId : undefined;
         return (
           this.#ledger.fenced(bytes) ??
-          this.#write(command.session, bytesWriteOf(command.operation), requestId)
+          this.#writes.write(command.session, bytesWriteOf(command.operation), requestId)
         );
       }
       case 'open-session': {
@@ -348,7 +370,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
         // Only a faulty replica proposes them before this version. None of its messages may stop the others.
         return versions === undefined
           ? { kind: 'stored', outcome: 'not-available' }
-          : this.#executeOnStore(versions, command, bytes);
+          : this.#writes.execute(versions, command, bytes);
       case 'register':
       case 'announce':
       case 'set-member-policy':
@@ -363,61 +385,20 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
         return { kind: 'administered' };
       case 'import':
         return this.#import(command);
+      case 'shard':
+        return this.#shard(command.command);
     }
   }
 
-  #executeOnStore(store: VersionedStore, command: StoreCommand, issued: Uint8Array): Result {
-    if (command.kind === 'renew-leases')
-      return { kind: 'leases-renewed', ids: renewLeases(store, command.ids) };
-    if (command.kind === 'expire-lease') {
-      const expired = !this.#administration.isImporting && expireLease(store, command.id, command.renewal);
-      return { kind: 'lease-expired', expired };
-    }
-    const { session, operation, requestId } = command;
-    const identity = storeWriteIdentity(withoutIssuer(issued));
-    const write = (): WriteResult =>
-      operation.kind === 'change-auth'
-        ? this.#changeAuth(operation.change, store)
-        : (leaseDenial(this.#administration, issuerOf(issued), operation, store) ?? {
-            kind: 'stored',
-            outcome: run(store, operation, this.#quota.admits),
-          });
-    // A client that compacts expects the history to stay until it does, even if the limit has overtaken this request.
-    const keepsHistory = operation.kind === 'compact' && this.#version.hasLargeStores;
-    store.raiseHistoryLimit(keepsHistory ? untilCompacted : this.#usedHistoryLimitBytes);
-    return (
-      this.#ledger.fenced(issued) ??
-      this.#ledger.repeated(session, identity) ??
-      this.#ledger.runOnce(session, requestId, identity, write)
-    );
-  }
-
-  /** As `#executeOnStore`. */
-  *#runInSlices(command: UnboundedCommand, issued: Uint8Array, { store, budget }: Slicing): Sliced<Result> {
-    if (command.kind === 'expire-lease') {
-      const expired =
-        !this.#administration.isImporting &&
-        (yield* expireLeaseInSlices(store, command.id, command.renewal, budget));
-      return { kind: 'lease-expired', expired };
-    }
-    const { session, operation, requestId } = command;
-    if (operation.kind === 'change-auth') return this.#executeOnStore(store, command, issued);
-    const identity = storeWriteIdentity(withoutIssuer(issued));
-    store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
-    const earlier = this.#ledger.fenced(issued) ?? this.#ledger.repeated(session, identity);
-    if (earlier !== undefined) return earlier;
-    let result = requestId === undefined ? undefined : this.#ledger.requests.recorded(requestId, identity);
-    result ??= leaseDenial(this.#administration, issuerOf(issued), operation, store);
-    result ??= { kind: 'stored', outcome: yield* runInSlices(store, operation, budget, this.#quota.admits) };
-    return this.#ledger.runOnce(session, requestId, identity, () => result);
-  }
-
-  #changeAuth(change: AuthChange, { revision }: VersionedStore): WriteResult {
-    if (!this.#version.hasAdministration) return { kind: 'stored', outcome: 'not-available' };
-    const next = withAuthChange(this.#administration, change);
-    if (typeof next === 'string') return { kind: 'stored', outcome: next };
-    this.#administration = next;
-    return { kind: 'stored', outcome: { revision, changes: 0, succeeded: [] } };
+  #shard(command: ShardCommand): Result {
+    const { versions: store, requests } = this;
+    if (!this.#version.hasShards || !store)
+      return { kind: 'sharded', result: { ...noResult, problem: notUpgraded } };
+    const lengthenHistory = (): void => store.raiseHistoryLimit(this.usedHistoryLimitBytes);
+    const context = { store, requests, lengthenHistory, hasRoom: this.#quota.hasRoom };
+    const { administration, result } = applyShardCommand(this.#administration, context, command);
+    this.#administration = administration;
+    return { kind: 'sharded', result };
   }
 
   #import(step: ImportStep): Result {
@@ -427,7 +408,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (typeof next === 'string') return { kind: 'administered', problem: next };
     this.#administration = next.administration;
     if (next.store !== store) this.#store = new VersionedTexts(next.store);
-    next.store.raiseHistoryLimit(this.#usedHistoryLimitBytes);
+    next.store.raiseHistoryLimit(this.usedHistoryLimitBytes);
     return { kind: 'administered' };
   }
 
@@ -438,19 +419,6 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const { membership, result } = applyMemberCommand(this.#membership, slot, command, distance);
     this.#membership = membership;
     return result;
-  }
-
-  #write(session: Session, write: BytesWrite, requestId?: string): Result {
-    const store = this.#store;
-    const identity = this.#ledger.identityOf(write);
-    const repeated = this.#ledger.repeated(session, identity);
-    if (repeated !== undefined) return repeated;
-    const bytes = write.key.text.length + write.value.text.length;
-    const apply = (): WriteResult => (this.#quota.admits(1, bytes) ? store.apply(write) : noSpace);
-    const result = this.#ledger.runOnce(session, requestId, identity, apply);
-    // A request id can have returned the result of an earlier copy.
-    if (result.kind !== 'put' || requestId !== undefined || store.versions === undefined) return result;
-    return { kind: 'put', revision: store.versions.revision };
   }
 
   #raiseVersion(number: number): Result {
@@ -468,7 +436,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#version = version;
   }
 
-  get #usedHistoryLimitBytes(): number {
+  get usedHistoryLimitBytes(): number {
     return usedHistoryLimitOf(this.#options, this.limits?.historyBytes ?? 0);
   }
 }

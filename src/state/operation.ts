@@ -6,6 +6,7 @@ import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { MemberCommand, MemberResult } from '../replicated-log/membership.js';
 import type { LimitsCommand } from './quota.js';
+import type { ShardCommand, ShardResult } from './shards/messages.js';
 
 declare const brand: unique symbol;
 
@@ -60,7 +61,9 @@ export type Command =
   | LimitsCommand
   /** From state version 7 on. */
   | Login
-  | ImportStep;
+  | ImportStep
+  /** From state version 9 on. */
+  | { readonly kind: 'shard'; readonly command: ShardCommand };
 
 /** What a `store-write` runs once. Users can change from state version 7 on. */
 export type SessionOperation = StoreOperation | { readonly kind: 'change-auth'; readonly change: AuthChange };
@@ -92,8 +95,9 @@ export type WriteResult =
 /**
  * `value-limit`: an Append would exceed the limit. `not-text`: the value, written through another API, is not UTF-8.
  * `request-id-reused`: the request id belongs to another write. `no-space`: the quota or an alarm forbids more data.
+ * `not-here`: the group does not serve the key.
  */
-export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused' | 'no-space';
+export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused' | 'no-space' | 'not-here';
 
 /** Reasons to reject a write because of its session or its issuer. These results are not recorded. */
 export type SessionRefusal =
@@ -118,6 +122,7 @@ export type Result =
   | { readonly kind: 'limits-set' }
   /** Of a `Login` or an `ImportStep`, with the reason if it was rejected. */
   | { readonly kind: 'administered'; readonly problem?: string }
+  | { readonly kind: 'sharded'; readonly result: ShardResult }
   | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };
 
 export type SessionRequest =

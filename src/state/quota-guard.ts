@@ -1,3 +1,4 @@
+import { lastRevision } from './mvcc/lanes.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { Admission } from './mvcc/transaction.js';
 import { afterFreeing, entryBytes, exceedsQuota, hasAlarm, usedBytes, type ClusterLimits } from './quota.js';
@@ -20,11 +21,20 @@ export class QuotaGuard {
     if (used < usedBefore) this.limits = afterFreeing(this.limits, used);
   }
 
+  /** As `admits`, without raising the alarm. */
+  readonly hasRoom: Admission = (entries, bytes) => {
+    const { limits } = this;
+    const isAdmitted = this.admits(entries, bytes);
+    this.limits = limits;
+    return isAdmitted;
+  };
+
   /** Raises the alarm if the quota is the cause of a refusal. */
   readonly admits: Admission = (entries, bytes) => {
     const { limits } = this;
     if (limits === undefined) return true;
     if (hasAlarm(limits)) return false;
+    if ((this.state.versions?.revision ?? 0) > lastRevision) return false;
     if (!exceedsQuota(limits, usedBytes(this.state.versions) + entries * entryBytes + bytes)) return true;
     this.limits = { ...limits, isFull: true };
     return false;

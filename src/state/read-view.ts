@@ -21,6 +21,8 @@ import {
 import { liveBytesOf, type Version } from './mvcc/version.js';
 import { entryBytes } from './quota.js';
 import { rangesHeldBy, RequestMemory } from './request-memory.js';
+import { readsLostHistory } from './shards/ownership.js';
+import { movedReplyOf, ranElsewhere } from './shards/replies.js';
 
 /** The store rejected a read or a write, and nothing has changed. */
 export class StoreRefused extends Error {
@@ -60,6 +62,9 @@ export interface ViewSource {
 export class ReadView {
   #pinned: VersionedStore | undefined;
   #revision = 0;
+  #oldestRevision = 0;
+  /** Called at the first use. Throws unless this group serves the keys that will be read (S4), and returns their oldest revision. */
+  checkOwnership: (() => number) | undefined;
 
   /** @param requestMemoryBytes what one request may hold of a store on disk */
   constructor(
@@ -89,7 +94,7 @@ export class ReadView {
 
   /** Reads below this revision are rejected. */
   get compactRevision(): number {
-    return this.#pin().compactRevision;
+    return Math.max(this.#pin().compactRevision, this.#oldestRevision);
   }
 
   /** All changes from this revision on are kept. */
@@ -229,25 +234,36 @@ export class ReadView {
 
   /** Evaluates a transaction that contains no put and no deletion. */
   evaluate(transaction: Transaction): Outcome {
-    const outcome = evaluate(this.#unchanged(), transaction);
+    const outcome = evaluate(this.#withHistoryFor(transaction), transaction);
     if (typeof outcome === 'string') throw new StoreRefused(outcome);
     return outcome;
   }
 
   /** Rebuilds the response of a transaction from the history. Returns undefined if its revision is compacted. */
   replyOf(transaction: Transaction, outcome: Outcome): TransactionReply | undefined {
+    const { sharding } = this.administration;
+    if (sharding && ranElsewhere(sharding, transaction, outcome))
+      return movedReplyOf(sharding, this.#pin(), transaction, outcome);
     return replyOf(this.#pin(), transaction, outcome);
   }
 
   /** As `evaluate` and `replyOf` together, for a transaction whose operations are all reads. Long ranges are read in slices. */
   async evaluateInSlices(transaction: Transaction): Promise<TransactionReply> {
-    const reply = await evaluateInSlices(this.#unchanged(), transaction, this.clock, this.requestMemory());
+    const reply = await evaluateInSlices(
+      this.#withHistoryFor(transaction),
+      transaction,
+      this.clock,
+      this.requestMemory(),
+    );
     if (typeof reply === 'string') throw new StoreRefused(reply);
     return reply;
   }
 
   /** As `replyOf`. Long ranges are read in slices. */
   replyInSlices(transaction: Transaction, outcome: Outcome): Promise<TransactionReply | undefined> {
+    const { sharding } = this.administration;
+    if (sharding && ranElsewhere(sharding, transaction, outcome))
+      return Promise.resolve(this.replyOf(transaction, outcome));
     return replyInSlices(this.#pin(), transaction, outcome, this.clock);
   }
 
@@ -264,6 +280,7 @@ export class ReadView {
     if (this.#pinned !== undefined) return this.#pinned;
     const { versions } = this.source;
     if (versions === undefined) throw new StoreRefused('not-available');
+    this.#oldestRevision = this.checkOwnership?.() ?? 0;
     this.#pinned = versions;
     this.#revision = versions.revision;
     return versions;
@@ -271,8 +288,15 @@ export class ReadView {
 
   #at(revision: number): VersionedStore {
     const store = this.#pin();
-    const refusal = revision > this.#revision ? 'revision-in-future' : revisionRefusal(store, revision);
+    const refusal = revisionRefusal(this, revision);
     if (refusal !== undefined) throw new StoreRefused(refusal);
+    return store;
+  }
+
+  #withHistoryFor(transaction: Transaction): VersionedStore {
+    const store = this.#unchanged();
+    if (readsLostHistory(this.administration.sharding, transaction))
+      throw new StoreRefused('revision-compacted');
     return store;
   }
 

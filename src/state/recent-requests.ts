@@ -13,6 +13,9 @@ const repliesLimitBytes = 64 * 1024 * 1024;
 export interface RecordedRequest {
   readonly id: string;
   readonly reply: RecordedReply;
+  /** The start of a key of the write, with which the request moves (S12). From state version 9 on. */
+  readonly key?: string | undefined;
+  readonly isImported?: boolean | undefined;
 }
 
 /** An immutable view of the table. */
@@ -23,7 +26,20 @@ export interface RequestsView {
   readonly requests: readonly RecordedRequest[];
 }
 
-export const requestHash = ({ id, reply }: RecordedRequest): Hash64 => new Hasher(reply).text(id).finish();
+export function requestHash({ id, reply, key, isImported = false }: RecordedRequest): Hash64 {
+  const hasher = new Hasher(reply).text(id);
+  return (key === undefined ? hasher : hasher.text(key).number(Number(isImported))).finish();
+}
+
+/** Requests that share the limits. */
+interface Queue {
+  /** Oldest first. */
+  readonly requests: Map<string, RecordedRequest>;
+  repliesBytes: number;
+}
+
+const inOrder = (requests: RecordedRequest[]): RecordedRequest[] =>
+  requests.sort((one, other) => one.reply.sequence - other.reply.sequence);
 
 /** The detail is recorded in sessions and covered by the digest. Only a new state version may reword it. */
 const reused = (id: string): WriteResult => ({
@@ -37,17 +53,17 @@ const reused = (id: string): WriteResult => ({
  * writes. Copies are detected when they are applied, in log order.
  */
 export class RecentRequests {
-  /** Oldest first. */
-  readonly #replies = new Map<string, RecordedReply>();
+  readonly #own: Queue = { requests: new Map(), repliesBytes: 0 };
+  /** A move must not displace the requests of this group's own clients. */
+  readonly #imported: Queue = { requests: new Map(), repliesBytes: 0 };
   readonly #sum = new HashSum();
-  #repliesBytes = 0;
   #next = 1;
 
   /** @param limit other than `requestLimit` only in tests */
   constructor(private readonly limit = requestLimit) {}
 
   get size(): number {
-    return this.#replies.size;
+    return this.#own.requests.size + this.#imported.requests.size;
   }
 
   /** Sum of the hashes of all requests. */
@@ -57,43 +73,72 @@ export class RecentRequests {
 
   /** Returns the result for a write whose id is known, and undefined if the write is to run. */
   recorded(id: string, identity: WriteIdentity): WriteResult | undefined {
-    const reply = this.#replies.get(id);
+    const reply = this.#find(id)?.reply;
     if (reply?.writeHash === undefined) return undefined;
     return identity.hasHash(reply.writeHash) ? reply.result : reused(id);
   }
 
   /** Runs a write, or returns the recorded result if a copy of it ran before. */
-  runOnce(id: string, identity: WriteIdentity, run: () => WriteResult): WriteResult {
+  runOnce(id: string, identity: WriteIdentity, run: () => WriteResult, key?: string): WriteResult {
     const recorded = this.recorded(id, identity);
     if (recorded !== undefined) return recorded;
     const result = run();
     const text = hashText(resultText(result));
-    this.add({ id, reply: recordedReply({ sequence: this.#next, result, text, writeHash: identity.hash }) });
+    this.add({
+      id,
+      key,
+      reply: recordedReply({ sequence: this.#next, result, text, writeHash: identity.hash }),
+    });
     return result;
+  }
+
+  /** Adds a request of another group, unless it is known from an earlier stay of its key. */
+  import(
+    id: string,
+    key: string | undefined,
+    reply: Pick<RecordedReply, 'result' | 'text' | 'writeHash'>,
+  ): void {
+    if (this.#find(id) === undefined)
+      this.add({ id, key, isImported: true, reply: recordedReply({ ...reply, sequence: this.#next }) });
   }
 
   /** Adds the next request, and gives up the oldest ones beyond the limits. */
   add(request: RecordedRequest): void {
-    const { id, reply } = request;
-    this.#replies.set(id, reply);
+    const { id, reply, isImported } = request;
+    const queue = isImported ? this.#imported : this.#own;
+    queue.requests.set(id, request);
+    queue.repliesBytes += replyBytes(reply);
     this.#sum.add(requestHash(request));
-    this.#repliesBytes += replyBytes(reply);
     this.#next = reply.sequence + 1;
-    while (this.#replies.size > this.limit || this.#repliesBytes > repliesLimitBytes) this.#forgetOldest();
+    while (queue.requests.size > this.limit || queue.repliesBytes > repliesLimitBytes)
+      this.#forgetOldest(queue);
+  }
+
+  /** The requests for some keys that follow a sequence, in order. */
+  after(sequence: number, hasKey: (key: string) => boolean): RecordedRequest[] {
+    return inOrder(
+      this.#all().filter(({ key, reply }) => reply.sequence > sequence && key !== undefined && hasKey(key)),
+    );
   }
 
   view(): RequestsView {
     const { first, second } = this.#sum;
-    const requests = Array.from(this.#replies, ([id, reply]) => ({ id, reply }));
-    return { size: requests.length, sum: { first, second }, requests };
+    return { size: this.size, sum: { first, second }, requests: inOrder(this.#all()) };
   }
 
-  #forgetOldest(): void {
-    for (const [id, reply] of this.#replies) {
-      this.#replies.delete(id);
-      this.#sum.subtract(requestHash({ id, reply }));
-      this.#repliesBytes -= replyBytes(reply);
-      return;
-    }
+  #all(): RecordedRequest[] {
+    return [...this.#own.requests.values(), ...this.#imported.requests.values()];
+  }
+
+  #find(id: string): RecordedRequest | undefined {
+    return this.#own.requests.get(id) ?? this.#imported.requests.get(id);
+  }
+
+  #forgetOldest(queue: Queue): void {
+    const [oldest] = queue.requests.values();
+    if (oldest === undefined) return;
+    queue.requests.delete(oldest.id);
+    queue.repliesBytes -= replyBytes(oldest.reply);
+    this.#sum.subtract(requestHash(oldest));
   }
 }

@@ -21,6 +21,8 @@ export interface StateVersion {
   readonly hasAdministration: boolean;
   /** A large state moves to a state file, which earlier releases cannot open, and the first compaction lifts the limit of the history. */
   readonly hasLargeStores: boolean;
+  /** Keys can be divided among groups, and a request id is recorded with its key. */
+  readonly hasShards: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -41,6 +43,7 @@ const initial: StateVersion = {
   hasLimits: false,
   hasAdministration: false,
   hasLargeStores: false,
+  hasShards: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -91,6 +94,8 @@ const withAdministration: StateVersion = {
 
 const withLargeStores: StateVersion = { ...withAdministration, number: 8, hasLargeStores: true };
 
+const withShards: StateVersion = { ...withLargeStores, number: 9, hasShards: true };
+
 const all = [
   initial,
   withWriteHashes,
@@ -100,10 +105,11 @@ const all = [
   withLimits,
   withAdministration,
   withLargeStores,
+  withShards,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withLargeStores;
+export const latestVersion = withShards;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

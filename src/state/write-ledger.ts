@@ -3,13 +3,18 @@ import { decodeCommand } from './codec/command.js';
 import { issuerOf, withoutIssuer } from './codec/issuer.js';
 import { bytesWriteOf, type BytesWrite } from './codec/write-decoder.js';
 import { textHashOf } from './legacy/write-hash.js';
-import type { Result, Session, WriteResult } from './operation.js';
+import type { Result, Session, SessionOperation, WriteResult } from './operation.js';
 import { RecentRequests } from './recent-requests.js';
 import type { Sessions } from './sessions.js';
+import { acceptsKey, acceptsOperation, footprintOf, notHere } from './shards/ownership.js';
+import { borderLimitBytes } from './shards/spans.js';
 import type { StateVersion } from './versions.js';
 import { BytesWriteIdentity, identityOf, storeWriteIdentity, type WriteIdentity } from './write-identity.js';
 
 const rightsChanged: Result = { kind: 'refused', refusal: 'rights-changed', detail: 'permissions changed' };
+
+/** A write, or only its key. */
+type Subject = SessionOperation | string;
 
 /** Makes each write run once, by its session and by its request id (R8). */
 export class WriteLedger {
@@ -51,16 +56,34 @@ export class WriteLedger {
     }
   }
 
+  /** Rejects a write that has begun, unless this group serves its keys. The session records that (S11), but no request id does (S12). */
+  misplaced(session: Session, identity: WriteIdentity, subject: Subject): Result | undefined {
+    const { sharding } = this.state.administration;
+    if (sharding === undefined) return undefined;
+    const isHere =
+      typeof subject === 'string' ? acceptsKey(sharding, subject) : acceptsOperation(sharding, subject);
+    return isHere ? undefined : this.runOnce(session, undefined, identity, () => notHere, subject);
+  }
+
   /** Runs a write that has begun, unless its request id is known, and records the result. */
   runOnce(
     session: Session,
     requestId: string | undefined,
     identity: WriteIdentity,
     run: () => WriteResult,
+    subject: Subject,
   ): WriteResult {
-    const result = requestId === undefined ? run() : this.requests.runOnce(requestId, identity, run);
+    const result =
+      requestId === undefined ? run() : this.requests.runOnce(requestId, identity, run, this.#keyOf(subject));
     this.sessions.record(session, result, this.state.version.recordsWriteHashes ? identity.hash : undefined);
     return result;
+  }
+
+  #keyOf(subject: Subject): string | undefined {
+    if (!this.state.version.hasShards) return undefined;
+    if (typeof subject === 'string') return subject.slice(0, borderLimitBytes);
+    const first = subject.kind === 'transaction' ? footprintOf(subject.transaction).ranges[0] : undefined;
+    return first && this.#keyOf(first.key);
   }
 
   identityOf(write: BytesWrite): WriteIdentity {

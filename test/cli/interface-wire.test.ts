@@ -2,6 +2,10 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
+import { checkOneUnit, notAcrossGroups, NotHere } from '../../src/api/shards/placement.js';
+import { shardsRefused } from '../../src/replica/shards/local-group.js';
+import type { Sharding } from '../../src/state/shards/messages.js';
+import { thrown } from '../support/rejection.js';
 import { Unidentified } from '../../src/api/access/unidentified.js';
 import { closedForImport } from '../../src/api/caller.js';
 import { permissionDenied } from '../../src/api/access/rights.js';
@@ -59,6 +63,10 @@ const reasons: Readonly<Record<CallReason, true>> = {
   MEMBERS_REFUSED: true,
   MEMBERS_NOT_READY: true,
   MEMBER_REMOVED: true,
+  NOT_HERE: true,
+  SEVERAL_UNITS: true,
+  SEVERAL_GROUPS: true,
+  SHARDS_REFUSED: true,
   UNKNOWN: true,
 };
 
@@ -116,6 +124,13 @@ const clientErrors = [
       { kind: 'outcome-unknown', stage: 'proposed' },
     ] as const
   ).map((failure) => logCallError(new LogError(failure))),
+  new NotHere(2),
+  notAcrossGroups(''),
+  shardsRefused(''),
+  thrown(
+    () => checkOneUnit({ map: { rules: [{ prefix: '', depth: 0 }] } } as Sharding, [{ key: 'a', end: 'b' }]),
+    Error,
+  ),
   new Error('internal'),
 ];
 

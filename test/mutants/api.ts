@@ -24,8 +24,8 @@ export const apiMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'api/etcd/kv.js',
-        find: 'return encodePut(header);',
-        replace: 'return encodePut(this.#headers.encodedAt(outcome.revision - 1));',
+        find: 'return encodePut(this.#headers.encodedAt(revision));',
+        replace: 'return encodePut(this.#headers.encodedAt(revision - 1));',
       },
     ],
   },

@@ -138,7 +138,7 @@ export const readMutants: readonly Mutant[] = [
     name: 'request-id-not-recorded',
     rule: 'R8: the result of a write with a request id is recorded, so that no copy of it runs',
     engine,
-    edits: [{ file: 'state/recent-requests.js', find: 'this.#replies.set(id, reply);', replace: '' }],
+    edits: [{ file: 'state/recent-requests.js', find: 'queue.requests.set(id, request);', replace: '' }],
   },
   {
     name: 'request-ids-missing-in-snapshots',
@@ -159,8 +159,8 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replica/replica.js',
-        find: 'read: (operation) => state.store.get(operation),',
-        replace: `read: (operation) => state.store.get(operation),
+        find: 'read: (operation) => state.get(operation),',
+        replace: `read: (operation) => state.get(operation),
             recorded: (command) => state.recordedResult(command),`,
       },
       {
@@ -173,7 +173,7 @@ export const readMutants: readonly Mutant[] = [
         return this.#log.propose(command, signal);`,
       },
       {
-        file: 'state/machine.js',
+        file: 'state/store-writes.js',
         find: 'if (repeated !== undefined) return repeated;',
         replace:
           "if (repeated !== undefined) return repeated.kind === 'refused' ? repeated : store.apply(write);",
@@ -275,7 +275,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'client/base-clerk.js',
+        file: 'client/group-client.js',
         find: 'session: sessionFor(session, sequence) }',
         replace: `session: (() => {
                 const fresh = session.window.take() ?? sequence;

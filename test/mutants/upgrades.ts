@@ -21,8 +21,8 @@ export const upgradeMutants: readonly Mutant[] = [
     engine: 'omnipaxos',
     edits: [
       {
-        file: 'state/machine.js',
-        find: 'run(store, operation, this.#quota.admits)',
+        file: 'state/store-writes.js',
+        find: 'run(store, operation, this.quota.admits)',
         replace: 'run(store, operation)',
       },
     ],

@@ -34,9 +34,9 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/machine.js',
-        find: 'runOnce(session, requestId, identity, write)',
-        replace: 'runOnce(session, undefined, identity, write)',
+        file: 'state/store-writes.js',
+        find: 'runOnce(session, requestId, identity, write,',
+        replace: 'runOnce(session, undefined, identity, write,',
       },
     ],
   },

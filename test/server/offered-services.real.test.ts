@@ -37,6 +37,7 @@ const forClients = [
 const ofEtcd = [
   ...['KV', 'Watch', 'Lease', 'Maintenance', 'Cluster', 'Auth'].map((name) => `etcdserverpb.${name}`),
   'synod.admin.v1.ImportService',
+  'synod.shard.v1.ShardService',
   'v3lockpb.Lock',
   'v3electionpb.Election',
 ];
@@ -132,7 +133,7 @@ describe('the services', () => {
     ['paxos', 'synod.paxos.v1.PaxosPeerService'],
     ['omnipaxos', 'synod.omnipaxos.v1.OmniPaxosPeerService'],
   ] as const) {
-    const forPeers = ['synod.peer.v1.PeerService', service];
+    const forPeers = ['synod.peer.v1.PeerService', 'synod.group.v1.GroupService', service];
     const start = async (options: Partial<StartReplicaOptions>) => {
       const replica = await startReplica({
         id: 1,

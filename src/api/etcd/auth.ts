@@ -14,6 +14,7 @@ import { shownName, storedName, type StoredUsers } from '../access/stored-users.
 import { Unidentified } from '../access/unidentified.js';
 import type { Caller } from '../caller.js';
 import { unary, type Method, type MethodContext, type Traits } from '../method.js';
+import type { Router } from '../shards/router.js';
 import { authErrors, notOffered, notUpgraded, refusalError } from './errors.js';
 import { Headers } from './header.js';
 
@@ -34,6 +35,7 @@ export class AuthApi {
     private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'hasLeader'>,
     private readonly access: AccessControl | undefined,
     private readonly callerOf: (context: MethodContext) => Caller,
+    private readonly router?: Router,
   ) {
     this.#headers = new Headers(backend);
   }
@@ -76,7 +78,9 @@ export class AuthApi {
     const { users, revision } = this.#auth;
     // The password may have changed while it was checked.
     if (users.get(user)?.tokensFrom !== found?.tokensFrom) return this.#logIn({ name, password }, context);
-    return tokens.issue({ user, revision }, (login) => caller.administer(login));
+    return tokens.issue({ user, revision }, (login) =>
+      Promise.all([caller.administer(login), this.router?.announce(login)]),
+    );
   }
 
   async addUser({ name, password, options }: AuthUserAddRequest, context: MethodContext): Promise<Headed> {
@@ -110,6 +114,7 @@ export class AuthApi {
     const { user, role, ...rest } = { ...noArguments, ...given };
     const change = { ...rest, action, user: storedName(user), role: storedName(role) };
     const { revision } = await caller.run({ kind: 'change-auth', change });
+    await this.router?.publish();
     return { header: this.#headers.at(revision) };
   }
 

@@ -11,7 +11,7 @@ import type {
 } from '../../../gen/v3electionpb/v3election.js';
 import { oneKey } from '../../state/mvcc/key-range.js';
 import type { ReadView } from '../../state/read-view.js';
-import type { Version } from '../../state/mvcc/version.js';
+import { revisionOf, type Version } from '../../state/mvcc/version.js';
 import { isAborted } from '../../runtime/abort.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -110,7 +110,7 @@ export class ElectionApi {
       for (const version of versions) {
         // The rights of the client can have changed.
         caller.checkWatching(range);
-        yield this.#responseOf(version, version.modRevision);
+        yield this.#responseOf(version, revisionOf(version));
         last = version;
       }
     }
@@ -141,12 +141,13 @@ function claimOf(leader: LeaderKey | undefined): ClaimKey {
 const isEmpty = ([first]: Iterable<Version>): boolean => first === undefined;
 
 /** The versions that followed one, as far as they are kept. */
-function versionsAfter(view: ReadView, { key, modRevision }: Version): Version[] {
+function versionsAfter(view: ReadView, last: Version): Version[] {
+  const [key, modRevision] = [last.key, revisionOf(last)];
   const versions: Version[] = [];
   let version = view.get(key);
-  while (version !== undefined && version.modRevision > modRevision) {
+  while (version !== undefined && revisionOf(version) > modRevision) {
     versions.push(version);
-    const revision = version.modRevision - 1;
+    const revision = revisionOf(version) - 1;
     version = revision < view.compactRevision ? undefined : view.get(key, revision);
   }
   return versions.reverse();

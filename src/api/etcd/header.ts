@@ -25,6 +25,7 @@ const encodeHeader = Writer.encoder((writer, ids: Uint8Array, revision: number, 
 /** Headers of responses. */
 export class Headers {
   #clusterId = '';
+  #rootClusterId = '';
   #ids = { clusterId: 0n, memberId: 0n };
   #encodedIds = new Uint8Array();
   /** Reads and events come in groups with one revision. */
@@ -53,11 +54,12 @@ export class Headers {
 
   /** Updates the numbers of cluster and member, and returns the round of the leader. */
   #currentRound(): number {
-    const { clusterId, replica, round } = this.backend.identity;
-    if (clusterId !== this.#clusterId) {
+    const { clusterId, rootClusterId = clusterId, replica, round } = this.backend.identity;
+    if (clusterId !== this.#clusterId || rootClusterId !== this.#rootClusterId) {
+      this.#rootClusterId = rootClusterId;
       this.#clusterId = clusterId;
       this.#last = undefined;
-      this.#ids = { clusterId: clusterNumber(clusterId), memberId: memberNumber(clusterId, replica) };
+      this.#ids = { clusterId: clusterNumber(rootClusterId), memberId: memberNumber(clusterId, replica) };
       this.#encodedIds = ResponseHeader.encode({ ...this.#ids, revision: 0n, raftTerm: 0n }).finish();
     }
     return round;

@@ -20,6 +20,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { Caller } from '../caller.js';
+import { checkOneUnit } from '../shards/placement.js';
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
@@ -129,7 +130,7 @@ export class KeyValueApi {
    * first put of a store, because only a transaction lengthens the history (see `usedHistoryLimitBytes`).
    */
   put(request: PutRequest | WriteRequest | Transaction, caller: Caller): Promise<Uint8Array> {
-    if ('compares' in request) return this.#putPlain(request, caller);
+    if ('compares' in request) return this.#putWithoutPrevious(request, caller);
     if (!('write' in request)) return this.#putAsTransaction(request, caller);
     const view = this.backend.view();
     const isWithinLimit = request.write.fields.length <= caller.limits.bytes;
@@ -146,18 +147,18 @@ export class KeyValueApi {
     return encodePut(this.#headers.encodedAt(result.revision));
   }
 
-  async #putPlain(transaction: Transaction, caller: Caller): Promise<Uint8Array> {
+  async #putWithoutPrevious(transaction: Transaction, caller: Caller): Promise<Uint8Array> {
     const { revision } = await caller.run({ kind: 'transaction', transaction });
     return encodePut(this.#headers.encodedAt(revision));
   }
 
   async #putAsTransaction(request: PutRequest, caller: Caller): Promise<Uint8Array> {
     checkPut(request);
-    const reveals = request.prevKv ? [rangeOf({ key: request.key, rangeEnd: noBytes })] : [];
     const transaction = single(putOf(request));
+    if (!request.prevKv) return this.#putWithoutPrevious(transaction, caller);
+    const reveals = [rangeOf({ key: request.key, rangeEnd: noBytes })];
     const outcome = await caller.run({ kind: 'transaction', transaction }, reveals);
     const header = this.#headers.encodedAt(outcome.revision);
-    if (!request.prevKv) return encodePut(header);
     return encodePutReply(header, this.#replaced(transaction, outcome));
   }
 
@@ -227,7 +228,9 @@ export class KeyValueApi {
     const reads = [...success, ...failure].flatMap((operation) =>
       operation.kind === 'read' ? [operation.range] : [],
     );
-    return caller.read([...compares.map(({ range }) => range), ...reads], isSerializable);
+    const ranges = [...compares.map(({ range }) => range), ...reads];
+    checkOneUnit(this.backend.view().administration.sharding, ranges);
+    return caller.read(ranges, isSerializable);
   }
 
   /** What the only operation of a transaction replaced. */

@@ -14,6 +14,7 @@ import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { AccessControl } from '../access/access-control.js';
 import { Caller } from '../caller.js';
 import { duplex, responseStream, unary, type Method, type MethodContext, type Traits } from '../method.js';
+import type { Router } from '../shards/router.js';
 import { AuthApi, authMethods } from './auth.js';
 import type { MemberSettings } from './cluster.js';
 import { ElectionApi } from './election.js';
@@ -57,13 +58,15 @@ const messageMarginBytes = 512 * 1024;
  * decides when it ends.
  */
 const waitsForLeader = (context: MethodContext, isStream: boolean): boolean =>
-  isStream || (!requiresLeader(context) && context.metadata.get(requestIdKey) === undefined);
+  isStream ||
+  (!context.isPassedOn && !requiresLeader(context) && context.metadata.get(requestIdKey) === undefined);
 
 /** The methods of the etcd API, and its watches for their number. */
 export function etcdMethods(
   replica: ServiceBackend,
   access: AccessControl | undefined,
   { clock, random, ...settings }: EtcdSettings,
+  router?: Router,
 ): { readonly methods: Method[]; readonly watches: Pick<WatchApi, 'count'> } {
   const leader = new LeaderRequirement(replica, clock, settings.toleratedTimeouts);
   const receiveLimitBytes = (settings.maxRequestBytes ?? defaultRequestLimits.bytes) + messageMarginBytes;
@@ -82,7 +85,10 @@ export function etcdMethods(
     ...leaseMethods(setting, leases),
     ...lockMethods(setting, leases, watches.feed, clock),
     ...operatorMethods(replica, access, { ...settings, clock }, traits),
-    ...authMethods(new AuthApi(replica, access, (context) => setting.callerOf(context, 'one')), traits),
+    ...authMethods(
+      new AuthApi(replica, access, (context) => setting.callerOf(context, 'one'), router),
+      traits,
+    ),
   ];
   return { methods: methods.map((method) => leader.apply(method)), watches };
 }

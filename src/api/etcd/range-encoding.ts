@@ -1,4 +1,4 @@
-import { valueBytesOf, type Version } from '../../state/mvcc/version.js';
+import { revisionOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import { TooManyKeys } from '../../state/request-memory.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Selected } from './range.js';
@@ -37,7 +37,7 @@ const noBytes = Buffer.alloc(0);
 /** Writes a field with a `KeyValue`. */
 export function writeKeyValue(writer: Writer, tag: number, version: Version, keysOnly = false): void {
   writer.begin(tag).binaryString(tags.key, version.key).number(tags.createRevision, version.createRevision);
-  writer.number(tags.modRevision, version.modRevision).number(tags.version, version.version);
+  writer.number(tags.modRevision, revisionOf(version)).number(tags.version, version.version);
   if (!keysOnly)
     writer
       .lazyBinaryString(tags.value, version, valueBytesOf(version))

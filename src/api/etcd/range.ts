@@ -5,7 +5,7 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { Version } from '../../state/mvcc/version.js';
+import { revisionOf, type Version } from '../../state/mvcc/version.js';
 import type { RequestMemory } from '../../state/request-memory.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { requestErrors } from './errors.js';
@@ -28,7 +28,7 @@ export const allKeys: KeyRange = { key: '', end: unlimited };
 export const keyValueOf = (version: Version, keysOnly = false): KeyValue => ({
   key: fromBinaryString(version.key),
   createRevision: BigInt(version.createRevision),
-  modRevision: BigInt(version.modRevision),
+  modRevision: BigInt(revisionOf(version)),
   version: BigInt(version.version),
   value: keysOnly ? noBytes : fromBinaryString(version.value),
   lease: keysOnly || version.lease === undefined ? 0n : BigInt(version.lease),
@@ -63,7 +63,7 @@ const orders = new Map<SortTarget, Order>([
   [SortTarget.KEY, (one, other) => compare(one.key, other.key)],
   [SortTarget.VERSION, (one, other) => one.version - other.version],
   [SortTarget.CREATE, (one, other) => one.createRevision - other.createRevision],
-  [SortTarget.MOD, (one, other) => one.modRevision - other.modRevision],
+  [SortTarget.MOD, (one, other) => revisionOf(one) - revisionOf(other)],
   [SortTarget.VALUE, (one, other) => compare(one.value, other.value)],
 ]);
 
@@ -84,11 +84,11 @@ function filterOf(request: RangeRequest): ((version: Version) => boolean) | unde
   ].map(Number);
   if (bounds.every((bound) => bound === 0)) return undefined;
   const [minMod = 0, maxMod = 0, minCreate = 0, maxCreate = 0] = bounds;
-  return ({ modRevision, createRevision }) =>
-    (minMod === 0 || modRevision >= minMod) &&
-    (maxMod === 0 || modRevision <= maxMod) &&
-    (minCreate === 0 || createRevision >= minCreate) &&
-    (maxCreate === 0 || createRevision <= maxCreate);
+  return (version) =>
+    (minMod === 0 || revisionOf(version) >= minMod) &&
+    (maxMod === 0 || revisionOf(version) <= maxMod) &&
+    (minCreate === 0 || version.createRevision >= minCreate) &&
+    (maxCreate === 0 || version.createRevision <= maxCreate);
 }
 
 export interface Selected {

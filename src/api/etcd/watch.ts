@@ -12,6 +12,7 @@ import type { SendReply } from '../../rpc/handlers.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Caller } from '../caller.js';
 import { RequestThrottle } from '../request-throttle.js';
+import { watchProblem } from '../shards/placement.js';
 import { refusalError, toCancelReason } from './errors.js';
 import { Headers } from './header.js';
 import { rangeOf } from './range.js';
@@ -27,6 +28,8 @@ export class WatchApi {
   readonly feed: WatchFeed;
   /** Number of watches in all streams. */
   count = 0;
+  readonly streams = new Set<WatchStream>();
+  #servedRanges: object | undefined;
 
   constructor(
     readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'stateChanged'>,
@@ -35,6 +38,15 @@ export class WatchApi {
   ) {
     this.headers = new Headers(backend);
     this.feed = new WatchFeed(backend, clock, settings);
+    backend.stateChanged.add(() => this.cancelMovedWatches());
+  }
+
+  cancelMovedWatches(): void {
+    if (this.count === 0) return;
+    const holdings = this.backend.view().administration.sharding?.holdings;
+    if (holdings === this.#servedRanges) return;
+    this.#servedRanges = holdings;
+    for (const stream of this.streams) stream.cancelMoved();
   }
 
   /** Opens a stream, which can have any number of watches. @throws CallError as long as the cluster has no versioned store */
@@ -70,6 +82,7 @@ function visibleAfter(compactRevision: number, events: readonly StoreEvent[]): r
 
 interface Watch extends Watcher {
   readonly id: bigint;
+  readonly fromRevision: number;
   readonly options: Omit<WatchCreateRequest, 'key' | 'rangeEnd'>;
   /** Since the last report of progress. */
   hasReceived: boolean;
@@ -94,6 +107,15 @@ export class WatchStream {
     private readonly flow: FlowControl | undefined,
   ) {
     this.#throttle = new RequestThrottle(flow, streamLimitRequests);
+    api.streams.add(this);
+  }
+
+  cancelMoved(): void {
+    const { sharding } = this.api.backend.view().administration;
+    for (const watch of this.#watches.values()) {
+      const cancelReason = watchProblem(sharding, watch.range, watch.fromRevision);
+      if (cancelReason !== undefined) this.#cancel(watch, { cancelReason });
+    }
   }
 
   receive({ requestUnion }: WatchRequest): void {
@@ -118,6 +140,7 @@ export class WatchStream {
   }
 
   close(): void {
+    this.api.streams.delete(this);
     for (const watch of this.#watches.values()) this.api.feed.delete(watch);
     this.api.count -= this.#watches.size;
     this.#watches.clear();
@@ -135,23 +158,26 @@ export class WatchStream {
   }
 
   #create(request: WatchCreateRequest): void {
-    const { revision, compactRevision } = this.api.backend.view();
+    const { revision, compactRevision, administration } = this.api.backend.view();
     const { key, rangeEnd, ...options } = request;
     const range = rangeOf({ key: key.length === 0 ? smallestKey : key, rangeEnd });
-    const cancelReason = this.#refusalOf(request, range);
+    const fromRevision = Number(options.startRevision) || revision + 1;
+    const cancelReason =
+      this.#refusalOf(request, range) ?? watchProblem(administration.sharding, range, fromRevision);
     if (cancelReason !== undefined) {
       this.#send(revision, { watchId: noWatchId, created: true, canceled: true, cancelReason });
       return;
     }
     const { watchId, filters, progressNotify } = options;
-    const start = Number(options.startRevision);
     const watch: Watch = {
       id: watchId === 0n ? this.#freeId() : watchId,
       options,
       range,
-      next: start === 0 ? revision + 1 : start,
+      fromRevision,
+      next: fromRevision,
       hasReceived: false,
       accepts: ({ change }) =>
+        change.origin === undefined &&
         !filters.includes(isTombstone(change) ? FilterType.NODELETE : FilterType.NOPUT),
       receive: (events, through) => this.#sendEvents(watch, visibleAfter(compactRevision, events), through),
       onCompacted: (compacted) => this.#cancel(watch, { compactRevision: BigInt(compacted) }),
@@ -256,6 +282,8 @@ export class WatchStream {
    * answer asks again.
    */
   #reportProgress(watchId: bigint, watches: readonly Watch[]): void {
+    // A long slot reports its changes only at its end.
+    this.api.cancelMovedWatches();
     const revision = this.api.feed.progressOf(watches);
     if (revision === undefined || this.#isFull) return;
     if (watches.some(({ options }) => options.startRevision > revision)) return;

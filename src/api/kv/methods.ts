@@ -18,6 +18,8 @@ import { operationProblem } from '../../state/validate.js';
 import type { AccessControl } from '../access/access-control.js';
 import { Caller, type CalledReplica } from '../caller.js';
 import { duplex, unary, type Method, type MethodContext, type Traits } from '../method.js';
+import { RoutedOperations } from '../shards/routed-operations.js';
+import type { Router } from '../shards/router.js';
 import { pipelineMethod } from './pipeline-wire.js';
 import { PipelineServer, type OperationObserver } from './pipeline.js';
 
@@ -57,9 +59,18 @@ export function keyValueMethods(
   replica: CalledReplica & Pick<ServiceBackend, 'leaderAddress' | 'membersHash'>,
   access: AccessControl | undefined,
   observer?: OperationObserver,
+  router?: Router,
 ): Method[] {
-  const call = (request: KeyValueRequest, context: MethodContext): Promise<Result> =>
-    execute(Caller.of(replica, access, context, 'one'), request);
+  const call = (
+    request: KeyValueRequest,
+    context: MethodContext,
+    caller = Caller.of(replica, access, context, 'one'),
+  ): Promise<Result> => {
+    const result = execute(caller, request);
+    return router
+      ? result.catch((error: unknown) => new RoutedOperations(router, caller, context).follow(error, request))
+      : result;
+  };
   /** Put, Append and PutHash have requests with the same fields. */
   const write = (
     kind: WriteOperation['kind'],
@@ -103,7 +114,7 @@ export function keyValueMethods(
       const caller = Caller.of(replica, access, context, 'many');
       const stream = new PipelineServer({
         ...{ send, observer },
-        execute: (request) => execute(caller, request),
+        execute: (request) => call(request, context, caller),
         leader: () => replica.leaderAddress,
         members: () => replica.membersHash,
       });

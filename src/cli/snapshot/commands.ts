@@ -100,7 +100,7 @@ function requestFailure(
   tried: string,
   timeoutMs: number,
 ): CommandFailure {
-  if (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED')
+  if (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED' || reason === 'SEVERAL_GROUPS')
     return new CommandFailure({ kind: 'refused', message: `${message}; nothing was saved`, reason });
   const last =
     code === 'DEADLINE_EXCEEDED'

@@ -2,7 +2,7 @@ import type { Ballot } from '../../replicated-log/ballot.js';
 import { HeaderCodec } from '../../replicated-log/header-codec.js';
 import type { Envelope, Header } from '../../replicated-log/header.js';
 import { ballotFromWire, plausible } from '../../replicated-log/wire.js';
-import type { DirectCodec } from '../../rpc/peer-duplex.js';
+import type { FastCodec } from '../../rpc/peer-duplex.js';
 import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { HeartbeatRequest, Message } from './messages.js';
 import { submitFromWire } from './wire.js';
@@ -188,7 +188,7 @@ function readMessage(reader: Reader, header: Header): Frequent {
 }
 
 /** Encodes and decodes the frequent messages of one stream. `exchangeCodec` handles all others, and explains what is invalid. */
-export class FrequentCodec implements DirectCodec<readonly Message[]> {
+export class FrequentCodec implements FastCodec<readonly Message[]> {
   readonly #sent = new HeaderCodec();
   readonly #received = new HeaderCodec();
 

@@ -5,12 +5,14 @@ import { ServerReflectionService } from '../../../gen/grpc/reflection/v1/reflect
 import { ServerReflectionService as AlphaReflectionService } from '../../../gen/grpc/reflection/v1alpha/reflection.js';
 import { ImportServiceService } from '../../../gen/synod/admin/v1/admin.js';
 import { BackupServiceService } from '../../../gen/synod/backup/v1/backup.js';
+import { GroupServiceService } from '../../../gen/synod/group/v1/group.js';
 import { InspectServiceService } from '../../../gen/synod/inspect/v1/inspect.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { MembersServiceService } from '../../../gen/synod/members/v1/members.js';
 import { OmniPaxosPeerServiceService } from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { PaxosPeerServiceService } from '../../../gen/synod/paxos/v1/paxos.js';
 import { PeerServiceService } from '../../../gen/synod/peer/v1/peer.js';
+import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import { SnapshotServiceService } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { ViewServiceService } from '../../../gen/synod/view/v1/view.js';
 import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
@@ -23,7 +25,7 @@ const services: readonly ServiceDefinition[] = [
   ...[HealthService, ServerReflectionService, AlphaReflectionService],
   ...[KVServiceService, InspectServiceService, MembersServiceService, SnapshotServiceService],
   ...[PeerServiceService, PaxosPeerServiceService, OmniPaxosPeerServiceService],
-  ...[BackupServiceService, ViewServiceService],
+  ...[BackupServiceService, ViewServiceService, ShardServiceService, GroupServiceService],
 ];
 
 /** The generated definition of a method. Handlers often have codecs of their own, which work in one direction only. */

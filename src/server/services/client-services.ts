@@ -4,6 +4,7 @@ import { statusMethod } from '../../api/admin/methods.js';
 import type { UrlScheme } from '../../api/etcd/cluster.js';
 import type { EtcdSettings } from '../../api/etcd/methods.js';
 import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
+import type { ConnectToGroup } from '../../api/shards/links.js';
 import { storeMethods } from '../../api/store-methods.js';
 import { Gateway } from '../../gateway/gateway.js';
 import { realClock } from '../../nodejs/clock.js';
@@ -78,14 +79,15 @@ export async function serveClientServices(
   monitoring: Monitoring,
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
-  pageSetting: PageSetting & { readonly metricsServer?: Server },
+  pageSetting: PageSetting & { readonly metricsServer?: Server; readonly connectToGroup?: ConnectToGroup },
 ): Promise<Health> {
   const { engine, peerAddress } = replica.status();
   const { calls } = monitoring;
   const tracing = await monitoring.startTracing(peerAddress);
   server.observeCalls(monitoring.observerFor);
   const schemes = { clients: schemeOf(tls.clients), peers: schemeOf(tls.peers) };
-  const { methods, watches } = storeMethods({
+  const { methods, peerMethods, watches } = storeMethods({
+    connectToGroup: pageSetting.connectToGroup,
     ...{ replica, access, operations: calls.addPipeline(pipelineMethod.path) },
     etcd:
       engine === 'primary-backup'
@@ -107,7 +109,7 @@ export async function serveClientServices(
   });
   const { status, page } = statusAndPage({ ...pageSetting, server, replica, access, table, calls });
   mount(server, [statusMethod(status)], { access });
-  mount(pageSetting.peerServer, [statusMethod(status)], { access: undefined });
+  mount(pageSetting.peerServer, [statusMethod(status), ...peerMethods], { access: undefined });
   const gateway = new Gateway({
     handlerOf: (path) => server.handlerOf(path),
     descriptors: await loadDescriptors(),

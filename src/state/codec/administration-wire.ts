@@ -162,6 +162,7 @@ export function encodeAdministration(value: Administration): Uint8Array {
     encodings.get(value) ??
     wire.Administration.encode({
       ...value,
+      sharding: value.sharding,
       auth: authToWire(value.auth),
       pending: value.pending.map(changeToWire),
     }).finish();
@@ -172,7 +173,12 @@ export function encodeAdministration(value: Administration): Uint8Array {
 /** @throws Error if the bytes are invalid */
 export function decodeAdministration(bytes: Uint8Array): Administration {
   if (bytes.length === 0) return initialAdministration;
-  const { auth, pending, ...rest } = wire.Administration.decode(bytes);
+  const { auth, pending, sharding, ...rest } = wire.Administration.decode(bytes);
   if (auth === undefined) throw new Error('the users and roles are missing');
-  return { ...rest, auth: authFromWire(auth), pending: pending.map(changeFromWire) };
+  return {
+    ...rest,
+    auth: authFromWire(auth),
+    pending: pending.map(changeFromWire),
+    ...(sharding && { sharding }),
+  };
 }

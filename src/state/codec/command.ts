@@ -33,6 +33,8 @@ function kindToWire(command: Exclude<Command, { readonly kind: 'write' | 'store-
       return { $case: 'logIn', value: loginToWire(command) };
     case 'import':
       return { $case: 'importStep', value: importStepToWire(command) };
+    case 'shard':
+      return { $case: 'shard', value: command.command };
     default:
       return memberCommandToWire(command);
   }
@@ -112,6 +114,8 @@ export function decodeGenerically(bytes: Uint8Array): Command {
       return loginFromWire(kind.value);
     case 'importStep':
       return importStepFromWire(kind.value);
+    case 'shard':
+      return { kind: 'shard', command: kind.value };
     default: {
       const command = storeCommandFromWire(kind, () => sessionOf(session)) ?? memberCommandFromWire(kind);
       if (command === undefined) throw new UnknownCommand();

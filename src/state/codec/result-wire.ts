@@ -9,6 +9,7 @@ const coversAllCopies: Readonly<Record<Refusal, boolean>> = {
   'not-text': true,
   'request-id-reused': true,
   'no-space': true,
+  'not-here': true,
   'sequence-reused': true,
   'replies-full': true,
   'never-issued': false,
@@ -41,6 +42,7 @@ const kindToWire = (result: Result): CommandResult['kind'] => {
     case 'lease-expired':
     case 'limits-set':
     case 'administered':
+    case 'sharded':
     case 'registered':
     case 'members-changed':
     case 'members-refused':

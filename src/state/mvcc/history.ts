@@ -26,6 +26,8 @@ export class History {
   #inMemory: Chunk[];
   #last: Chunk;
   #bytes = 0;
+  /** The changes from this revision on are not dropped. */
+  heldRevision = Infinity;
 
   constructor(
     firstRevision: number,
@@ -127,7 +129,8 @@ export class History {
 
   /** Removes the chunks that end before `revision`, oldest first. */
   dropBefore(revision: number): Chunk[] {
-    return this.#drop(countBefore(this.#chunks, (chunk) => chunk.firstRevision <= revision) - 1);
+    const kept = Math.min(revision, this.heldRevision);
+    return this.#drop(countBefore(this.#chunks, (chunk) => chunk.firstRevision <= kept) - 1);
   }
 
   /** Removes as many chunks as the limit requires, but never the last one. */
@@ -135,7 +138,11 @@ export class History {
     const limitBytes = this.currentLimits.historyBytes;
     if (this.#bytes <= limitBytes) return noChunks;
     let count = 0;
-    for (let bytes = this.#bytes; bytes > limitBytes && count < this.#chunks.length - 1; count += 1)
+    for (
+      let bytes = this.#bytes;
+      bytes > limitBytes && (this.#chunks[count + 1]?.firstRevision ?? Infinity) < this.heldRevision;
+      count += 1
+    )
       bytes -= this.#chunks[count]?.bytes ?? 0;
     return this.#drop(count);
   }

@@ -7,12 +7,14 @@ import type { ReadAhead } from './disk/read-ahead.js';
 import { StoredVersion } from './disk/record.js';
 import type { StoredVersions } from './disk/stored-versions.js';
 import { compareKeys, endOf, type KeyRange } from './key-range.js';
-import { isTombstone, live, type Version } from './version.js';
+import { endsVersion, live, type Version } from './version.js';
 
 /** A point in the order of all changes: behind the first `index` changes of a revision. Default: behind all of them. */
 export interface Position {
   readonly revision: number;
   readonly index?: number;
+  /** Moves after this revision of the store are ignored. Default: those after the reader was frozen. */
+  readonly horizon?: number;
 }
 
 export type Tree = sortedBTree.default<string, Version>;
@@ -36,6 +38,7 @@ export class VersionReader {
     private readonly recent: RecentVersions,
     readonly stored: StoredVersions | undefined,
     private readonly heldRevision?: number,
+    private readonly horizon = Infinity,
   ) {
     this.#storedRevision = stored?.progress.revision ?? -1;
     this.#adoptions = stored?.adoptions;
@@ -69,12 +72,18 @@ export class VersionReader {
   /** The newest version of a key that is visible at a position. Can be a tombstone. */
   visibleAt(at: Position | undefined, newest: Version | undefined): Version | undefined {
     if (at === undefined) return newest;
-    const { revision, index = Infinity } = at;
+    const { revision, index = Infinity, horizon = this.horizon } = at;
     let version = newest;
     while (
       version !== undefined &&
       (version.modRevision > revision || (version.modRevision === revision && version.index >= index))
     ) {
+      if (
+        version.origin !== undefined &&
+        version.origin.revision <= revision &&
+        version.modRevision <= horizon
+      )
+        break;
       version = this.before(version, revision);
     }
     return version;
@@ -131,7 +140,7 @@ export class VersionReader {
   *#changesFromFile(modRevision: number, number: number, compactRevision: number): Generator<StoreEvent> {
     for (const change of this.stored?.changes({ modRevision, number }, this.#storedRevision) ?? []) {
       this.#check();
-      const hasBefore = change.modRevision > compactRevision && (isTombstone(change) || change.version > 1);
+      const hasBefore = change.modRevision > compactRevision && endsVersion(change);
       yield { change, before: hasBefore ? this.before(change) : undefined };
     }
     this.#check();

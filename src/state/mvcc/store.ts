@@ -5,6 +5,7 @@ import type { StoredVersions } from './disk/stored-versions.js';
 import { FollowedHistory } from './followed-history.js';
 import { History, type HistoryLimits } from './history.js';
 import { compareKeys, type KeyRange } from './key-range.js';
+import { nextInLane } from './lanes.js';
 import { Leases } from './leases.js';
 import { emptyTree, VersionReader, type Position, type Tree } from './reader.js';
 import { emptyRemainder, Unstored } from './unstored.js';
@@ -16,6 +17,8 @@ import {
   liveBytesOf,
   noBytes,
   versionOf,
+  withOrigin,
+  type Origin,
   type HashedBytes,
   type LeaseId,
   type Version,
@@ -64,6 +67,8 @@ interface Draft {
 export class VersionedStore implements StoreCounters {
   readonly leases: Leases;
   readonly history: FollowedHistory;
+  /** Undefined if revisions are consecutive. */
+  lane: number | undefined;
   /** The newest version of each key, unless it is in the state file. */
   #newest: Tree;
   #reader: VersionReader;
@@ -188,6 +193,7 @@ export class VersionedStore implements StoreCounters {
       { newest: this.#newest.clone(), chunks: () => chunks, draft: () => draft },
       this.stored,
       this.historyRevision,
+      this.#revision,
     );
   }
 
@@ -214,7 +220,7 @@ export class VersionedStore implements StoreCounters {
     const newest = this.#newestOf(key.text, false);
     const before = live(newest);
     if (before === undefined) this.#keyCount += 1;
-    const createRevision = before === undefined ? this.#revision + 1 : before.createRevision;
+    const createRevision = before === undefined ? this.#nextRevision : before.createRevision;
     const version = before === undefined ? 1 : before.version + 1;
     this.#newest.set(key.text, this.#change(newest, key, value, createRevision, version, lease));
   }
@@ -231,6 +237,26 @@ export class VersionedStore implements StoreCounters {
     const { key } = version;
     this.#newest.set(key, this.#change(version, hashBytes(key), noBytes, 0, 0, undefined));
     this.#keyCount -= 1;
+  }
+
+  /** Repeats a put or a deletion of another group, at a revision that this store has reached; see `Origin`. */
+  carry(
+    key: HashedBytes,
+    value: HashedBytes,
+    { createRevision, modRevision, version }: Pick<Version, 'createRevision' | 'modRevision' | 'version'>,
+  ): void {
+    const newest = this.#newestOf(key.text, false);
+    const origin = { revision: modRevision, isFirst: live(newest) === undefined };
+    if (origin.isFirst && version === 0) return;
+    this.#keyCount += Number(origin.isFirst) - Number(version === 0);
+    this.#newest.set(key.text, this.#change(newest, key, value, createRevision, version, undefined, origin));
+  }
+
+  /** Keeps the changes from a revision on for `reader`, despite compactions and the limit. Infinity ends that. */
+  holdHistory(revision: number): void {
+    const isReleased = revision > this.#history.heldRevision;
+    this.#history.heldRevision = revision;
+    if (isReleased) this.compact(this.#compactRevision);
   }
 
   /** For an import, before the first change: sets a key without history, or removes it if the version is a tombstone. */
@@ -270,7 +296,7 @@ export class VersionedStore implements StoreCounters {
     const { revision, versionCount, keyCount, liveBytes } = this;
     const { first, second } = this.#sum;
     const shown = { at: { revision }, sum: { first, second }, versionCount, keyCount, liveBytes };
-    this.#draft = { chunk: this.#history.draft(revision + 1), shown };
+    this.#draft = { chunk: this.#history.draft(this.#nextRevision), shown };
     this.leases.beginDraft();
   }
 
@@ -284,7 +310,7 @@ export class VersionedStore implements StoreCounters {
     }
     if (changes === 0) return 0;
     this.#changes = 0;
-    this.#revision += 1;
+    this.#revision = this.#nextRevision;
     this.#release(this.#history.dropAboveLimit());
     this.#compactRevision = Math.max(this.#compactRevision, this.historyRevision);
     return changes;
@@ -368,6 +394,10 @@ export class VersionedStore implements StoreCounters {
     });
   }
 
+  get #nextRevision(): number {
+    return this.lane === undefined ? this.#revision + 1 : nextInLane(this.#revision, this.lane);
+  }
+
   #readerOf(stored: StoredVersions | undefined): VersionReader {
     return new VersionReader(
       { newest: this.#newest, chunks: () => this.#history.inMemory, draft: () => this.#draft?.chunk },
@@ -386,12 +416,16 @@ export class VersionedStore implements StoreCounters {
     createRevision: number,
     version: number,
     lease: LeaseId | undefined,
+    origin?: Origin,
   ): Version {
-    const revision = this.#revision + 1;
+    const revision = this.#nextRevision;
     const draft = this.#draft?.chunk;
     if (this.#changes === 0 && draft === undefined) this.#history.begin(revision);
     const name = newest === undefined ? key.text : newest.key;
-    const change = versionOf(name, key, value, createRevision, revision, this.#changes, version, lease);
+    const change = withOrigin(
+      versionOf(name, key, value, createRevision, revision, this.#changes, version, lease),
+      origin,
+    );
     this.#changes += 1;
     this.#versionCount += 1;
     this.#liveBytes += liveBytesOf(change) - liveBytesOf(newest);

@@ -2,7 +2,7 @@ import { HashSum } from '../../runtime/hash.js';
 import type { HistoryLimits } from './history.js';
 import type { Leases } from './leases.js';
 import type { StoreCounters, StoreRevisions, VersionedStore } from './store.js';
-import { isTombstone, liveBytesOf, type Version } from './version.js';
+import { endsVersion, isTombstone, liveBytesOf, type Version } from './version.js';
 
 /** Computes the counters of a store from the content of a `StoreView`, and keeps no version. */
 export class StoreTally implements StoreCounters {
@@ -53,10 +53,10 @@ export function checkOrder(last: Version | undefined, change: Version): void {
 
 /** Whether a change has superseded the next version of `StoreView.superseded`. @throws Error if it must have, and has not */
 export function follows(change: Version, candidate: Version | undefined): boolean {
-  // Deletions and further puts end a version. The first put of a key follows a tombstone or nothing.
-  const endsVersion = change.version !== 1;
-  const isSuperseded = candidate?.key === change.key && isTombstone(candidate) !== endsVersion;
-  if (endsVersion && !isSuperseded) throw new Error(`version ${change.version} of a key has no predecessor`);
+  const hasPredecessor = endsVersion(change);
+  const isSuperseded = candidate?.key === change.key && isTombstone(candidate) !== hasPredecessor;
+  if (hasPredecessor && !isSuperseded)
+    throw new Error(`version ${change.version} of a key has no predecessor`);
   return isSuperseded;
 }
 

@@ -1,6 +1,14 @@
 import { contains, type KeyRange } from './key-range.js';
 import { latest, type Position, type VersionedStore } from './store.js';
-import { hashBytes, isTombstone, noBytes, valueOf, type LeaseId, type Version } from './version.js';
+import {
+  hashBytes,
+  isTombstone,
+  noBytes,
+  revisionOf,
+  valueOf,
+  type LeaseId,
+  type Version,
+} from './version.js';
 
 export type Relation = 'equal' | 'greater' | 'less' | 'not-equal';
 
@@ -106,7 +114,7 @@ export function holdsFor(compare: Compare, version: Version | undefined): boolea
     case 'create':
       return relate(relation, order(version?.createRevision ?? 0, compare.operand));
     case 'mod':
-      return relate(relation, order(version?.modRevision ?? 0, compare.operand));
+      return relate(relation, order(version === undefined ? 0 : revisionOf(version), compare.operand));
     case 'lease':
       return relate(relation, order(BigInt(version?.lease ?? 0), BigInt(compare.operand)));
     case 'value':
@@ -284,10 +292,10 @@ export function replyOf(
         return ended((change) => isTombstone(change) && contains(operation.range, change.key));
       case 'read': {
         // Without changes of its own, the transaction saw all changes of the revision.
-        const now: Position = changes === 0 ? { revision } : { revision, index };
+        const now: Position = { revision, index: changes === 0 ? Infinity : index, horizon: revision };
         if (operation.revision === undefined) return collect(operation.range, now);
         oldest = Math.min(oldest, operation.revision);
-        return collect(operation.range, { revision: operation.revision });
+        return collect(operation.range, { revision: operation.revision, horizon: revision });
       }
     }
   };

@@ -25,6 +25,17 @@ export function appendBytes(before: HashedBytes, suffix: string): HashedBytes {
 /** A signed 64-bit number in decimal; more than a JavaScript number can hold. */
 export type LeaseId = string;
 
+/**
+ * Marks a change that a move between groups has made. A history only grows at its end, so a moved version is appended like a write, and
+ * keeps the revision of the original write beside its position.
+ */
+export interface Origin {
+  /** Always below `modRevision`, so a compaction never drops what a later revision needs. */
+  readonly revision: number;
+  /** The key did not exist in this store before. */
+  readonly isFirst: boolean;
+}
+
 /** One change of a key. `first` and `second` are the hash of all of it. */
 export interface Version extends Hash64 {
   readonly key: string;
@@ -37,13 +48,28 @@ export interface Version extends Hash64 {
   readonly valueSecond: number;
   /** Revision of the put that created the key; 0 in a tombstone. */
   readonly createRevision: number;
-  /** Revision of this change. */
+  /** Revision of this change in this store; clients see `revisionOf`. */
   readonly modRevision: number;
   /** Position among the changes of the revision, from 0. */
   readonly index: number;
   /** Puts since the key was created, from 1; 0 in a tombstone. */
   readonly version: number;
   readonly lease: LeaseId | undefined;
+  readonly origin?: Origin | undefined;
+}
+
+export const revisionOf = (version: Version): number => version.origin?.revision ?? version.modRevision;
+
+/** Deletions and further puts end a version. The first put of a key follows a tombstone or nothing. */
+export const endsVersion = ({ origin, version }: Version): boolean => !(origin?.isFirst ?? version === 1);
+
+export function withOrigin(version: Version, origin: Origin | undefined): Version {
+  if (origin === undefined) return version;
+  const { first, second } = new Hasher(version)
+    .number(origin.revision)
+    .low32(Number(origin.isFirst))
+    .finish();
+  return { ...version, first, second, origin };
 }
 
 /**

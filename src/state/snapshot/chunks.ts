@@ -27,6 +27,7 @@ export interface StateContent {
 const sessionOverheadBytes = 40;
 const replyOverheadBytes = 32;
 const outcomeOverheadBytes = 32;
+const keyOverheadBytes = 8;
 const requestOverheadBytes = 8 + requestIdLimitBytes;
 /** Bounds the time to encode or decode a chunk of small fragments. */
 const fragmentsLimit = 1024;
@@ -51,11 +52,12 @@ function* resultParts({ result, text }: RecordedReply, limitBytes: number): Gene
   }
 }
 
-function* replyFragments(reply: RecordedReply): Generator<Sized<ReplyFragment>> {
+function* replyFragments(reply: RecordedReply, keyBytes = 0): Generator<Sized<ReplyFragment>> {
   const { sequence, writeHash } = reply;
-  const limitBytes = contentLimitBytes - sessionOverheadBytes - requestOverheadBytes - replyOverheadBytes;
+  const limitBytes =
+    contentLimitBytes - sessionOverheadBytes - requestOverheadBytes - replyOverheadBytes - keyBytes;
   for (const { item: result, bytes } of resultParts(reply, limitBytes))
-    yield { item: { sequence, result, writeHash }, bytes: replyOverheadBytes + bytes };
+    yield { item: { sequence, result, writeHash }, bytes: replyOverheadBytes + keyBytes + bytes };
 }
 
 function* sessionFragments(sessions: SessionsView): Generator<Sized<SessionFragment>> {
@@ -79,9 +81,12 @@ function* sessionFragments(sessions: SessionsView): Generator<Sized<SessionFragm
 }
 
 function* requestFragments({ requests }: RequestsView): Generator<Sized<RequestFragment>> {
-  for (const { id, reply } of requests)
-    for (const { item, bytes } of replyFragments(reply))
-      yield { item: { id, reply: item }, bytes: bytes + requestOverheadBytes };
+  for (const { id, reply, key, isImported } of requests)
+    for (const { item, bytes } of replyFragments(
+      reply,
+      key === undefined ? 0 : keyOverheadBytes + key.length,
+    ))
+      yield { item: { id, reply: item, key, isImported }, bytes: bytes + requestOverheadBytes };
 }
 
 /** Divides everything between header and footer into chunks. */

@@ -53,6 +53,8 @@ export interface SessionFragment {
 /** A request, or part of one whose reply does not fit into a chunk. */
 export interface RequestFragment {
   readonly id: string;
+  readonly key?: string | undefined;
+  readonly isImported?: boolean | undefined;
   readonly reply: ReplyFragment;
 }
 
@@ -63,7 +65,10 @@ export interface EntryFragment {
 }
 
 /** A version, or part of one whose value does not fit into a chunk. */
-export interface VersionFragment extends Pick<Version, 'modRevision' | 'index' | 'version' | 'lease'> {
+export interface VersionFragment extends Pick<
+  Version,
+  'modRevision' | 'index' | 'version' | 'lease' | 'origin'
+> {
   readonly key: HashedBytes;
   readonly value: HashedBytes;
   /** Revisions since the creation of the key; 0 in a tombstone. */

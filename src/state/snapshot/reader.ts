@@ -1,7 +1,7 @@
 import type { Administration } from '../administration.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import type { Lease } from '../mvcc/leases.js';
-import { appendBytes, hashBytes, versionOf, type Version } from '../mvcc/version.js';
+import { appendBytes, hashBytes, versionOf, withOrigin, type Version } from '../mvcc/version.js';
 import { appendText, hashText, type HashedText } from '../hashed-text.js';
 import { highestRequestLimits, keyLimitBytes, valueLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
@@ -48,8 +48,7 @@ interface PartialReply extends ReplyFragment {
   readonly text: HashedText;
 }
 
-interface PartialRequest {
-  readonly id: string;
+interface PartialRequest extends RequestFragment {
   readonly reply: PartialReply;
 }
 
@@ -210,7 +209,7 @@ export class SnapshotReader {
 
   #endVersion(kind: VersionsContent['kind']): void {
     if (this.#version === undefined) return;
-    const { value, modRevision, index, version, age, lease } = this.#version;
+    const { value, modRevision, index, version, age, lease, origin } = this.#version;
     const key =
       this.#keyStart === '' ? this.#version.key : hashBytes(this.#keyStart + this.#version.key.text);
     checkText('key', key.text.length, highestRequestLimits.bytes);
@@ -220,7 +219,7 @@ export class SnapshotReader {
     this.#keyStart = '';
     this.sink.version(
       kind,
-      versionOf(key.text, key, value, createRevision, modRevision, index, version, lease),
+      withOrigin(versionOf(key.text, key, value, createRevision, modRevision, index, version, lease), origin),
     );
   }
 
@@ -298,25 +297,25 @@ export class SnapshotReader {
   }
 
   #takeRequests(fragments: readonly RequestFragment[]): void {
-    for (const [index, { id, reply }] of fragments.entries()) {
+    for (const [index, { id, reply, key, isImported }] of fragments.entries()) {
       const before = this.#request;
       // Only the first fragment of a chunk can continue a request.
       if (index === 0 && before?.id === id) {
-        this.#request = { id, reply: continueReply(before.reply, reply) };
+        this.#request = { ...before, reply: continueReply(before.reply, reply) };
         continue;
       }
       this.#endRequest();
       check(reply.sequence > this.#lastRequest, () => `request "${id}" is out of order`);
       this.#lastRequest = reply.sequence;
-      this.#request = { id, reply: { ...reply, text: hashText(resultText(reply.result)) } };
+      this.#request = { id, key, isImported, reply: { ...reply, text: hashText(resultText(reply.result)) } };
     }
   }
 
   #endRequest(): void {
     if (this.#request === undefined) return;
-    const { id, reply } = this.#request;
+    const request = this.#request;
     this.#request = undefined;
-    this.sink.request({ id, reply: recordedReply(reply) });
+    this.sink.request({ ...request, reply: recordedReply(request.reply) });
   }
 
   #endSession(): void {

@@ -8,8 +8,7 @@ import { contentLimitBytes, pack, type Sized } from './packing.js';
 /** Upper bounds of the encoded size of a fragment without its texts. */
 const versionOverheadBytes = 64;
 const leaseBytes = 32;
-/** Limit of the key and the value in one fragment. */
-const versionLimitBytes = contentLimitBytes - versionOverheadBytes;
+const originOverheadBytes = 16;
 /** Each fragment of a value repeats its key. */
 const keyRepetitionsLimit = 16;
 
@@ -21,6 +20,7 @@ const versionFragmentOf = (version: Version, key: string, value: HashedBytes): V
   version: version.version,
   age: isTombstone(version) ? 0 : version.modRevision - version.createRevision,
   lease: version.lease,
+  origin: version.origin,
 });
 
 /** A string is the start of the next key, and fills a chunk. */
@@ -33,6 +33,8 @@ function* versionFragments(versions: Steps<Version>): Steps<Sized<VersionFragmen
     const value = valueOf(version);
     const { length } = value.text;
     let { key } = version;
+    const fixedBytes = versionOverheadBytes + (version.origin ? originOverheadBytes : 0);
+    const versionLimitBytes = contentLimitBytes - fixedBytes;
     // Older versions cannot read the start of a key, so it is used only if repeating the key leaves too little space.
     while (
       key.length > versionLimitBytes / 2 &&
@@ -42,7 +44,7 @@ function* versionFragments(versions: Steps<Version>): Steps<Sized<VersionFragmen
       yield { item: key.slice(0, end), bytes: contentLimitBytes };
       key = key.slice(end);
     }
-    const overhead = versionOverheadBytes + key.length;
+    const overhead = fixedBytes + key.length;
     const limitBytes = versionLimitBytes - key.length;
     if (length <= limitBytes) {
       yield { item: versionFragmentOf(version, key, value), bytes: overhead + length };

@@ -64,6 +64,7 @@ const refusalCases = {
   'not-text': 'notText',
   'request-id-reused': 'requestIdReused',
   'no-space': 'noSpace',
+  'not-here': 'notHere',
 } as const;
 
 function resultToWire(result: WriteResult): ReplyMessage['result'] {
@@ -101,6 +102,8 @@ function resultFromWire(result: ReplyMessage['result']): WriteResult {
       return { kind: 'refused', refusal: 'request-id-reused', detail: result.value.detail };
     case 'noSpace':
       return { kind: 'refused', refusal: 'no-space', detail: result.value.detail };
+    case 'notHere':
+      return { kind: 'refused', refusal: 'not-here', detail: result.value.detail };
     case 'stored': {
       const { refusal, ...outcome } = result.value;
       if (refusal === '') return { kind: 'stored', outcome };
@@ -124,9 +127,16 @@ const replyFromWire = ({ sequence, result, writeHash }: ReplyMessage): ReplyFrag
   writeHash: writeHash && hash64From(writeHash),
 });
 
-function requestFromWire({ id, reply }: RequestMessage): RequestFragment {
+const requestToWire = ({ id, reply, key, isImported }: RequestFragment): RequestMessage => ({
+  id,
+  reply: replyToWire(reply),
+  key: key === undefined ? undefined : Buffer.from(key, 'latin1'),
+  isImported,
+});
+
+function requestFromWire({ id, reply, key, isImported }: RequestMessage): RequestFragment {
   if (reply === undefined) throw new InvalidSnapshot('it has a request without a reply');
-  return { id, reply: replyFromWire(reply) };
+  return { id, reply: replyFromWire(reply), key: key?.toString('latin1'), isImported };
 }
 
 const sessionToWire = ({ id, replies, ...counters }: SessionFragment) => ({
@@ -163,7 +173,7 @@ function contentToWire(content: ChunkContent): ChunkMessage['kind'] {
     case 'requests':
       return {
         $case: 'requests',
-        value: { requests: content.requests.map(({ id, reply }) => ({ id, reply: replyToWire(reply) })) },
+        value: { requests: content.requests.map(requestToWire) },
       };
     case 'entries':
       return {

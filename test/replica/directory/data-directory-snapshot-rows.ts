@@ -89,12 +89,12 @@ export const snapshotRows: Record<string, () => Promise<void>> = {
       const [first, ...rest] = stateThrough(3).snapshot().chunks();
       const header = decodeChunk(first!);
       if (header.kind !== 'header') throw new Error('a snapshot begins with its header');
-      await writer.write(encodeChunk({ ...header, header: { ...header.header, stateVersion: 9 } }));
+      await writer.write(encodeChunk({ ...header, header: { ...header.header, stateVersion: 99 } }));
       for (const chunk of rest) await writer.write(chunk);
       await writer.commit();
       await directory.log.append([floorRecord(4)]);
     });
-    await refused(disk, 'state version is 9', 'the version of Synod that wrote it');
+    await refused(disk, 'state version is 99', 'the version of Synod that wrote it');
     expect(await namesOn(disk, /^snapshot/)).to.have.lengthOf(1);
   },
 

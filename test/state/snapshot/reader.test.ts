@@ -251,8 +251,8 @@ describe('InvalidSnapshot describes', () => {
     expect(problemOf(withHeader({ formatVersion: 6 }))).to.include(
       'format version is 6; this release supports up to 5',
     );
-    expect(problemOf(withHeader({ stateVersion: 9 }))).to.include(
-      'state version is 9; this release supports 1 to 8',
+    expect(problemOf(withHeader({ stateVersion: 10 }))).to.include(
+      'state version is 10; this release supports 1 to 9',
     );
     expect(problemOf(withHeader({ stateVersion: 4 }))).to.include(
       'format version is 1, which does not match state version 4',

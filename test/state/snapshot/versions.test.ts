@@ -15,6 +15,10 @@ const versions: fc.Arbitrary<VersionFragment> = fc.record({
   index: fc.nat(),
   version: fc.maxSafeNat(),
   age: fc.nat(),
+  origin: fc.option(fc.record({ revision: fc.maxSafeNat(), isFirst: fc.boolean() }), {
+    nil: undefined,
+    freq: 2,
+  }),
   lease: fc.oneof(
     { weight: 19, arbitrary: fc.constant(undefined) },
     { weight: 1, arbitrary: fc.constantFrom('7', '-1', '9223372036854775807') },

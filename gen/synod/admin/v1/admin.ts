@@ -18,6 +18,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { Sharding } from "../../shard/v1/state.js";
 
 export const protobufPackage = "synod.admin.v1";
 
@@ -93,6 +94,8 @@ export interface Administration {
   isImporting: boolean;
   /** The first changes of a revision that continues in the next step. */
   pending: ImportedChange[];
+  /** From state version 9 on, and absent in a cluster without shards. */
+  sharding: Sharding | undefined;
 }
 
 /** Auth contains the users and roles of the Auth API, ordered by name. */
@@ -620,7 +623,15 @@ export const ImportedLease: MessageFns<ImportedLease> = {
 };
 
 function createBaseAdministration(): Administration {
-  return { fence: 0, auth: undefined, importRun: "", importStep: 0, isImporting: false, pending: [] };
+  return {
+    fence: 0,
+    auth: undefined,
+    importRun: "",
+    importStep: 0,
+    isImporting: false,
+    pending: [],
+    sharding: undefined,
+  };
 }
 
 export const Administration: MessageFns<Administration> = {
@@ -642,6 +653,9 @@ export const Administration: MessageFns<Administration> = {
     }
     for (const v of message.pending) {
       ImportedChange.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.sharding !== undefined) {
+      Sharding.encode(message.sharding, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -705,6 +719,14 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.pending.push(ImportedChange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.sharding = Sharding.decode(reader, reader.uint32());
             continue;
           }
         }

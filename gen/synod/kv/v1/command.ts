@@ -8,6 +8,7 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { AuthChange, ImportStep, Issuer, Login } from "../../admin/v1/admin.js";
 import { RequestLimits } from "../../peer/v1/peer.js";
+import { ShardCommand } from "../../shard/v1/state.js";
 import { AppendOperation, GetOperation, PutHashOperation, PutOperation, Session } from "./kv.js";
 
 export const protobufPackage = "synod.kv.v1";
@@ -54,6 +55,9 @@ export interface Command {
     { $case: "changeAuth"; value: AuthChange }
     | { $case: "logIn"; value: Login }
     | { $case: "importStep"; value: ImportStep }
+    | //
+    /** From state version 9 on. */
+    { $case: "shard"; value: ShardCommand }
     | undefined;
   /**
    * Id with which a client without a session identifies a write, so that retries do
@@ -339,6 +343,9 @@ export const Command: MessageFns<Command> = {
       case "importStep":
         ImportStep.encode(message.kind.value, writer.uint32(202).fork()).join();
         break;
+      case "shard":
+        ShardCommand.encode(message.kind.value, writer.uint32(218).fork()).join();
+        break;
     }
     if (message.requestId !== "") {
       writer.uint32(122).string(message.requestId);
@@ -555,6 +562,14 @@ export const Command: MessageFns<Command> = {
             }
 
             message.kind = { $case: "importStep", value: ImportStep.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.kind = { $case: "shard", value: ShardCommand.decode(reader, reader.uint32()) };
             continue;
           }
           case 15: {

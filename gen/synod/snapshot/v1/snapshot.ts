@@ -197,6 +197,7 @@ export interface Reply {
     | { $case: "stored"; value: Stored }
     | { $case: "requestIdReused"; value: RequestIdReused }
     | { $case: "noSpace"; value: NoSpace }
+    | { $case: "notHere"; value: NotHere }
     | undefined;
   /** Hash of the write (8 bytes). Absent if the write was applied in state version 1. */
   writeHash?: Buffer | undefined;
@@ -204,6 +205,11 @@ export interface Reply {
 
 /** NoSpace is the refusal of a write during the alarm NOSPACE. */
 export interface NoSpace {
+  detail: string;
+}
+
+/** NotHere is the refusal of a write whose key the group does not serve. */
+export interface NotHere {
   detail: string;
 }
 
@@ -221,7 +227,15 @@ export interface Requests {
  */
 export interface Request {
   id: string;
-  reply: Reply | undefined;
+  reply:
+    | Reply
+    | undefined;
+  /** The start of a key of the write, with which the request moves. From state version 9 on. */
+  key?:
+    | Buffer
+    | undefined;
+  /** The request has come from another group. */
+  isImported?: boolean | undefined;
 }
 
 /**
@@ -306,6 +320,15 @@ export interface Version {
   /** Revisions between the creation of the key and this change; 0 for a deletion. */
   age: number;
   lease: string;
+  /** Only for a change that a move between groups has made. */
+  origin?: Origin | undefined;
+}
+
+export interface Origin {
+  /** The revision that clients see; 0 for the deletion of a key that has left. */
+  revision: number;
+  /** The key did not exist in this group before. */
+  isFirst: boolean;
 }
 
 /** Closing is the snapshot footer. */
@@ -1366,6 +1389,9 @@ export const Reply: MessageFns<Reply> = {
       case "noSpace":
         NoSpace.encode(message.result.value, writer.uint32(82).fork()).join();
         break;
+      case "notHere":
+        NotHere.encode(message.result.value, writer.uint32(90).fork()).join();
+        break;
     }
     if (message.writeHash !== undefined) {
       writer.uint32(50).bytes(message.writeHash);
@@ -1458,6 +1484,14 @@ export const Reply: MessageFns<Reply> = {
             message.result = { $case: "noSpace", value: NoSpace.decode(reader, reader.uint32()) };
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.result = { $case: "notHere", value: NotHere.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 6: {
             if (tag !== 50) {
               break;
@@ -1501,6 +1535,52 @@ export const NoSpace: MessageFns<NoSpace> = {
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
       const message = createBaseNoSpace();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.detail = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNotHere(): NotHere {
+  return { detail: "" };
+}
+
+export const NotHere: MessageFns<NotHere> = {
+  encode(message: NotHere, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.detail !== "") {
+      writer.uint32(10).string(message.detail);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NotHere {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNotHere();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -1572,7 +1652,7 @@ export const Requests: MessageFns<Requests> = {
 };
 
 function createBaseRequest(): Request {
-  return { id: "", reply: undefined };
+  return { id: "", reply: undefined, key: undefined, isImported: undefined };
 }
 
 export const Request: MessageFns<Request> = {
@@ -1582,6 +1662,12 @@ export const Request: MessageFns<Request> = {
     }
     if (message.reply !== undefined) {
       Reply.encode(message.reply, writer.uint32(18).fork()).join();
+    }
+    if (message.key !== undefined) {
+      writer.uint32(26).bytes(message.key);
+    }
+    if (message.isImported !== undefined) {
+      writer.uint32(32).bool(message.isImported);
     }
     return writer;
   },
@@ -1613,6 +1699,22 @@ export const Request: MessageFns<Request> = {
             }
 
             message.reply = Reply.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.key = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isImported = reader.bool();
             continue;
           }
         }
@@ -2123,7 +2225,16 @@ export const Versions: MessageFns<Versions> = {
 };
 
 function createBaseVersion(): Version {
-  return { key: Buffer.alloc(0), value: Buffer.alloc(0), modRevision: 0, index: 0, version: 0, age: 0, lease: "0" };
+  return {
+    key: Buffer.alloc(0),
+    value: Buffer.alloc(0),
+    modRevision: 0,
+    index: 0,
+    version: 0,
+    age: 0,
+    lease: "0",
+    origin: undefined,
+  };
 }
 
 export const Version: MessageFns<Version> = {
@@ -2148,6 +2259,9 @@ export const Version: MessageFns<Version> = {
     }
     if (message.lease !== "0") {
       writer.uint32(56).int64(message.lease);
+    }
+    if (message.origin !== undefined) {
+      Origin.encode(message.origin, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -2219,6 +2333,71 @@ export const Version: MessageFns<Version> = {
             }
 
             message.lease = reader.int64().toString();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.origin = Origin.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseOrigin(): Origin {
+  return { revision: 0, isFirst: false };
+}
+
+export const Origin: MessageFns<Origin> = {
+  encode(message: Origin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    if (message.isFirst !== false) {
+      writer.uint32(16).bool(message.isFirst);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Origin {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOrigin();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isFirst = reader.bool();
             continue;
           }
         }

@@ -126,7 +126,8 @@ export class StoreCommit {
     const { key, modRevision, index } = change;
     const before = this.#heads.get(key);
     const previous = before ?? (superseded && this.#placeOf(superseded));
-    const shortcut = before === undefined ? previous : before.shortcut;
+    // A moved version can be visible below its position, so no shortcut may skip it.
+    const shortcut = change.origin ? undefined : before === undefined ? previous : before.shortcut;
     const isWritten = modRevision >= this.#swept.modRevision;
     if (before === undefined && previous !== undefined) {
       if (superseded?.lease !== undefined)

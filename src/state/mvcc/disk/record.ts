@@ -1,7 +1,7 @@
 import { writeBinaryString } from '../../../runtime/bytes.js';
 import type { TableBatch } from '../../../runtime/table.js';
 import { shortValueBytes } from '../chunk.js';
-import { valueBytesOf, type LeaseId, type Version } from '../version.js';
+import { valueBytesOf, type LeaseId, type Origin, type Version } from '../version.js';
 import { readInteger, readPlace, sections, writePlace, type Place } from './layout.js';
 
 /** The earlier versions of the same key. */
@@ -11,7 +11,7 @@ export interface Links {
   readonly shortcut?: Place | undefined;
 }
 
-/** The key, the lease and a short value follow these fields. */
+/** The key, the lease, the revision of an origin and a short value follow these fields. */
 const at = {
   ...{
     first: 0,
@@ -26,12 +26,19 @@ const at = {
   ...{ previous: 44, shortcut: 56, valueBytes: 68, keyBytes: 72, leaseBytes: 76, key: 77 },
 };
 
+/** The length of the lease shares its byte with these flags. */
+const flags = { hasOrigin: 0x80, isFirst: 0x40, leaseBytes: 0x3f } as const;
+const originBytes = 8;
+
 /** Writes everything but a long value. */
 export function putRecord(batch: TableBatch, address: string, version: Version, links: Links): void {
-  const { key, lease = '' } = version;
+  const { key, lease = '', origin } = version;
   const valueBytes = valueBytesOf(version);
   const value = valueBytes > shortValueBytes ? '' : version.value;
-  const start = batch.reserve(sections.records + address, at.key + key.length + lease.length + value.length);
+  const start = batch.reserve(
+    sections.records + address,
+    at.key + key.length + lease.length + (origin ? originBytes : 0) + value.length,
+  );
   const { buffer } = batch;
   buffer.writeInt32LE(version.first | 0, start + at.first);
   buffer.writeInt32LE(version.second | 0, start + at.second);
@@ -45,9 +52,10 @@ export function putRecord(batch: TableBatch, address: string, version: Version, 
   writePlace(buffer, start + at.shortcut, links.shortcut);
   buffer.writeUInt32LE(valueBytes, start + at.valueBytes);
   buffer.writeUInt32LE(key.length, start + at.keyBytes);
-  buffer.writeUInt8(lease.length, start + at.leaseBytes);
+  const originFlags = origin ? flags.hasOrigin | (origin.isFirst ? flags.isFirst : 0) : 0;
+  buffer.writeUInt8(lease.length | originFlags, start + at.leaseBytes);
   const leaseEnd = writeBinaryString(buffer, key + lease, start + at.key);
-  writeBinaryString(buffer, value, leaseEnd);
+  writeBinaryString(buffer, value, origin ? buffer.writeDoubleLE(origin.revision, leaseEnd) : leaseEnd);
 }
 
 export function putVersion(batch: TableBatch, address: string, version: Version, links: Links = {}): void {
@@ -85,6 +93,7 @@ export class StoredVersion implements Version, Place, Links {
   readonly number: number;
   readonly version: number;
   readonly lease: LeaseId | undefined;
+  readonly origin: Origin | undefined;
   readonly previous: Place | undefined;
   readonly shortcut: Place | undefined;
   readonly #value: string | (() => string);
@@ -103,11 +112,16 @@ export class StoredVersion implements Version, Place, Links {
     this.shortcut = readPlace(bytes, at.shortcut);
     this.valueBytes = bytes.readUInt32LE(at.valueBytes);
     const keyEnd = at.key + bytes.readUInt32LE(at.keyBytes);
-    const leaseEnd = keyEnd + bytes.readUInt8(at.leaseBytes);
+    const flagged = bytes.readUInt8(at.leaseBytes);
+    const leaseEnd = keyEnd + (flagged & flags.leaseBytes);
+    if (flagged & flags.hasOrigin)
+      this.origin = { revision: readInteger(bytes, leaseEnd), isFirst: (flagged & flags.isFirst) !== 0 };
     this.key = bytes.toString('latin1', at.key, keyEnd);
     this.lease = leaseEnd === keyEnd ? undefined : bytes.toString('latin1', keyEnd, leaseEnd);
     this.#value =
-      this.valueBytes > shortValueBytes ? source.longValue(this) : bytes.toString('latin1', leaseEnd);
+      this.valueBytes > shortValueBytes
+        ? source.longValue(this)
+        : bytes.toString('latin1', leaseEnd + (this.origin ? originBytes : 0));
   }
 
   /** A long value is read at each use, so that a list or a deletion of many needs little memory. @throws ReadExpired */
@@ -130,7 +144,7 @@ export class StoredVersion implements Version, Place, Links {
       version,
       lease,
     } = this;
-    return {
+    const copy = {
       first,
       second,
       key,
@@ -143,5 +157,6 @@ export class StoredVersion implements Version, Place, Links {
       version,
       lease,
     };
+    return this.origin === undefined ? copy : { ...copy, origin: this.origin };
   }
 }

@@ -1,5 +1,5 @@
 import { ReadExpired, rowsOf, type Table } from '../../../runtime/table.js';
-import type { LeaseId, Version } from '../version.js';
+import { endsVersion, type LeaseId, type Version } from '../version.js';
 import { VersionCache } from './cache.js';
 import { indexPrefix, KeyIndex, type IndexEntry } from './key-index.js';
 import { addressOf, after, leasePrefix, sections, type Place } from './layout.js';
@@ -114,7 +114,7 @@ export class StoredVersions implements LongValues {
       version instanceof StoredVersion ? version : this.at({ modRevision, number: index });
     if (shortcut !== undefined && shortcut.modRevision > revision) return this.at(shortcut);
     if (previous === undefined) return undefined;
-    const isDroppedTombstone = version.version === 1 && previous.modRevision < this.floor;
+    const isDroppedTombstone = !endsVersion(version) && previous.modRevision < this.floor;
     return isDroppedTombstone ? undefined : this.at(previous);
   }
 

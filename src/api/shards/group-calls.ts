@@ -1,0 +1,82 @@
+import {
+  GroupRequest,
+  type ExchangeRequest,
+  type GroupRequest_Enrolment as Enrolment,
+} from '../../../gen/synod/group/v1/group.js';
+import { ShardResult } from '../../../gen/synod/shard/v1/state.js';
+import { invalidArgument } from '../../replica/call-errors.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import { shardsRefused, type LocalGroup } from '../../replica/shards/local-group.js';
+import { parseField } from '../../rpc/decoding.js';
+import { metadataOf, requestIdKey } from '../../rpc/metadata.js';
+import { loginFromWire } from '../../state/codec/administration-wire.js';
+import { enrolmentProblem, noResult, notUpgraded } from '../../state/shards/commands.js';
+import type { Method, MethodContext } from '../method.js';
+import { checkSender, type ExecuteCall } from './exchange-service.js';
+import { notSent } from './group-stream.js';
+
+export interface CalledGroup {
+  readonly replica: ServiceBackend;
+  readonly local: LocalGroup;
+  readonly hasAccessFile: boolean;
+}
+
+async function enrol(
+  { replica, local, hasAccessFile }: CalledGroup,
+  enrolment: Enrolment,
+  root: string,
+  context: MethodContext,
+): Promise<ShardResult> {
+  const view = await replica.frontend.read(false, context);
+  const group = local.describe();
+  if (enrolment.groups.includes(group.clusterId)) {
+    if (local.sharding?.rootClusterId === root) return { ...noResult, group };
+    throw shardsRefused(
+      'it has the cluster id of an existing group; start a new cluster with another --cluster-id',
+    );
+  }
+  if (!local.options.state.version.hasShards) throw shardsRefused(notUpgraded);
+  // Each replica checks the rights for the requests that it passes on.
+  if (enrolment.hasAccessFile !== hasAccessFile)
+    throw shardsRefused('all groups need the same access file; start its replicas with the same --access');
+  const problem = enrolmentProblem(view.administration, view, root);
+  if (problem !== undefined) throw shardsRefused(problem);
+  if (!enrolment.isTrial) await local.apply({ kind: { $case: 'enrol', value: root } });
+  return { ...noResult, group };
+}
+
+async function executeRequest(
+  group: CalledGroup,
+  { kind }: GroupRequest,
+  frame: ExchangeRequest,
+  context: MethodContext,
+): Promise<ShardResult> {
+  if (kind?.$case === 'enrolment') return enrol(group, kind.value, frame.root, context);
+  checkSender(group.local, frame);
+  if (kind === undefined) throw invalidArgument('BAD_REQUEST', 'the request is of an unknown kind');
+  if (kind.$case === 'command') return group.local.apply(kind.value);
+  await group.replica.frontend.propose(loginFromWire(kind.value), context);
+  return noResult;
+}
+
+/** Executes the calls of other groups. @param methods those that they may pass on */
+export function groupCalls(group: CalledGroup, methods: readonly Method[]): ExecuteCall {
+  const byPath = new Map(methods.map((method) => [method.path, method]));
+  return async ({ path, request, requestId }, frame, { connection, signal }) => {
+    if (!group.replica.hasLeader) throw notSent(`group ${group.local.number} has no leader`);
+    const context = {
+      connection,
+      signal,
+      metadata: metadataOf({ [requestIdKey]: requestId }),
+      isPassedOn: true,
+    };
+    if (path === '') {
+      const decoded = parseField(() => GroupRequest.decode(request));
+      return ShardResult.encode(await executeRequest(group, decoded, frame, context)).finish();
+    }
+    checkSender(group.local, frame);
+    const method = byPath.get(path);
+    if (method?.kind !== 'unary') throw invalidArgument('BAD_REQUEST', 'this method cannot be passed on');
+    return (await method.handle(request, context))();
+  };
+}

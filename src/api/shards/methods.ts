@@ -1,0 +1,162 @@
+import {
+  ShardServiceService as service,
+  type JoinRequest,
+  type JoinResponse,
+  type LocateRequest,
+  type LocateResponse,
+  type MoveRequest,
+  type QueryRequest,
+  type QueryResponse,
+} from '../../../gen/synod/shard/v1/shard.js';
+import type { Group, MapChange, Sharding, ShardMap } from '../../../gen/synod/shard/v1/state.js';
+import { invalidArgument, wrongCluster } from '../../replica/call-errors.js';
+import { mapCommand, shardsRefused } from '../../replica/shards/local-group.js';
+import { describeCallError } from '../../rpc/describe-error.js';
+import { requestedCluster } from '../../rpc/metadata.js';
+import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import { errorMessage } from '../../runtime/errors.js';
+import { notUpgraded, onlyGroup } from '../../state/shards/commands.js';
+import { ownerOf } from '../../state/shards/holdings.js';
+import { rootGroup } from '../../state/shards/map.js';
+import { mapLimits } from '../../state/shards/map-changes.js';
+import { mapAt, mapOf } from '../../state/shards/map-versions.js';
+import { overlaps, prefixSpan } from '../../state/shards/spans.js';
+import { closedForImport } from '../caller.js';
+import { unary, type Method, type MethodContext, type Traits } from '../method.js';
+import type { CalledGroup } from './group-calls.js';
+import { NotHere } from './placement.js';
+import type { Router } from './router.js';
+
+const mapToWire = ({ version, groups, rules, shards, moves }: ShardMap): QueryResponse => ({
+  version,
+  groups,
+  rules: rules.map(({ prefix, depth }) => ({ prefix: fromBinaryString(prefix), depth })),
+  shards: shards.map((shard) => ({
+    ...shard,
+    start: fromBinaryString(shard.start),
+    isMoving: moves.some((move) => overlaps(move, shard)),
+  })),
+});
+
+function changeOfMove({ prefix, action }: MoveRequest): MapChange['kind'] {
+  if (action === undefined || action.value === false)
+    throw invalidArgument('BAD_REQUEST', 'a move needs a group, unpin or cancel');
+  const span = prefixSpan(toBinaryString(prefix));
+  return action.$case === 'group'
+    ? { $case: 'pin', value: { ...span, group: action.value } }
+    : { $case: action.$case, value: { ...span, group: 0 } };
+}
+
+/** The service `synod.shard.v1.ShardService`, without its transport. */
+class ShardApi {
+  constructor(
+    private readonly group: CalledGroup,
+    private readonly router: Router,
+  ) {}
+
+  async change(change: MapChange['kind']): Promise<object> {
+    const { local } = this.group;
+    if (local.number !== rootGroup) throw new NotHere(rootGroup);
+    await local.apply(mapCommand(change, local.describe()));
+    await this.router.publish();
+    return {};
+  }
+
+  async join({ peerAddresses }: JoinRequest, context: MethodContext): Promise<JoinResponse> {
+    await this.#catchUp(context, false);
+    const { version, administration } = this.group.local.options.state;
+    if (!version.hasShards) throw shardsRefused(notUpgraded);
+    if (administration.isImporting) throw closedForImport();
+    if (peerAddresses.length === 0) throw invalidArgument('BAD_REQUEST', 'no peer address is given');
+    if (this.#map.groups.length + peerAddresses.length > mapLimits.groups)
+      throw shardsRefused(`a cluster has at most ${mapLimits.groups} groups`);
+    // No cluster is changed unless all of them can join.
+    const tried = await Promise.all(peerAddresses.map((address) => this.#enrol(address, true)));
+    if (new Set(tried.map(({ clusterId }) => clusterId)).size < tried.length)
+      throw shardsRefused('two of the addresses have the same cluster id; name one replica of each cluster');
+    const groups = await Promise.all(peerAddresses.map((address) => this.#enrol(address, false)));
+    await this.change({ $case: 'join', value: { groups } });
+    return {
+      groups: groups.map(
+        ({ clusterId }) => this.#map.groups.find((group) => group.clusterId === clusterId)?.number ?? 0,
+      ),
+    };
+  }
+
+  async query({ version }: QueryRequest, context: MethodContext): Promise<QueryResponse> {
+    await this.#catchUp(context, true);
+    const latest = this.#map.version;
+    const map = mapAt(this.#sharding, version ?? latest);
+    if (map === undefined)
+      throw shardsRefused(`the versions of the map are ${latest - this.#sharding.undos.length} to ${latest}`);
+    return mapToWire(map);
+  }
+
+  locate({ key, version }: LocateRequest, { metadata }: MethodContext): LocateResponse {
+    const [own, requested = own] = [this.group.replica.identity.clusterId, requestedCluster(metadata)];
+    if (requested !== own) throw wrongCluster(own, requested);
+    const [sharding, map] = [this.#sharding, this.#map];
+    return {
+      group: sharding.group,
+      owner: ownerOf(sharding, toBinaryString(key)),
+      map: version === map.version ? undefined : mapToWire(map),
+    };
+  }
+
+  async #catchUp({ signal }: MethodContext, isRead: boolean): Promise<void> {
+    if (this.group.local.number !== rootGroup) throw new NotHere(rootGroup, isRead);
+    await this.group.replica.frontend.read(false, { signal, waitsForLeader: true });
+  }
+
+  async #enrol(address: string, isTrial: boolean): Promise<Group> {
+    const value = {
+      groups: this.#map.groups.map(({ clusterId }) => clusterId),
+      hasAccessFile: this.group.hasAccessFile,
+      isTrial,
+    };
+    try {
+      const { group } = await this.router.links.request(
+        { clusterId: '', peerAddresses: [address] },
+        { $case: 'enrolment', value },
+      );
+      if (group === undefined) throw new Error('its response is empty');
+      return group;
+    } catch (error) {
+      throw shardsRefused(
+        `cannot add the cluster at the peer address ${address}: ${describeCallError(errorMessage(error))}`,
+      );
+    }
+  }
+
+  get #sharding(): Sharding {
+    const { local } = this.group;
+    return local.sharding ?? onlyGroup(local.describe());
+  }
+
+  get #map(): ShardMap {
+    return mapOf(this.#sharding);
+  }
+}
+
+export function shardMethods(group: CalledGroup, router: Router): Method[] {
+  const api = new ShardApi(group, router);
+  const admin: Traits = { permission: 'admin' };
+  const user: Traits = { permission: 'user' };
+  return [
+    unary(service.join, admin, (request, context) => api.join(request, context)),
+    unary(service.leave, admin, ({ groups }) => api.change({ $case: 'leave', value: { numbers: groups } })),
+    unary(service.remove, admin, (request) => api.change({ $case: 'remove', value: request.group })),
+    unary(service.allow, admin, ({ prefix, depth }) =>
+      api.change({ $case: 'allow', value: { prefix: toBinaryString(prefix), depth } }),
+    ),
+    unary(service.disallow, admin, ({ prefix }) =>
+      api.change({ $case: 'disallow', value: toBinaryString(prefix) }),
+    ),
+    unary(service.split, admin, ({ keys }) =>
+      api.change({ $case: 'split', value: { keys: keys.map(toBinaryString) } }),
+    ),
+    unary(service.move, admin, (request) => api.change(changeOfMove(request))),
+    unary(service.query, user, (request, context) => api.query(request, context)),
+    unary(service.locate, user, (request, context) => api.locate(request, context)),
+  ];
+}

@@ -1,0 +1,88 @@
+import type { Group } from '../../../gen/synod/shard/v1/state.js';
+import { ShardDuties } from '../../replica/shards/duties.js';
+import type { LocalGroup } from '../../replica/shards/local-group.js';
+import { CallError } from '../../rpc/call-error.js';
+import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
+import type { Login } from '../../state/administration.js';
+import { loginToWire } from '../../state/codec/administration-wire.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { pauseAfterMs } from '../../state/shards/search.js';
+import { notSent } from './group-stream.js';
+import { GroupLinks, type ConnectToGroup } from './links.js';
+import { NotHere } from './placement.js';
+
+const searchLimitMs = 2000;
+const broadcastLimitMs = 1000;
+
+export interface Attempts<Response> {
+  readonly here: () => Promise<Response>;
+  readonly there: (group: number) => Promise<Response>;
+}
+
+/** Brings requests to the group that serves them. */
+export class Router {
+  readonly links: GroupLinks;
+  readonly #duties: ShardDuties;
+
+  constructor(
+    readonly local: LocalGroup,
+    connect: ConnectToGroup,
+  ) {
+    this.links = new GroupLinks(local, connect);
+    this.#duties = new ShardDuties(local, this.links.applyIn);
+  }
+
+  /** Continues a request that has failed here. A write is tried again only if it was certainly not executed. @throws CallError */
+  async follow<Response>(
+    failure: unknown,
+    { here, there }: Attempts<Response>,
+    signal: CancelSignal,
+  ): Promise<Response> {
+    if (!(failure instanceof NotHere)) throw failure;
+    const { local } = this;
+    const { clock } = local.options.settings;
+    const startMs = clock.now();
+    let { owner } = failure;
+    let problem = 'the keys are moving to another group';
+    for (let hop = 0; !signal.aborted && clock.now() - startMs < searchLimitMs; hop += 1) {
+      const isLocal = owner === local.number;
+      if (isLocal || hop > 1) await clock.sleep(pauseAfterMs(clock.now() - startMs), signal);
+      try {
+        return await (isLocal ? here() : there(owner));
+      } catch (error) {
+        if (error instanceof NotHere) owner = error.owner;
+        else if (
+          !isLocal &&
+          error instanceof CallError &&
+          (error.reason === 'NOT_PROPOSED' || (error.reason === 'OUTCOME_UNKNOWN' && failure.isRead))
+        ) {
+          problem = `group ${owner} is unavailable`;
+          // The map can have changed meanwhile.
+          owner = local.number;
+        } else throw error;
+      }
+    }
+    throw notSent(problem);
+  }
+
+  /** In group 1, after a change of the map or the users. A group that is not reached gets them later. */
+  publish(): Promise<void> {
+    return this.#toOthers((group) => this.#duties.copyTo(group));
+  }
+
+  /** Makes a token valid in the other groups. At one that is not reached, its client logs in again. */
+  announce(login: Login): Promise<void> {
+    return this.#toOthers((group) =>
+      this.links.request(group, { $case: 'login', value: loginToWire(login) }),
+    );
+  }
+
+  async #toOthers(send: (group: Group) => Promise<unknown>): Promise<void> {
+    const { sharding, options } = this.local;
+    const others = mapOf(sharding).groups.filter(({ number }) => number !== sharding?.group);
+    if (others.length === 0) return;
+    const done = new Cancellation();
+    void Promise.allSettled(others.map(send)).then(() => done.abort());
+    await options.settings.clock.sleep(broadcastLimitMs, done);
+  }
+}

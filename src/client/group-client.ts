@@ -1,0 +1,180 @@
+import { withDeadline } from '../runtime/abort.js';
+import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
+import type { Clock } from '../runtime/clock.js';
+import { ClientSession, sessionFor, type OpenedSession } from '../state/client-session.js';
+import type { ClientId, Operation, Request, Result, WriteOperation } from '../state/operation.js';
+import type { EndpointSelector, Locate, Location } from './endpoint-selector.js';
+import { ClerkError } from './errors.js';
+import { RetryLoop, sessionExpired, type Attempt } from './retry-loop.js';
+
+export interface GroupClientOptions {
+  readonly selector: EndpointSelector;
+  /** Timeout of one attempt at one replica. */
+  readonly attemptTimeoutMs: number;
+  /** Maximum number of concurrent writes. */
+  readonly sequenceWindow: number;
+  readonly clock: Clock;
+}
+
+/** Longest wait of `close` for the end of the session. */
+const closeTimeoutMs = 500;
+
+/** Executes operations in one group of replicas, with one session. */
+export class GroupClient {
+  readonly retryLoop: RetryLoop;
+  readonly #options: GroupClientOptions;
+  readonly #session: ClientSession;
+  readonly #closing = new Cancellation();
+
+  constructor(options: GroupClientOptions) {
+    this.#options = options;
+    this.retryLoop = new RetryLoop({ ...options, closing: this.#closing });
+    this.#session = new ClientSession(() => this.#openSession(), options.sequenceWindow);
+  }
+
+  /** @throws ClerkError */
+  execute(operation: Operation, deadlineMs: number, signal: CancelSignal | undefined): Promise<Result> {
+    if (operation.kind !== 'get') return this.#execute(operation, deadlineMs, signal);
+    const request: Request = { kind: 'operation', operation, session: undefined };
+    return this.retryLoop
+      .run((connection, options) => connection.execute(request, options), deadlineMs, signal)
+      .then((result) => (result === sessionExpired ? unexpected(result) : result));
+  }
+
+  /** Asks each replica at most once. Returns undefined if none responds. */
+  async locate(request: Parameters<Locate>[0]): Promise<Location | undefined> {
+    const cursor = this.#options.selector.startCall();
+    const options = { timeoutMs: this.#options.attemptTimeoutMs, signal: this.#closing };
+    const asked = new Set<string>();
+    for (;;) {
+      const { address, locate } = await cursor.connection();
+      if (asked.has(address) || this.#closing.aborted) return undefined;
+      asked.add(address);
+      const location = await locate?.(request, options).catch(() => undefined);
+      if (location !== undefined) {
+        cursor.onAnswer();
+        return location;
+      }
+      await cursor.onFailure({ kind: 'next-replica', executed: 'no' });
+    }
+  }
+
+  /** Ends the session and all running calls. Later calls fail. */
+  async close(): Promise<void> {
+    const opened = this.#session.opened;
+    if (opened !== undefined && !this.#closing.aborted) await this.#closeSession(opened);
+    this.#closing.abort();
+    this.#options.selector.close();
+  }
+
+  /** Usually needs to wait neither for the session nor for a sequence, and then avoids the cost of an async function. */
+  #execute(operation: WriteOperation, deadlineMs: number, signal: CancelSignal | undefined): Promise<Result> {
+    const session = this.#session.opened;
+    const sequence = session?.window.take();
+    return session === undefined || sequence === undefined
+      ? this.#executeLater(operation, deadlineMs, signal)
+      : this.#executeAs(session, sequence, operation, deadlineMs, signal);
+  }
+
+  async #executeLater(
+    operation: WriteOperation,
+    deadlineMs: number,
+    signal: CancelSignal | undefined,
+  ): Promise<Result> {
+    const session = this.#session.opened ?? (await this.#currentSession(deadlineMs, signal));
+    const sequence = session.window.take() ?? (await this.#nextSequence(session, deadlineMs, signal));
+    return this.#executeAs(session, sequence, operation, deadlineMs, signal);
+  }
+
+  #executeAs(
+    session: OpenedSession,
+    sequence: number,
+    operation: WriteOperation,
+    deadlineMs: number,
+    signal: CancelSignal | undefined,
+  ): Promise<Result> {
+    // The acknowledged sequence may have changed before each attempt.
+    const attempt: Attempt<Result> = (connection, options) =>
+      connection.execute({ kind: 'operation', operation, session: sessionFor(session, sequence) }, options);
+    // Settled also after a failure: once the sequence is acknowledged, copies still in flight cannot execute any more (R8).
+    return this.retryLoop.run(attempt, deadlineMs, signal).then(
+      (result) => {
+        session.window.settle(sequence);
+        if (result !== sessionExpired) return result;
+        this.#session.invalidate(session);
+        return this.#execute(operation, deadlineMs, signal);
+      },
+      (error: unknown) => {
+        session.window.settle(sequence);
+        if (error instanceof ClerkError && error.kind === 'session-ended') this.#session.invalidate(session);
+        throw error;
+      },
+    );
+  }
+
+  /** Waits while the window is full. */
+  async #nextSequence(
+    { window }: OpenedSession,
+    deadlineMs: number,
+    signal: CancelSignal | undefined,
+  ): Promise<number> {
+    const endedError = () => new Error('the call has ended');
+    // When the clerk closes, the running writes end, and this one follows them.
+    if (deadlineMs === Infinity && signal === undefined) return window.wait(undefined, endedError);
+    const ended = new Cancellation();
+    const next = window.wait(ended, endedError);
+    try {
+      return await this.#withDeadline(next, deadlineMs, signal);
+    } catch (error) {
+      ended.abort();
+      // The window may have issued the sequence in the same turn.
+      next.then(
+        (sequence) => window.settle(sequence),
+        () => undefined,
+      );
+      throw error;
+    }
+  }
+
+  #currentSession(deadlineMs: number, signal: CancelSignal | undefined): Promise<OpenedSession> {
+    return this.#withDeadline(this.#session.current(), deadlineMs, signal);
+  }
+
+  /** Waits before the first attempt of a call, so the call has not executed if the wait fails. */
+  #withDeadline<Value>(
+    promise: Promise<Value>,
+    deadlineMs: number,
+    signal: CancelSignal | undefined,
+  ): Promise<Value> {
+    const { clock } = this.#options;
+    return withDeadline(promise, { clock, deadlineMs, signal }, (reason) =>
+      this.retryLoop.incompleteCallError(reason, 'no'),
+    );
+  }
+
+  /** Has no deadline, because all waiting calls share the request. */
+  async #openSession(): Promise<ClientId> {
+    const attempt: Attempt<Result> = (connection, options) =>
+      connection.execute({ kind: 'open-session' }, options);
+    const result = await this.retryLoop.run(attempt, Infinity, undefined);
+    if (result === sessionExpired || result.kind !== 'session-opened') return unexpected(result);
+    return result.clientId;
+  }
+
+  async #closeSession({ clientId }: OpenedSession): Promise<void> {
+    try {
+      const deadlineMs = this.#options.clock.now() + closeTimeoutMs;
+      const attempt: Attempt<Result> = (connection, options) =>
+        connection.execute({ kind: 'close-session', clientId }, options);
+      await this.retryLoop.run(attempt, deadlineMs, undefined);
+    } catch {
+      // The store ends abandoned sessions itself, least recently used first.
+    }
+  }
+}
+
+export const unexpected = (result: Result | typeof sessionExpired): never => {
+  throw new Error(
+    `unexpected response from the server: ${typeof result === 'symbol' ? 'session expired' : result.kind}`,
+  );
+};

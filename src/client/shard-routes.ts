@@ -1,0 +1,152 @@
+import type { CancelSignal } from '../runtime/cancellation.js';
+import { withDeadline } from '../runtime/abort.js';
+import { toBinaryString } from '../runtime/bytes.js';
+import type { Clock } from '../runtime/clock.js';
+import type { Operation, Result } from '../state/operation.js';
+import { pauseAfterMs } from '../state/shards/search.js';
+import { partAt } from '../state/shards/spans.js';
+import type { ClientMap, GroupAddresses, Location } from './endpoint-selector.js';
+import { ClerkError } from './errors.js';
+import type { GroupClient } from './group-client.js';
+
+/** Without a group, the client uses the clerk's own endpoints, whose replicas pass its operations on. @throws RangeError */
+export type OpenGroup = (group?: GroupAddresses) => GroupClient;
+
+interface Route {
+  /** Undefined if the addresses cannot be used. */
+  readonly client: GroupClient | undefined;
+  isReachable: boolean;
+  checkedMs: number;
+  runningCalls: number;
+  check?: Promise<void> | undefined;
+}
+
+/** A write in doubt must stay with its group (S11), so a group that has been silent for this long is checked before it gets one. */
+const trustedMs = 2000;
+/** A read can start again at any group. */
+const readLimitMs = 3000;
+
+export const isNotHere = (error: unknown): boolean =>
+  error instanceof ClerkError && error.reason === 'NOT_HERE';
+
+/** Sends the operations of a clerk to the groups that own their keys. */
+export class ShardRoutes {
+  /** By cluster id, because the number of a removed group is used again. */
+  readonly #routes = new Map<string, Route>();
+  readonly #home: Route;
+  #homeGroup = 0;
+  #map: ClientMap | undefined;
+  #indirect: GroupClient | undefined;
+  #isClosed = false;
+
+  /** @param home the client for the clerk's own endpoints */
+  constructor(
+    private readonly home: GroupClient,
+    private readonly open: OpenGroup,
+    private readonly clock: Clock,
+  ) {
+    this.#home = { client: home, isReachable: true, checkedMs: -Infinity, runningCalls: 0 };
+  }
+
+  /** @throws ClerkError */
+  async execute(operation: Operation, deadlineMs: number, signal: CancelSignal | undefined): Promise<Result> {
+    const { clock } = this;
+    const [key, startMs] = [toBinaryString(Buffer.from(operation.key)), clock.now()];
+    const ended = (reason: 'aborted' | 'timed-out'): Error =>
+      this.home.retryLoop.incompleteCallError(reason, 'no');
+    let owner: number | undefined;
+    for (;;) {
+      if (this.#isClosed || signal?.aborted) throw ended('aborted');
+      if (clock.now() >= deadlineMs) throw ended('timed-out');
+      const route = this.#routeTo(owner ?? (this.#map && partAt(this.#map.shards, key).group));
+      const check =
+        clock.now() - route.checkedMs > trustedMs ? (route.check ??= this.#check(route)) : undefined;
+      if (check !== undefined && route.isReachable) {
+        await withDeadline(check, { clock, deadlineMs, signal }, ended);
+        continue;
+      }
+      const client = (route.isReachable ? route.client : undefined) ?? (this.#indirect ??= this.open());
+      const endMs = operation.kind === 'get' ? Math.min(deadlineMs, clock.now() + readLimitMs) : deadlineMs;
+      route.runningCalls += 1;
+      try {
+        const result = await client.execute(operation, endMs, signal);
+        if (client === route.client) route.checkedMs = clock.now();
+        return result;
+      } catch (error) {
+        const isCutShort = endMs < deadlineMs && error instanceof ClerkError && error.kind === 'timed-out';
+        if (!isNotHere(error) && !isCutShort) throw error;
+        await clock.sleep(pauseAfterMs(clock.now() - startMs), signal);
+        owner = isCutShort
+          ? undefined
+          : (await withDeadline(this.#locate(route, key), { clock, deadlineMs, signal }, ended))?.owner;
+      } finally {
+        route.runningCalls -= 1;
+      }
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    const clients = [this.#indirect, ...Array.from(this.#routes.values(), ({ client }) => client)];
+    await Promise.all(clients.map(async (client) => client?.close()));
+  }
+
+  #routeTo(number: number | undefined): Route {
+    const group =
+      number === this.#homeGroup ? undefined : this.#map?.groups.find((one) => one.number === number);
+    if (group === undefined) return this.#home;
+    const route = this.#routes.get(group.clusterId) ?? {
+      client: this.#tryOpen(group),
+      isReachable: true,
+      checkedMs: -Infinity,
+      runningCalls: 0,
+    };
+    this.#routes.set(group.clusterId, route);
+    return route;
+  }
+
+  #tryOpen(group: GroupAddresses): GroupClient | undefined {
+    try {
+      return this.open(group);
+    } catch {
+      // An address is not valid, or the credentials must not be sent there.
+      return undefined;
+    }
+  }
+
+  /** If a group is gone, any other one knows where its keys are now. */
+  async #check(route: Route): Promise<void> {
+    const isReachable = (await this.#locate(route, '')) !== undefined;
+    if (!isReachable && !this.#isClosed) {
+      const others = new Set([this.#home, this.#routeTo(this.#map?.groups[0]?.number)]);
+      for (const other of others) if (other !== route && (await this.#locate(other, ''))) break;
+    }
+    Object.assign(route, {
+      isReachable: isReachable || route === this.#home,
+      checkedMs: this.clock.now(),
+      check: undefined,
+    });
+  }
+
+  async #locate(route: Route, key: string): Promise<Location | undefined> {
+    const location = await route.client?.locate({ key, version: this.#map?.version });
+    if (location === undefined) return undefined;
+    const { group, map } = location;
+    if (route === this.#home) this.#homeGroup = group;
+    // A cluster that has taken the place of this one counts the versions anew.
+    const isReplaced = route === this.#home && map?.groups[0]?.clusterId !== this.#map?.groups[0]?.clusterId;
+    if (map !== undefined && (isReplaced || map.version > (this.#map?.version ?? -1))) this.#map = map;
+    if (map !== undefined) this.#closeUnused();
+    return location;
+  }
+
+  /** A client would try to connect to a removed group for ever. */
+  #closeUnused(): void {
+    const used = new Set(this.#map?.groups.map(({ clusterId }) => clusterId));
+    for (const [clusterId, { client, runningCalls }] of this.#routes) {
+      if (used.has(clusterId) || runningCalls > 0) continue;
+      this.#routes.delete(clusterId);
+      void client?.close();
+    }
+  }
+}

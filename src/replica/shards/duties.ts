@@ -1,0 +1,115 @@
+import type { Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
+import { CallError } from '../../rpc/call-error.js';
+import { bufferOf } from '../../runtime/bytes.js';
+import type { Timer } from '../../runtime/clock.js';
+import { errorMessage } from '../../runtime/errors.js';
+import { initialAdministration } from '../../state/administration.js';
+import { encodeAdministration } from '../../state/codec/administration-wire.js';
+import { copyStamp } from '../../state/shards/commands.js';
+import { groupOf, rootGroup } from '../../state/shards/map.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
+import { Mover } from './mover.js';
+
+const intervalMs = { moving: 100, idle: 500 } as const;
+const retryMs = 200;
+
+/** What a replica does for the shards in the background. Nothing runs in a cluster without shards, and an idle one sends nothing. */
+export class ShardDuties {
+  #movers = new Map<number, Mover>();
+  /** The `copyStamp` that each group has confirmed, by its cluster id. */
+  readonly #stamps = new Map<string, number>();
+  readonly #running = new Set<string>();
+  #timer: Timer | undefined;
+
+  constructor(
+    private readonly local: LocalGroup,
+    private readonly applyIn: ApplyIn,
+  ) {
+    const { state, closing } = local.options;
+    let stamp = 0;
+    const onChange = (): void => {
+      if (local.sharding === undefined || copyStamp(state.administration) === stamp) return;
+      stamp = copyStamp(state.administration);
+      this.#schedule(0);
+    };
+    state.changed.add(onChange);
+    closing.addEventListener('abort', () => this.#timer?.cancel());
+    onChange();
+  }
+
+  /** In group 1: resolves when another group has the present map and users. @throws CallError */
+  async copyTo({ number, clusterId }: Group): Promise<void> {
+    const { state } = this.local.options;
+    while ((this.#stamps.get(clusterId) ?? 0) < copyStamp(state.administration)) {
+      const stamp = copyStamp(state.administration);
+      const { auth, fence, sharding } = state.administration;
+      const administration = bufferOf(encodeAdministration({ ...initialAdministration, auth, fence }));
+      const value = {
+        group: number,
+        map: mapOf(sharding),
+        administration,
+        revision: state.versions?.revision ?? 0,
+      };
+      await this.applyIn(number, { kind: { $case: 'copy', value } });
+      this.#stamps.set(clusterId, Math.max(stamp, this.#stamps.get(clusterId) ?? 0));
+    }
+  }
+
+  #schedule(delayMs: number): void {
+    const { settings, closing } = this.local.options;
+    this.#timer?.cancel();
+    if (!closing.aborted) this.#timer = settings.clock.timer(delayMs, () => this.#tick());
+  }
+
+  #tick(): void {
+    const { local, applyIn } = this;
+    const { isLeader, number: own } = local;
+    const map = mapOf(local.sharding);
+    const moves = map.moves.filter(({ source, target }) => source === own || target === own);
+    this.#movers = new Map(
+      moves.map((move) => [move.number, this.#movers.get(move.number) ?? new Mover(move, local, applyIn)]),
+    );
+    this.#schedule(moves.length > 0 ? intervalMs.moving : intervalMs.idle);
+    for (const [number, mover] of this.#movers) {
+      void this.#unlessRunning(`cancel move ${number}`, () => mover.cancelIfStuck());
+      if (isLeader) void this.#unlessRunning(`run move ${number}`, () => mover.run(), retryMs);
+    }
+    if (!isLeader) return;
+    void this.#unlessRunning('announce the addresses', () => this.#announce(map));
+    for (const group of own === rootGroup ? map.groups : [])
+      if (group.number !== own)
+        void this.#unlessRunning(`copy the map to group ${group.number}`, () => this.copyTo(group));
+  }
+
+  /** A client address is unknown while its replica is down, which is no reason to remove it. */
+  async #announce(map: ShardMap): Promise<void> {
+    const [listed, value] = [groupOf(map, this.local.number), this.local.describe()];
+    if (listed === undefined) return;
+    const isListed =
+      value.peerAddresses.join() === listed.peerAddresses.join() &&
+      value.clientAddresses.every((address) => listed.clientAddresses.includes(address));
+    if (!isListed) await this.applyIn(rootGroup, mapCommand({ $case: 'announce', value }));
+  }
+
+  /** @param pauseMs after a success, until the map can show it */
+  async #unlessRunning(task: string, run: () => Promise<void>, pauseMs = 0): Promise<void> {
+    if (this.#running.has(task)) return;
+    const {
+      settings: { clock, logger },
+      closing,
+    } = this.local.options;
+    this.#running.add(task);
+    try {
+      await run();
+      if (pauseMs > 0) await clock.sleep(pauseMs, closing);
+    } catch (error) {
+      const details = { task, error: errorMessage(error) };
+      if (error instanceof CallError || closing.aborted)
+        logger.debug('shard-task-delayed', 'a task for shards will be retried', details);
+      else logger.error('shard-task-failed', 'a task for shards failed', details);
+      await clock.sleep(retryMs, closing);
+    }
+    this.#running.delete(task);
+  }
+}

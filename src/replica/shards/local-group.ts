@@ -1,0 +1,139 @@
+import {
+  Step,
+  type Cursor,
+  type Group,
+  type MapChange,
+  type Move,
+  type ShardCommand,
+  type Sharding,
+  type ShardResult,
+} from '../../../gen/synod/shard/v1/state.js';
+import type { ReplicaId } from '../../replicated-log/ids.js';
+import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
+import { CallError } from '../../rpc/call-error.js';
+import { parseField } from '../../rpc/decoding.js';
+import { anySignal } from '../../runtime/abort.js';
+import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
+import { encodeCommand } from '../../state/codec/command.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
+import type { Result } from '../../state/operation.js';
+import { shardCommandProblem } from '../../state/shards/command-check.js';
+import { notUpgraded } from '../../state/shards/commands.js';
+import { backupProblem } from '../../state/shards/holdings.js';
+import { rootGroup } from '../../state/shards/map.js';
+import { readPiece, type NextPiece } from '../../state/shards/pieces.js';
+import { invalidArgument, logCallError } from '../call-errors.js';
+import type { ReplicaSettings } from '../replica-options.js';
+
+export interface LocalGroupOptions {
+  readonly settings: Pick<ReplicaSettings, 'clock' | 'logger' | 'pieceBytes' | 'trace'>;
+  readonly state: KeyValueStateMachine;
+  readonly registry: PeerRegistry;
+  readonly log: Pick<ReplicatedLog<Result>, 'propose'>;
+  /** The replica that acts for the group; undefined while this one knows none. */
+  readonly leader: () => ReplicaId | undefined;
+  readonly closing: CancelSignal;
+}
+
+/** Applies a command in a group, which can be the local one. Rejects with `CallError`, also if the group rejects the command. */
+export type ApplyIn = (group: number, command: ShardCommand) => Promise<ShardResult>;
+
+export const mapCommand = (kind: MapChange['kind'], root?: Group): ShardCommand => ({
+  kind: { $case: 'change', value: { root, kind } },
+});
+
+export const shardsRefused = (message: string): CallError =>
+  new CallError({ code: 'FAILED_PRECONDITION', reason: 'SHARDS_REFUSED', message });
+
+function nameOf({ kind }: ShardCommand): string {
+  if (kind?.$case === 'step')
+    return kind.value.piece?.isLast ? 'last-import' : Step[kind.value.step].toLowerCase();
+  return (kind?.$case === 'change' ? kind.value.kind : kind)?.$case ?? '';
+}
+
+const proposalTimeoutMs = 5000;
+
+/** What the code for shards uses of the replica in which it runs. */
+export class LocalGroup {
+  constructor(readonly options: LocalGroupOptions) {}
+
+  get sharding(): Sharding | undefined {
+    return this.options.state.administration.sharding;
+  }
+
+  get number(): number {
+    return this.sharding?.group ?? rootGroup;
+  }
+
+  /** Several replicas can believe this at once, which costs only work. */
+  get isLeader(): boolean {
+    return this.options.leader() === this.options.registry.me;
+  }
+
+  /** Empty if this replica leads, or knows no leader. */
+  get leaderPeerAddress(): string {
+    const { registry, leader } = this.options;
+    const leading = leader();
+    return registry.members.find(({ id }) => id === leading && id !== registry.me)?.address ?? '';
+  }
+
+  describe(): Group {
+    const { clusterId, members, clientAddresses } = this.options.registry;
+    return {
+      number: this.number,
+      clusterId,
+      peerAddresses: members.map(({ address }) => address).filter((address) => address !== ''),
+      clientAddresses: members.flatMap(({ id }) => clientAddresses.get(id) ?? []),
+      isDraining: false,
+    };
+  }
+
+  /** @throws CallError */
+  async apply(command: ShardCommand): Promise<ShardResult> {
+    const { state, log, settings, closing } = this.options;
+    const problem = parseField(() => shardCommandProblem(command));
+    if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
+    if (!state.version.hasShards) throw shardsRefused(notUpgraded);
+    const expired = new Cancellation();
+    const timer = settings.clock.timer(proposalTimeoutMs, () => expired.abort());
+    const ended = anySignal(expired, closing);
+    try {
+      const applied = await log.propose(encodeCommand({ kind: 'shard', command }), ended.signal);
+      if (applied.kind !== 'sharded') throw new Error(`a command for shards returned ${applied.kind}`);
+      if (applied.result.problem !== undefined) throw shardsRefused(applied.result.problem);
+      settings.trace?.(`shard-${nameOf(command)}`);
+      return applied.result;
+    } catch (error) {
+      throw logCallError(error);
+    } finally {
+      timer.cancel();
+      ended.release();
+    }
+  }
+
+  /** @throws CallError */
+  checkSave(format: 'synod' | 'etcd'): void {
+    const problem = backupProblem(this.sharding, format);
+    if (problem !== undefined)
+      throw new CallError({ code: 'FAILED_PRECONDITION', reason: 'SEVERAL_GROUPS', message: problem });
+  }
+
+  piece(move: Move, cursor: Cursor): NextPiece | undefined {
+    const {
+      sharding,
+      options: { state, settings },
+    } = this;
+    const { versions: store, requests, hasShortHistory } = state;
+    return (
+      sharding &&
+      store &&
+      readPiece(
+        { sharding, store, requests, hasLongHistory: !hasShortHistory },
+        move,
+        cursor,
+        settings.pieceBytes,
+      )
+    );
+  }
+}

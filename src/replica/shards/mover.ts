@@ -1,0 +1,145 @@
+import { Phase, Step, type Holding, type Move, type MoveStep } from '../../../gen/synod/shard/v1/state.js';
+import { usedHistoryLimitBytes } from '../../state/limits.js';
+import { holdingOf, isLeaving } from '../../state/shards/holdings.js';
+import { rootGroup } from '../../state/shards/map.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { pieceBytes } from '../../state/shards/pieces.js';
+import { partsIn, quotedKey } from '../../state/shards/spans.js';
+import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
+
+const frozenLimitMs = 1000;
+const stalledLimitMs = 30_000;
+const bytesPerMs = (20 * 1024 * 1024) / 1000;
+
+/** Drives one move. Each command responds with the state of the move, so any replica can continue it at any time. */
+export class Mover {
+  #progressMs: number;
+  #frozenMs: number | undefined;
+
+  constructor(
+    private readonly move: Move,
+    private readonly local: LocalGroup,
+    private readonly applyIn: ApplyIn,
+  ) {
+    this.#progressMs = this.#nowMs;
+  }
+
+  /** Does what this group can do now, and must be called again while the map has the move. @throws CallError */
+  async run(): Promise<void> {
+    const { move, local } = this;
+    if (local.number === move.target) {
+      // The source can have failed after the activation.
+      const { phase, floor = 0 } = this.#holding ?? {};
+      if (phase === Phase.SERVING) await this.#switch(floor);
+      return;
+    }
+    let source = this.#holding ?? (await this.#step(move.source, Step.BEGIN));
+    if (source !== undefined && isLeaving(source)) source = await this.#copy();
+    if (source?.phase === Phase.CANCELLED) await this.#undo(source);
+    else if (source?.phase === Phase.RELEASED || source?.phase === Phase.DROPPED)
+      await this.#complete(source);
+  }
+
+  /** Runs beside `run`, which can be waiting for a dead target, and at followers too. @throws CallError */
+  async cancelIfStuck(): Promise<void> {
+    const { move, local } = this;
+    const [holding, nowMs] = [this.#holding, this.#nowMs];
+    if (holding === undefined || !isLeaving(holding)) return;
+    if (holding.phase === Phase.FROZEN) this.#frozenMs ??= nowMs;
+    if (!local.isLeader) this.#progressMs = nowMs;
+    const { historyBytes = 0, limits } = local.options.state.versions ?? {};
+    const isStuck =
+      nowMs - (this.#frozenMs ?? nowMs) >= frozenLimitMs || nowMs - this.#progressMs >= stalledLimitMs;
+    const isUnwanted = partsIn(mapOf(local.sharding).shards, move).some(
+      ({ target }) => target !== move.target,
+    );
+    if (isStuck || isUnwanted) await this.#step(move.source, Step.CANCEL);
+    else if (historyBytes > 2 * Math.max(usedHistoryLimitBytes, limits?.historyBytes ?? 0))
+      await this.#step(move.source, Step.CANCEL, {
+        problem: 'the history grew too fast during the move; split the shard, or retry under less load',
+      });
+  }
+
+  /** Returns the state of the source. */
+  async #copy(): Promise<Holding | undefined> {
+    const { move, local } = this;
+    let target = await this.#step(move.target, Step.EXPECT);
+    while (target?.phase === Phase.INCOMING && target.cursor !== undefined && local.isLeader) {
+      if (target.problem !== '') return this.#step(move.source, Step.CANCEL, { problem: target.problem });
+      const next = local.piece(move, target.cursor);
+      if (next === undefined) break;
+      const dueMs = this.#nowMs + pieceBytes(next.piece) / bytesPerMs;
+      target = await this.#step(move.target, Step.IMPORT, { piece: next.piece });
+      this.#progressMs = this.#nowMs;
+      if (this.#holding?.phase !== Phase.COPYING) continue;
+      if (next.isCaughtUp) await this.#freeze();
+      else await local.options.settings.clock.sleep(Math.max(0, dueMs - this.#nowMs));
+    }
+    return target?.phase === Phase.COMPLETE ? this.#step(move.source, Step.RELEASE) : this.#holding;
+  }
+
+  async #freeze(): Promise<void> {
+    await this.#step(this.move.source, Step.FREEZE);
+    this.#frozenMs ??= this.#nowMs;
+  }
+
+  async #complete({ floor }: Holding): Promise<void> {
+    const { move } = this;
+    await this.#step(move.target, Step.ACTIVATE, { floor });
+    const frozenMs = Math.round(this.#nowMs - (this.#frozenMs ?? this.#nowMs));
+    await this.#switch(floor);
+    await this.#repeat(move.source, Step.DROP, Phase.RELEASED);
+    await this.#finish('');
+    this.local.options.settings.logger.info('shard-moved', 'moved a shard', { ...this.#details, frozenMs });
+  }
+
+  async #undo({ problem }: Holding): Promise<void> {
+    await this.#repeat(this.move.target, Step.DISCARD, Phase.DISCARDING);
+    await this.#finish(problem);
+    this.local.options.settings.logger.warn('shard-move-cancelled', 'cancelled the move of a shard', {
+      ...this.#details,
+      problem,
+    });
+  }
+
+  async #switch(floor: number): Promise<void> {
+    const { move, local } = this;
+    if (partsIn(mapOf(local.sharding).shards, move).some(({ group }) => group !== move.target))
+      await this.applyIn(
+        rootGroup,
+        mapCommand({ $case: 'switch', value: { move: move.number, floor, problem: '' } }),
+      );
+  }
+
+  async #finish(problem: string): Promise<void> {
+    await this.applyIn(
+      rootGroup,
+      mapCommand({ $case: 'finish', value: { move: this.move.number, floor: 0, problem } }),
+    );
+  }
+
+  async #repeat(group: number, step: Step, during: Phase): Promise<void> {
+    let holding: Holding | undefined;
+    do holding = await this.#step(group, step);
+    while (holding?.phase === during);
+  }
+
+  async #step(group: number, step: Step, details?: Partial<MoveStep>): Promise<Holding | undefined> {
+    const value = { step, move: this.move, piece: undefined, ...details };
+    return (await this.applyIn(group, { kind: { $case: 'step', value } })).holding;
+  }
+
+  get #holding(): Holding | undefined {
+    const { sharding } = this.local;
+    return sharding && holdingOf(sharding, this.move);
+  }
+
+  get #details(): Record<string, unknown> {
+    const { number, start, target } = this.move;
+    return { move: number, start: quotedKey(start), target };
+  }
+
+  get #nowMs(): number {
+    return this.local.options.settings.clock.now();
+  }
+}

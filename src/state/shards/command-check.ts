@@ -1,0 +1,121 @@
+import {
+  Step,
+  type Copy,
+  type Group,
+  type MapChange,
+  type Move,
+  type MovedVersion,
+  type MoveStep,
+  type ShardCommand,
+} from '../../../gen/synod/shard/v1/state.js';
+import { toBinaryString } from '../../runtime/bytes.js';
+import { decodeAdministration } from '../codec/administration-wire.js';
+import { highestRequestLimits } from '../limits.js';
+import { unlimited } from '../mvcc/key-range.js';
+import { lastRevision } from '../mvcc/lanes.js';
+import { requestIdProblem } from '../validate.js';
+import { groupOf, rootGroup } from './map.js';
+import { mapLimits } from './map-changes.js';
+import { requestsIn } from './pieces.js';
+import { borderLimitBytes, endless, includes, type Span } from './spans.js';
+
+const isBorder = (key: string): boolean =>
+  key.length <= borderLimitBytes && key !== unlimited && /^[\0-\xff]*$/.test(key);
+
+const isSpan = ({ start, end }: Span): boolean =>
+  start < end && isBorder(start) && (end === endless || isBorder(end));
+
+const isGroup = ({ clusterId, peerAddresses }: Group): boolean =>
+  clusterId !== '' && peerAddresses.length > 0;
+
+const unless = (holds: boolean, problem: string): string | undefined => (holds ? undefined : problem);
+
+const revisionProblem = (revision = 0): string | undefined =>
+  unless(revision <= lastRevision, 'the revision is too high');
+
+const badBorder = `a prefix or border has at most ${borderLimitBytes} bytes, and is not a single zero byte`;
+
+function changeProblem({ kind }: MapChange): string | undefined {
+  switch (kind?.$case) {
+    case 'join':
+      return unless(kind.value.groups.every(isGroup), 'a group has no address');
+    case 'announce':
+      return unless(isGroup(kind.value), 'a group has no address');
+    case 'leave':
+      return unless(
+        kind.value.numbers.length <= mapLimits.groups,
+        `a cluster has at most ${mapLimits.groups} groups`,
+      );
+    case 'remove':
+    case 'disallow':
+      return undefined;
+    case 'allow':
+      return unless(isBorder(kind.value.prefix), badBorder);
+    case 'split':
+      if (kind.value.keys.length > mapLimits.shards)
+        return `a cluster has at most ${mapLimits.shards} shards`;
+      return unless(kind.value.keys.every(isBorder), badBorder);
+    case 'pin':
+    case 'unpin':
+    case 'cancel':
+      return unless(isSpan(kind.value), badBorder);
+    case 'switch':
+    case 'finish':
+      return revisionProblem(kind.value.floor);
+    case undefined:
+      return 'the change is of an unknown kind';
+  }
+}
+
+function copyProblem({ group, map, administration, revision }: Copy): string | undefined {
+  decodeAdministration(administration);
+  const isValid =
+    map?.shards.at(-1)?.end === endless &&
+    map.shards.every((shard, index) => isSpan(shard) && shard.start === (map.shards[index - 1]?.end ?? '')) &&
+    map.moves.every(isSpan) &&
+    map.groups.every(isGroup) &&
+    group > rootGroup &&
+    group <= mapLimits.groups &&
+    groupOf(map, group) !== undefined;
+  return unless(isValid, 'the map is invalid') ?? revisionProblem(revision);
+}
+
+const isVersionOf = (
+  move: Move,
+  { key, value, createRevision, modRevision, version }: MovedVersion,
+): boolean =>
+  includes(move, toBinaryString(key)) &&
+  key.length > 0 &&
+  Math.max(key.length, value.length) <= highestRequestLimits.bytes &&
+  Math.max(modRevision, version) <= lastRevision &&
+  (version === 0 ? createRevision + value.length === 0 : createRevision <= modRevision);
+
+function stepProblem({ step, move, piece, floor }: MoveStep): string | undefined {
+  if (move === undefined || move.number === 0 || !isSpan(move) || step < Step.BEGIN || step > Step.DISCARD)
+    return 'the move is invalid';
+  if (piece === undefined) return revisionProblem(floor);
+  const isValid =
+    piece.versions.every((version) => isVersionOf(move, version)) &&
+    requestsIn(piece).every(
+      ({ id, key = '' }) => requestIdProblem(id) === undefined && key.length <= borderLimitBytes,
+    );
+  return unless(isValid, 'the piece is invalid') ?? revisionProblem(floor);
+}
+
+/** Describes why a command must not enter the log. @throws Error if a part of it cannot be decoded */
+export function shardCommandProblem({ kind }: ShardCommand): string | undefined {
+  switch (kind?.$case) {
+    case 'advance':
+      return revisionProblem(kind.value);
+    case 'change':
+      return changeProblem(kind.value);
+    case 'enrol':
+      return unless(kind.value !== '', 'the cluster id is empty');
+    case 'copy':
+      return copyProblem(kind.value);
+    case 'step':
+      return stepProblem(kind.value);
+    case undefined:
+      return 'the command is of an unknown kind';
+  }
+}

@@ -1,0 +1,132 @@
+import {
+  Phase,
+  type Copy,
+  type Group,
+  type MapChange,
+  type ShardCommand,
+  type Sharding,
+  type ShardResult,
+} from '../../../gen/synod/shard/v1/state.js';
+import type { Administration } from '../administration.js';
+import { decodeAdministration } from '../codec/administration-wire.js';
+import { initialCounters, type VersionedStore } from '../mvcc/store.js';
+import { holdingOf, isLeaving, noKeys } from './holdings.js';
+import { emptyMap, firstMap, rootGroup } from './map.js';
+import { changeMap } from './map-changes.js';
+import { mapOf, withNextMap } from './map-versions.js';
+import { applyMoveStep, type MoveContext } from './move-steps.js';
+
+export const noResult: ShardResult = { holding: undefined, group: undefined };
+
+export const notUpgraded =
+  'shards require that all replicas are upgraded and run without --hold-state-version';
+
+/** The state that a cluster without shards stands for. */
+export const onlyGroup = (root: Group): Sharding => ({
+  rootClusterId: root.clusterId,
+  group: rootGroup,
+  map: firstMap(root),
+  holdings: [{ ...noKeys, phase: Phase.SERVING }],
+  undos: [],
+});
+
+/** Rises with every change of the map or the users. */
+export const copyStamp = ({ sharding, auth, fence }: Administration): number =>
+  mapOf(sharding).version + auth.revision + fence;
+
+/** Describes why a cluster cannot become a group. */
+export function enrolmentProblem(
+  { sharding, auth, isImporting }: Administration,
+  store: { readonly keyCount: number; readonly leases: { readonly size: number } },
+  rootClusterId: string,
+): string | undefined {
+  const remedy = 'start its replicas with empty data directories';
+  if (sharding !== undefined)
+    return sharding.group === 0 && sharding.rootClusterId === rootClusterId
+      ? undefined
+      : `it has already been used as a group; ${remedy}`;
+  return isImporting || store.keyCount + store.leases.size + auth.users.size + auth.roles.size > 0
+    ? `it has keys, leases or users; ${remedy}`
+    : undefined;
+}
+
+function enrol(before: Administration, store: VersionedStore, rootClusterId: string): Administration {
+  // The keys that the cluster has deleted must not appear in the history of those that it receives.
+  if (store.revision > initialCounters.revision) store.compact(store.revision);
+  return { ...before, sharding: { rootClusterId, group: 0, map: emptyMap, holdings: [noKeys], undos: [] } };
+}
+
+function withCopy(before: Administration, store: VersionedStore, copy: Copy): Administration | string {
+  const { sharding } = before;
+  const { group, map } = copy;
+  if (sharding === undefined || ![0, group].includes(sharding.group)) return `this is not group ${group}`;
+  const { auth, fence } = decodeAdministration(copy.administration);
+  const next = { ...before, auth, fence, sharding: { ...sharding, group, map } };
+  if (sharding.group !== 0) return copyStamp(next) > copyStamp(before) ? next : before;
+  store.advance(copy.revision);
+  return next;
+}
+
+function withChange(
+  before: Administration,
+  store: VersionedStore,
+  { root, kind }: MapChange,
+): Administration | string {
+  const { sharding = root && onlyGroup(root) } = before;
+  if (sharding?.group !== rootGroup) return 'only group 1 changes the map';
+  if (before.isImporting) return 'the cluster is closed until `synod migrate` completes';
+  const map = changeMap(mapOf(sharding), kind);
+  if (typeof map === 'string') return map;
+  // A new group begins at the revision of group 1, and can reuse the lane of a drained one (S1).
+  if (kind?.$case === 'switch') store.advance(kind.value.floor);
+  const next = withNextMap(sharding, map);
+  return next === undefined ? before : { ...before, sharding: next };
+}
+
+function applied(
+  before: Administration,
+  context: MoveContext,
+  { kind }: ShardCommand,
+): Administration | string {
+  const { store } = context;
+  switch (kind?.$case) {
+    case 'advance':
+      store.advance(kind.value);
+      return before;
+    case 'change':
+      return withChange(before, store, kind.value);
+    case 'enrol':
+      return enrolmentProblem(before, store, kind.value) ?? enrol(before, store, kind.value);
+    case 'copy':
+      return withCopy(before, store, kind.value);
+    case 'step': {
+      const { move } = kind.value;
+      if (before.sharding === undefined || move === undefined) return 'this cluster has no shards';
+      return { ...before, sharding: applyMoveStep(before.sharding, context, move, kind.value) };
+    }
+    case undefined:
+      return 'the command is empty';
+  }
+}
+
+/** Sets what follows for a store from the state of its group: the lane (S1), and the history that moves need (S8). */
+export function configureStore(store: VersionedStore, sharding: Sharding | undefined): void {
+  store.lane = mapOf(sharding).hasLanes ? sharding?.group : undefined;
+  store.holdHistory(Math.min(...(sharding?.holdings.filter(isLeaving).map(({ base }) => base) ?? [])));
+}
+
+export function applyShardCommand(
+  before: Administration,
+  context: MoveContext,
+  command: ShardCommand,
+): { readonly administration: Administration; readonly result: ShardResult } {
+  const next = applied(before, context, command);
+  if (typeof next === 'string') return { administration: before, result: { ...noResult, problem: next } };
+  const { sharding } = next;
+  configureStore(context.store, sharding);
+  const move = command.kind?.$case === 'step' ? command.kind.value.move : undefined;
+  return {
+    administration: next,
+    result: { ...noResult, holding: sharding && move && holdingOf(sharding, move) },
+  };
+}

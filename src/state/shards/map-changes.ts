@@ -1,0 +1,188 @@
+import type {
+  Assignment,
+  Group,
+  MapChange,
+  MapChange_Pin as Pin,
+  MapChange_Progress as Progress,
+  ShardMap,
+  UnitRule,
+} from '../../../gen/synod/shard/v1/state.js';
+import { compareKeys } from '../mvcc/key-range.js';
+import { laneCount } from '../mvcc/lanes.js';
+import { groupOf, rootGroup, spread, withMoves } from './map.js';
+import { cutAt, overlaps, partsIn, prefixSpan, quotedKey, updated, type Span } from './spans.js';
+import { isBetweenUnits, ruleOf, unitOf } from './units.js';
+
+/** Part of the state version. */
+export const mapLimits = { groups: laneCount, rules: 256, shards: 8192 } as const;
+
+/** The next map, or why there is none. */
+type Changed = ShardMap | string;
+
+const unknownGroup = (number: number): string => `there is no group ${number}; see \`synod group list\``;
+
+const uncovered = (key: string): string =>
+  `no rule covers ${quotedKey(key)}, so it stays in group 1; define its units with \`synod shard allow\``;
+
+function join(map: ShardMap, joining: readonly Group[]): Changed {
+  let { groups } = map;
+  for (const group of joining) {
+    const known = groups.find(({ clusterId }) => clusterId === group.clusterId);
+    const gap = groups.findIndex(({ number }, index) => number !== index + 1);
+    const index = gap < 0 ? groups.length : gap;
+    groups = known
+      ? groups.with(groups.indexOf(known), { ...group, number: known.number, isDraining: false })
+      : groups.toSpliced(index, 0, { ...group, number: index + 1, isDraining: false });
+  }
+  return spread({ ...map, groups, hasLanes: map.hasLanes || groups.length > 1 });
+}
+
+function leave(map: ShardMap, numbers: readonly number[]): Changed {
+  const unknown = numbers.find((number) => groupOf(map, number) === undefined);
+  if (unknown !== undefined) return unknownGroup(unknown);
+  const groups = map.groups.map((group) =>
+    numbers.includes(group.number) ? { ...group, isDraining: true } : group,
+  );
+  if (groups.every(({ isDraining }) => isDraining))
+    return 'no group would be left for the keys; add one with `synod group add` first';
+  if (numbers.includes(rootGroup) && ruleOf(map.rules, '') === undefined)
+    return 'group 1 keeps the keys that no rule covers; cover all keys with `synod shard allow ""` first';
+  const shards = map.shards.map((shard) =>
+    numbers.includes(shard.target) ? { ...shard, isPinned: false, problem: '' } : shard,
+  );
+  return spread({ ...map, groups, shards });
+}
+
+function remove(map: ShardMap, number: number): Changed {
+  const removed = groupOf(map, number);
+  if (removed === undefined) return unknownGroup(number);
+  if (number === rootGroup) return 'group 1 holds the map, so it can be drained but not removed';
+  const isInUse =
+    map.shards.some(({ group, target }) => group === number || target === number) ||
+    map.moves.some(({ source, target }) => source === number || target === number);
+  if (isInUse || !removed.isDraining)
+    return `group ${number} is not drained; run \`synod group drain ${number}\` first`;
+  return { ...map, groups: map.groups.filter((group) => group !== removed) };
+}
+
+const announce = (map: ShardMap, { clusterId, peerAddresses, clientAddresses }: Group): Changed => ({
+  ...map,
+  groups: map.groups.map((group) =>
+    group.clusterId === clusterId ? { ...group, peerAddresses, clientAddresses } : group,
+  ),
+});
+
+function allow(map: ShardMap, rule: UnitRule): Changed {
+  const rules = [...map.rules.filter(({ prefix }) => prefix !== rule.prefix), rule].sort((one, other) =>
+    compareKeys(one.prefix, other.prefix),
+  );
+  const { start, end } = prefixSpan(rule.prefix);
+  return { ...map, rules, shards: cutAt(map.shards, [start, end]) };
+}
+
+/** Also removes the borders that only the rule has allowed. */
+function disallow(map: ShardMap, prefix: string): Changed {
+  const rules = map.rules.filter((rule) => rule.prefix !== prefix);
+  if (rules.length === map.rules.length)
+    return `there is no rule for ${quotedKey(prefix)}; see \`synod shard rules\``;
+  const span = prefixSpan(prefix);
+  const isAway = ({ group, target }: Assignment): boolean => group !== rootGroup || target !== rootGroup;
+  if (partsIn(map.shards, span).some(isAway) || map.moves.some((move) => overlaps(move, span)))
+    return `keys below ${quotedKey(prefix)} are outside group 1; use \`synod shard gather\``;
+  const shards: Assignment[] = [];
+  for (const shard of updated(map.shards, span, () => ({ isPinned: false, problem: '' }))) {
+    const before = isBetweenUnits(rules, shard.start) ? undefined : shards.pop();
+    shards.push(before ? { ...before, end: shard.end } : shard);
+  }
+  return { ...map, rules, shards };
+}
+
+function pin(map: ShardMap, { group, ...span }: Pin): Changed {
+  const target = groupOf(map, group);
+  if (target === undefined) return unknownGroup(group);
+  if (target.isDraining)
+    return `group ${group} is drained; choose another one, or end that with \`synod group add\``;
+  return {
+    ...map,
+    shards: updated(map.shards, span, () => ({ target: group, isPinned: true, problem: '' })),
+  };
+}
+
+/** Changes whole shards. */
+const withShards = (
+  map: ShardMap,
+  span: Span,
+  change: (shard: Assignment) => Partial<Assignment>,
+): ShardMap => ({
+  ...map,
+  shards: map.shards.map((shard) => (overlaps(shard, span) ? { ...shard, ...change(shard) } : shard)),
+});
+
+const givenUp = ({ group, target }: Assignment, problem: string): Partial<Assignment> =>
+  group === target ? {} : { target: group, isPinned: false, problem };
+
+function advanceMove(map: ShardMap, step: 'switch' | 'finish', { move: number, problem }: Progress): Changed {
+  const move = map.moves.find((one) => one.number === number);
+  if (move === undefined) return map;
+  if (step === 'switch') return withShards(map, move, () => ({ group: move.target }));
+  const rest = { ...map, moves: map.moves.filter((one) => one !== move) };
+  return withShards(rest, move, (shard) =>
+    problem !== '' && shard.target === move.target ? givenUp(shard, problem) : {},
+  );
+}
+
+function edited(map: ShardMap, change: MapChange['kind']): Changed {
+  switch (change?.$case) {
+    case 'join':
+      return join(map, change.value.groups);
+    case 'leave':
+      return leave(map, change.value.numbers);
+    case 'remove':
+      return remove(map, change.value);
+    case 'announce':
+      return announce(map, change.value);
+    case 'allow':
+      return allow(map, change.value);
+    case 'disallow':
+      return disallow(map, change.value);
+    case 'split':
+      return spread({ ...map, shards: cutAt(map.shards, change.value.keys) });
+    case 'pin':
+      return pin(map, change.value);
+    case 'unpin':
+      return spread(withShards(map, change.value, () => ({ isPinned: false, problem: '' })));
+    case 'cancel':
+      return withShards(map, change.value, (shard) => givenUp(shard, 'cancelled by an operator'));
+    case 'switch':
+    case 'finish':
+      return advanceMove(map, change.$case, change.value);
+    case undefined:
+      return 'the change is empty';
+  }
+}
+
+/** Describes how a map would divide a unit or exceed a limit. */
+function mapProblem(map: ShardMap): string | undefined {
+  const { rules, shards } = map;
+  for (const name of ['groups', 'rules', 'shards'] as const)
+    if (map[name].length > mapLimits[name]) return `a cluster has at most ${mapLimits[name]} ${name}`;
+  for (const [index, { prefix }] of rules.entries()) {
+    const { start = prefix } = unitOf(rules.slice(0, index), prefix) ?? {};
+    if (start !== prefix)
+      return `the rule for ${quotedKey(prefix)} would be inside the unit ${quotedKey(start)}; use the whole unit as the prefix`;
+  }
+  for (const { start, target } of shards) {
+    const unit = unitOf(rules, start);
+    if (unit === undefined && (target !== rootGroup || !isBetweenUnits(rules, start)))
+      return uncovered(start);
+    if (unit !== undefined && unit.start !== start)
+      return `the border ${quotedKey(start)} would be inside the unit ${quotedKey(unit.start)}; use the whole unit, or see \`synod shard rules\``;
+  }
+  return undefined;
+}
+
+/** Keeps the version. */
+export function changeMap(map: ShardMap, change: MapChange['kind']): Changed {
+  const next = edited(map, change);
+  return typeof next === 'string' ? next : (mapProblem(next) ?? withMoves(next));
+}

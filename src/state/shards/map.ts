@@ -1,0 +1,72 @@
+import type { Assignment, Group, Move, ShardMap } from '../../../gen/synod/shard/v1/state.js';
+import { allKeys, overlaps } from './spans.js';
+import { ruleOf } from './units.js';
+
+/** The group that holds the map, the users and the leases. */
+export const rootGroup = 1;
+
+export const emptyMap: ShardMap = {
+  version: 0,
+  groups: [],
+  rules: [],
+  shards: [{ ...allKeys, group: rootGroup, target: rootGroup, isPinned: false, problem: '' }],
+  moves: [],
+  lastMove: 0,
+  hasLanes: false,
+};
+
+export const firstMap = (root: Group): ShardMap => ({
+  ...emptyMap,
+  groups: [{ ...root, number: rootGroup }],
+});
+
+export const groupOf = ({ groups }: Pick<ShardMap, 'groups'>, number: number): Group | undefined =>
+  groups.find((group) => group.number === number);
+
+/** Chooses the fewest new targets that empty the draining groups, and make the counts of the others differ by one at most. */
+export function spread(map: ShardMap): ShardMap {
+  const loads = map.groups
+    .filter(({ isDraining }) => !isDraining)
+    .map(({ number }) => ({ number, count: 0, free: new Array<Assignment>() }));
+  const byNumber = new Map(loads.map((load) => [load.number, load]));
+  const homeless: Assignment[] = [];
+  for (const shard of map.shards) {
+    if (ruleOf(map.rules, shard.start) === undefined) continue;
+    const load = byNumber.get(shard.target);
+    if (load !== undefined) load.count += 1;
+    if (!shard.isPinned && shard.problem === '') (load?.free ?? homeless).push(shard);
+  }
+  const targets = new Map<Assignment, number>();
+  for (;;) {
+    const [lightest] = loads.sort((one, other) => one.count - other.count || one.number - other.number);
+    if (lightest === undefined) break;
+    const donor =
+      homeless.length > 0
+        ? undefined
+        : loads.findLast(({ count, free }) => free.length > 0 && count > lightest.count + 1);
+    const shard = (donor?.free ?? homeless).pop();
+    if (shard === undefined) break;
+    if (donor !== undefined) donor.count -= 1;
+    lightest.count += 1;
+    targets.set(shard, lightest.number);
+  }
+  const retarget = (shard: Assignment): Assignment => {
+    const target = targets.get(shard);
+    return target === undefined ? shard : { ...shard, target };
+  };
+  return { ...map, shards: map.shards.map(retarget) };
+}
+
+/** Orders the moves that can begin: one at a time for a key (S10), and for a pair of groups, so that a dead group delays no other pair. */
+export function withMoves(map: ShardMap): ShardMap {
+  const moves = [...map.moves];
+  let { lastMove } = map;
+  for (const shard of map.shards) {
+    const { start, end, group: source, target } = shard;
+    const blocks = (move: Move): boolean =>
+      overlaps(move, shard) || (move.source === source && move.target === target);
+    if (source !== target && !moves.some(blocks))
+      moves.push({ number: (lastMove += 1), start, end, source, target });
+  }
+  return { ...map, moves, lastMove };
+}

@@ -1,0 +1,58 @@
+import type { Sharding } from '../../../gen/synod/shard/v1/state.js';
+import { oneKey, type KeyRange } from '../mvcc/key-range.js';
+import type { Transaction } from '../mvcc/transaction.js';
+import type { SessionOperation, WriteResult } from '../operation.js';
+import { highest, holdingsIn, isLeaving, isReadable, isWritable } from './holdings.js';
+import { rootGroup } from './map.js';
+import { partAt } from './spans.js';
+
+/** The detail is recorded in sessions and covered by the digest. */
+export const notHere: WriteResult = {
+  kind: 'refused',
+  refusal: 'not-here',
+  detail: 'this group does not serve the key',
+};
+
+/** What a transaction uses in any of its branches. */
+export interface Footprint {
+  readonly ranges: KeyRange[];
+  hasLease: boolean;
+  oldestRevision: number;
+}
+
+export function footprintOf(
+  { compares, success, failure }: Transaction,
+  found: Footprint = { ranges: [], hasLease: false, oldestRevision: Infinity },
+): Footprint {
+  for (const { range } of compares) found.ranges.push(range);
+  for (const operation of [...success, ...failure]) {
+    if (operation.kind === 'transaction') footprintOf(operation.transaction, found);
+    else found.ranges.push(operation.kind === 'put' ? oneKey(operation.key) : operation.range);
+    if (operation.kind === 'put') found.hasLease ||= operation.lease !== undefined;
+    if (operation.kind === 'read')
+      found.oldestRevision = Math.min(found.oldestRevision, operation.revision ?? Infinity);
+  }
+  return found;
+}
+
+export const servesKey = (sharding: Sharding, key: string): boolean =>
+  isReadable(partAt(sharding.holdings, key));
+
+export const acceptsKey = (sharding: Sharding, key: string): boolean =>
+  isWritable(partAt(sharding.holdings, key));
+
+/** Whether a group may run an operation now (S4). Keys with leases cannot move, so a range that is leaving gets none. */
+export function acceptsOperation(sharding: Sharding, operation: SessionOperation): boolean {
+  if (operation.kind !== 'transaction') return operation.kind === 'compact' || sharding.group === rootGroup;
+  const { ranges, hasLease } = footprintOf(operation.transaction);
+  return holdingsIn(sharding, ranges).every(
+    (holding) => isWritable(holding) && !(hasLease && isLeaving(holding)),
+  );
+}
+
+/** Whether a transaction reads history that was compacted before its keys came to this group (S8). */
+export function readsLostHistory(sharding: Sharding | undefined, transaction: Transaction): boolean {
+  if (sharding === undefined) return false;
+  const { ranges, oldestRevision } = footprintOf(transaction);
+  return oldestRevision < highest(holdingsIn(sharding, ranges), 'oldest');
+}
