@@ -19,6 +19,7 @@ const votingOnly = new Map([
   ['clusterId', 'the view service identifies the cluster; omit the flag'],
   ['advertise', 'a server is identified by its client address; set it with --address instead'],
   ['spares', 'all but two servers are spares; use --replicas instead'],
+  ['groups', 'it has no shards; omit the flag'],
   ['dataDir', 'it keeps all state in memory; omit the flag'],
   ['rebuild', 'it has no data directory to rebuild; omit the flag'],
   ['holdStateVersion', 'it never raises its state version; omit the flag'],

@@ -10,6 +10,7 @@ import { memberDefinition } from './member/definition.js';
 import { migrateDefinition } from './migrate/definition.js';
 import { newProgram, runProgram, type Definition, type SetExitCode } from './parser.js';
 import { serveDefinition, viewdDefinition } from './serve/definition.js';
+import { groupDefinition, shardDefinition } from './shards/definition.js';
 import { shellDefinition } from './shell/definition.js';
 import { simDefinition } from './sim/definition.js';
 import { snapshotDefinition } from './snapshot/definition.js';
@@ -24,6 +25,8 @@ const clientDefinitions = (): Definition[] => [
   leaseDefinition(),
   statusDefinition(),
   memberDefinition(),
+  groupDefinition(),
+  shardDefinition(),
 ];
 
 /** Builds the command line parser. */

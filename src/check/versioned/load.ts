@@ -34,6 +34,8 @@ export interface StoreLoadResult {
 
 interface Watcher {
   lastRevision: number;
+  /** The keys are in another group. */
+  isRefused?: boolean;
 }
 
 /** Runs transactions and watches on a running store, and checks what the clients see. */
@@ -51,7 +53,7 @@ export class StoreLoad {
     this.#recorder = new StoreRecorder({ now: () => options.clock.now() - startMs });
   }
 
-  /** Runs until `ended` aborts. Returns undefined if the store has no transactions. */
+  /** Runs until `ended` aborts. Returns undefined if the store has no transactions over these keys. */
   async run(ended: AbortSignal): Promise<StoreLoadResult | undefined> {
     const { clerks, keyPrefix } = this.#options;
     const revision = await this.#firstRevision(ended);
@@ -80,13 +82,18 @@ export class StoreLoad {
 
   /** The watches begin behind it. */
   async #firstRevision(ended: AbortSignal): Promise<number | undefined> {
-    const { clerks, clock, timeoutMs } = this.#options;
+    const { clerks, clock, timeoutMs, keyPrefix } = this.#options;
     while (!ended.aborted) {
       try {
-        return (await clerks[0]?.transaction({ then: [] }, { timeoutMs, signal: ended }))?.revision;
+        return (
+          await clerks[0]?.transaction(
+            { then: [{ get: { prefix: keyPrefix } }] },
+            { timeoutMs, signal: ended },
+          )
+        )?.revision;
       } catch (error) {
         if (!(error instanceof ClerkError)) throw error;
-        if (error.reason === 'NOT_AVAILABLE') return undefined;
+        if (error.reason === 'NOT_AVAILABLE' || error.reason === 'SEVERAL_UNITS') return undefined;
         await clock.sleep(timeoutMs / 10, ended);
       }
     }
@@ -132,7 +139,7 @@ export class StoreLoad {
   async #watch(clerk: StoreLoadOptions['clerks'][number], name: string, fromRevision: number): Promise<void> {
     const keys = { prefix: this.#options.keyPrefix };
     const record = this.#recorder.watch(name, keys, fromRevision);
-    const watcher = { lastRevision: 0 };
+    const watcher: Watcher = { lastRevision: 0 };
     this.#watchers.push(watcher);
     try {
       const changes = await clerk.watch(keys, { fromRevision, signal: this.#closing.signal });
@@ -140,6 +147,7 @@ export class StoreLoad {
     } catch (error) {
       // Then the watch does not receive the last change.
       if (!(error instanceof ClerkError)) throw error;
+      watcher.isRefused = error.reason === 'SEVERAL_GROUPS';
     }
   }
 
@@ -152,7 +160,12 @@ export class StoreLoad {
   async #haveReceived(revision: number): Promise<boolean> {
     const { clock, timeoutMs } = this.#options;
     const deadlineMs = clock.now() + timeoutMs;
-    const isMissing = () => this.#watchers.some(({ lastRevision }) => lastRevision < revision);
+    // Only a watch shows whether a transaction without a response has run.
+    const needsWatches = this.#recorder.history.transactions.some(({ answer }) => answer === undefined);
+    const isMissing = () =>
+      this.#watchers.some(
+        ({ lastRevision, isRefused }) => lastRevision < revision && (needsWatches || !isRefused),
+      );
     while (isMissing() && clock.now() < deadlineMs) await clock.sleep(10);
     return !isMissing();
   }

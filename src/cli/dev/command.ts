@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { randomBytes } from 'node:crypto';
 import type { AnyEngineName, EngineName } from '../../replica/engine.js';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
+import { errorMessage } from '../../runtime/errors.js';
 import { peerPortOffset } from '../../server/addresses.js';
 import { defaultEngine } from '../../server/defaults.js';
 import { checkEngineFlags, givenFlags } from '../engine-flags.js';
@@ -13,6 +14,7 @@ import { readyLine, replicaLine, viewServiceLine } from '../serve/startup-lines.
 import { whenAborted, type Terminal } from '../terminal.js';
 import { DevCluster, StartInterrupted } from './cluster.js';
 import { certificateDirectory, existingSpares, openDevDirectory, type DevDirectory } from './directory.js';
+import { existingGroups, furtherGroups, joinGroups } from './groups.js';
 import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
 import { serveDevPage } from './page/serve.js';
 import { issueDevCertificates, primaryBackupPlan, votingPlan, type DevPlan, type DevTls } from './plan.js';
@@ -20,6 +22,7 @@ import { issueDevCertificates, primaryBackupPlan, votingPlan, type DevPlan, type
 export interface DevFlags {
   readonly replicas: number;
   readonly spares: number;
+  readonly groups: number;
   /** Default: that of the data directory. */
   readonly engine?: AnyEngineName;
   readonly electionTimeout: number;
@@ -72,8 +75,16 @@ async function runVotingCluster(
     const spares = replicaAddresses({ ...flags, replicas: replicas + spareCount })
       .slice(replicas)
       .map((address, index) => ({ address, isNew: !existing.includes(index) }));
-    const plan = votingPlan({ ...flags, addresses, spares, clusterId, engine, dataDirectory, rebuild, tls });
-    return await runCluster(plan, terminal);
+    const groups = Math.max(flags.groups, await existingGroups(dataDirectory));
+    if (groups > 1 && spareCount > 0)
+      throw wrongUsage('spares and groups would use the same ports; give each its own --data-dir');
+    if (groups > 1 && groups * replicas > groupPortLimit)
+      throw wrongUsage(
+        `all groups together can have ${groupPortLimit} replicas; lower --groups or --replicas`,
+      );
+    const options = { ...flags, addresses, spares, clusterId, engine, dataDirectory, rebuild, tls };
+    const further = furtherGroups(options, replicaAddresses({ ...flags, replicas: groups * replicas }));
+    return await runCluster(votingPlan(options), terminal, further);
   } finally {
     await data.close();
   }
@@ -81,6 +92,9 @@ async function runVotingCluster(
 
 const tlsOf = async ({ tls, dataDir }: Pick<DevFlags, 'tls' | 'dataDir'>): Promise<DevTls | undefined> =>
   tls ? issueDevCertificates(certificateDirectory(dataDir)) : undefined;
+
+/** The ports of the page and the peers follow. */
+const groupPortLimit = 45;
 
 const newClusterId = (): string => randomBytes(16).toString('hex');
 const inMemory = (engine = defaultEngine): DevDirectory => ({
@@ -90,29 +104,56 @@ const inMemory = (engine = defaultEngine): DevDirectory => ({
 });
 
 /** @throws CommandFailure when all replicas have exited permanently */
-async function runCluster(plan: DevPlan, terminal: Terminal): Promise<ExitCode> {
-  terminal.note(plan.startupNotice);
+async function runCluster(
+  plan: DevPlan,
+  terminal: Terminal,
+  furtherPlans: readonly DevPlan[] = [],
+): Promise<ExitCode> {
+  terminal.note(
+    furtherPlans.length > 0
+      ? `${furtherPlans.length + 1} groups, each of ${plan.startupNotice}`
+      : plan.startupNotice,
+  );
   let announced = false;
-  const cluster: DevCluster = new DevCluster({
-    plan,
-    onReplicaExit: ({ process }, exit, action) =>
-      terminal.note(replicaExitMessage(process, exit, action, cluster)),
-    onReplicaRestarted: ({ id, process: { name, pid, address } }) => {
-      terminal.note(`${name} (pid ${pid}) restarted`);
-      if (announced) terminal.out(replicaLine(id, pid, address));
-    },
-    onViewServiceExit: (process, exit) => terminal.note(viewServiceExitMessage(process, exit)),
-  });
+  const supervised = (ownPlan: DevPlan, label = ''): DevCluster => {
+    const own: DevCluster = new DevCluster({
+      plan: ownPlan,
+      onReplicaExit: ({ process }, exit, action) =>
+        terminal.note(label + replicaExitMessage(process, exit, action, own)),
+      onReplicaRestarted: ({ id, process: { name, pid, address } }) => {
+        terminal.note(`${label}${name} (pid ${pid}) restarted`);
+        if (announced) terminal.out(label + replicaLine(id, pid, address));
+      },
+      onViewServiceExit: (process, exit) => terminal.note(viewServiceExitMessage(process, exit)),
+    });
+    return own;
+  };
+  const labelOf = (index: number): string => `group ${index + 2} `;
+  const cluster = supervised(plan);
+  const further = furtherPlans.map((one, index) => supervised(one, labelOf(index)));
+  const startGroups = async (): Promise<void> => {
+    for (const [index, group] of further.entries()) {
+      await group.start();
+      for (const { id, process } of group.replicas)
+        if (process.running) terminal.out(labelOf(index) + replicaLine(id, process.pid, process.address));
+      if (!(await group.waitUntilReady(terminal.interrupted))) throw new StartInterrupted();
+    }
+    if (further.length === 0) return;
+    // With authentication enabled, the groups of an earlier run must still start.
+    await joinGroups(plan, furtherPlans, terminal).catch((error: unknown) =>
+      terminal.note(`no group was added: ${errorMessage(error)}`),
+    );
+  };
   try {
     return await Promise.race([
       whenAborted(terminal.interrupted).then(() => exitCodes.done),
-      startAndWait(cluster, plan, terminal, () => (announced = true)),
+      startAndWait(cluster, plan, terminal, () => (announced = true), startGroups),
     ]);
   } catch (error) {
     if (error instanceof StartInterrupted) return exitCodes.done;
     throw error;
   } finally {
-    await cluster.stop();
+    await Promise.all([cluster, ...further].map((group) => group.stop()));
   }
 }
 
@@ -132,6 +173,7 @@ async function startAndWait(
   plan: DevPlan,
   terminal: Terminal,
   announce: () => void,
+  startGroups: () => Promise<void>,
 ): Promise<never> {
   await cluster.start();
   announce();
@@ -154,6 +196,7 @@ async function startAndWait(
         plan.credentials,
         terminal,
       );
+    await startGroups();
     terminal.out(readyLine(plan.addresses));
     terminal.note(pageLine);
     terminal.note(plan.nextSteps);

@@ -31,6 +31,11 @@ export const devDefinition = (): CommandDefinition => ({
       'additional replicas that do not vote until they replace a lost voter',
       integer(0, 15),
     ).default(0),
+    valueOption(
+      '--groups <count>',
+      'number of groups of replicas, among which the keys are divided',
+      integer(1, 9),
+    ).default(1),
     engineOption(),
     electionTimeoutOption(),
     portOption('client port of the first replica; the others use consecutive ports'),

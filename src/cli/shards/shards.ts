@@ -1,0 +1,120 @@
+import { ShardServiceService as service, type Shard } from '../../../gen/synod/shard/v1/shard.js';
+import { printable } from '../../runtime/printable.js';
+import type { ClientFlags } from '../client.js';
+import { wrongUsage, type ExitCode } from '../errors.js';
+import { alignColumns, joinLines } from '../layout.js';
+import { printResult, type Terminal } from '../terminal.js';
+import { atRest, call, keyText, queryMap, refused, stayText, untilSpread, type WaitFlags } from './calls.js';
+
+// All commands throw `CommandFailure`.
+
+function stateText({ group, target, isMoving, isPinned, problem }: Shard): string {
+  if (group !== target) return `${isMoving ? 'moving' : 'waiting to move'} to group ${target}`;
+  if (isMoving) return 'deleting the other copy';
+  return isPinned ? 'pinned' : problem && `not moved: ${printable(problem)}`;
+}
+
+export async function listCommand(
+  flags: ClientFlags & { readonly mapVersion?: number },
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const { version, shards } = await call(service.query, { version: flags.mapVersion }, flags, terminal);
+  const rows = shards.map((shard) => [keyText(shard.start), `${shard.group}`, stateText(shard)]);
+  const listed = shards.map(({ start, ...rest }) => ({
+    start: start.toString(),
+    startBase64: start.toString('base64'),
+    ...rest,
+  }));
+  return printResult(
+    terminal,
+    flags,
+    { version, shards: listed },
+    joinLines([...alignColumns([['FROM', 'GROUP', 'STATE'], ...rows]), `map version ${version}`]),
+  );
+}
+
+export async function rulesCommand(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
+  const { rules } = await queryMap(flags, terminal);
+  const rows = rules.map(({ prefix, depth }) => [
+    keyText(prefix),
+    depth === 0 ? 'each key' : `depth ${depth}`,
+  ]);
+  const lines =
+    rows.length > 0
+      ? alignColumns([['PREFIX', 'UNIT'], ...rows])
+      : ['no rules: all keys are one unit in group 1'];
+  return printResult(
+    terminal,
+    flags,
+    { rules: rules.map(({ prefix, depth }) => ({ prefix: prefix.toString(), depth })) },
+    joinLines(lines),
+  );
+}
+
+export async function whereCommand(key: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
+  const { shards } = await queryMap(flags, terminal);
+  const group = shards.findLast(({ start }) => start.compare(Buffer.from(key)) <= 0)?.group ?? 1;
+  return printResult(terminal, flags, { group }, `${group}\n`);
+}
+
+export async function allowCommand(
+  prefix: string,
+  flags: ClientFlags & { readonly depth?: number; readonly eachKey?: boolean },
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const { depth = 0, eachKey } = flags;
+  if (depth === 0 && !eachKey) throw wrongUsage('define the units with --depth or --each-key');
+  await call(service.allow, { prefix: Buffer.from(prefix), depth }, flags, terminal);
+  return printResult(terminal, flags, { prefix, depth });
+}
+
+export async function splitCommand(
+  keys: readonly string[],
+  flags: WaitFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  await call(service.split, { keys: keys.map((key) => Buffer.from(key)) }, flags, terminal);
+  await untilSpread(flags, terminal);
+  return printResult(terminal, flags, { keys });
+}
+
+async function moveTo(prefix: Buffer, group: number, flags: WaitFlags, terminal: Terminal): Promise<void> {
+  await call(service.move, { prefix, action: { $case: 'group', value: group } }, flags, terminal);
+  const shards = await atRest(
+    ({ start }) => start.subarray(0, prefix.length).equals(prefix),
+    flags,
+    terminal,
+  );
+  const left = shards.find((shard) => shard.group !== group);
+  if (left !== undefined) throw refused(stayText(left));
+}
+
+export async function moveCommand(
+  prefix: string,
+  group: number | undefined,
+  flags: WaitFlags & { readonly unpin?: boolean; readonly cancel?: boolean },
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const { unpin = false, cancel = false } = flags;
+  if ((group !== undefined) === (unpin || cancel))
+    throw wrongUsage('specify one of a group, --unpin and --cancel');
+  if (group !== undefined) await moveTo(Buffer.from(prefix), group, flags, terminal);
+  else
+    await call(
+      service.move,
+      { prefix: Buffer.from(prefix), action: { $case: unpin ? 'unpin' : 'cancel', value: true } },
+      flags,
+      terminal,
+    );
+  if (unpin) await untilSpread(flags, terminal);
+  return printResult(terminal, flags, { prefix, group: group ?? null });
+}
+
+export async function gatherCommand(text: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
+  const prefix = Buffer.from(text);
+  // Without the rule, the second call fails, and nothing may have moved.
+  if ((await queryMap(flags, terminal)).rules.some((rule) => rule.prefix.equals(prefix)))
+    await moveTo(prefix, 1, flags, terminal);
+  await call(service.disallow, { prefix }, flags, terminal);
+  return printResult(terminal, flags, { prefix: text });
+}

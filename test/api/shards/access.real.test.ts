@@ -1,0 +1,93 @@
+import { expect } from 'chai';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { AuthService, KVService } from '../../../gen/etcdserverpb/rpc.js';
+import { ClerkError } from '../../../src/index.js';
+import { CallError } from '../../../src/rpc/call-error.js';
+import { forClient, forLoopback, forPeer, TestAuthority } from '../../support/certificates.js';
+import { Groups, shards } from '../../support/groups.js';
+import { rejection } from '../../support/rejection.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
+import { callAt, enableAuth, loggedIn, passwordOf, tokenOf } from '../../support/users.js';
+import { failure, put, range } from '../etcd/etcd-client.js';
+
+describe('access to a cluster with shards', () => {
+  it('has the same users and tokens in all groups', () =>
+    Groups.with({ groups: 3, optionsOf: () => ({ bcryptCost: 4 }) }, async (groups) => {
+      const [first, second, third] = groups.numbers.map((group) => groups.endpoints(group)[0]!) as [
+        string,
+        string,
+        string,
+      ];
+      await groups.allow('');
+      await groups.join(2, 3);
+      await groups.move('s', 2);
+      await enableAuth(callAt(third));
+      const token = await tokenOf(callAt(third), 'shop');
+      for (const address of [first, second, third]) {
+        expect(await failure(callAt(address)(KVService.range, range('shop/1')))).to.include(
+          'user name is empty',
+        );
+        const shop = callAt(address, token);
+        await shop(KVService.put, put('shop/1', address));
+        expect(await failure(shop(KVService.put, put('secret', '')))).to.match(/^PERMISSION_DENIED/);
+        expect(await failure(shop(KVService.range, range('secret')))).to.match(/^PERMISSION_DENIED/);
+        expect(await failure(shop(AuthService.authDisable, {}))).to.match(/^PERMISSION_DENIED/);
+        expect(await failure(shop(shards.leave, { groups: [2] }))).to.match(/^PERMISSION_DENIED/);
+      }
+      expect(await groups.clerk(1, { user: 'shop', password: passwordOf('shop') }).get('shop/1')).to.equal(
+        third,
+      );
+      const root = await loggedIn(second, 'root');
+      const readAt = (address: string) => failure(callAt(address, token)(KVService.range, range('shop/1')));
+      groups.isLost = (_, to) => to === 3;
+      await root(AuthService.userRevokeRole, { name: 'shop', role: 'shop' });
+      expect(await readAt(second)).to.match(/^PERMISSION_DENIED/);
+      groups.isLost = () => false;
+      await until(
+        'group 3 has the change',
+        hangLimitMs,
+        async () => (await readAt(third)).startsWith('PERMISSION_DENIED') || undefined,
+      );
+      await root(AuthService.authDisable, {});
+      expect((await callAt(third)(KVService.range, range('shop/1'))).count).to.equal(1n);
+      await groups.leave(3);
+      await groups.settled();
+      await groups.call(shards.remove, { group: 3 });
+      expect(await failure(callAt(third)(KVService.range, range('shop/1')))).to.match(/^UNAVAILABLE/);
+    }));
+
+  it('uses TLS and the access file, and admits no group without them', async () => {
+    const authority = new TestAuthority();
+    const files = (...named: Parameters<TestAuthority['issue']>) => ({
+      ca: authority.ca,
+      ...authority.issue(...named).identity,
+    });
+    const [tls, peerTls, access] = [
+      files('server', forLoopback),
+      files('peer', forPeer()),
+      join(authority.directory, 'access.json'),
+    ];
+    const users = { operator: { roles: ['root'] }, shop: { roles: ['shop'] } };
+    writeFileSync(access, JSON.stringify({ users, roles: { shop: { read: ['shop/'], write: ['shop/'] } } }));
+    const optionsOf = (group: number) => ({
+      tls,
+      ...(group !== 3 && { access }),
+      ...(group !== 4 && { peerTls }),
+    });
+    await Groups.with({ groups: 4, optionsOf }, async (groups) => {
+      groups.credentials = { tls: files('operator', forClient) };
+      expect((await rejection(groups.join(2, 3), CallError)).message).to.include('the same access file');
+      expect((await rejection(groups.join(4), CallError)).reason).to.equal('SHARDS_REFUSED');
+      await groups.allow('');
+      await groups.join(2);
+      await groups.move('s', 2);
+      const shop = groups.clerk(1, { tls: files('shop', forClient) });
+      await shop.put('shop/1', 'direct');
+      expect(await shop.compareAndSet('shop/1', 'direct', 'passed on')).to.equal(true);
+      expect((await rejection(shop.delete('secret'), ClerkError)).reason).to.equal('ACCESS_DENIED');
+      expect((await rejection(shop.get('secret'), ClerkError)).reason).to.equal('ACCESS_DENIED');
+    }).finally(() => authority.remove());
+  });
+});

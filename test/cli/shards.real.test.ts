@@ -1,0 +1,88 @@
+import { expect } from 'chai';
+import { join } from 'node:path';
+import { Groups } from '../support/groups.js';
+import { runClient } from '../support/run-client.js';
+
+const synodAt = (groups: Groups) => async (line: string) => {
+  const { exitCode, stdout, stderr } = await runClient([
+    ...line.split(' '),
+    '--endpoints',
+    groups.endpoints(1).join(),
+  ]);
+  return exitCode === 0 ? stdout : `${exitCode} ${stderr}`;
+};
+
+describe('synod group and synod shard', () => {
+  it('spread a cluster over two groups, and bring it back', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      const synod = synodAt(groups);
+      const [second] = groups.endpoints(2);
+      await synod('put t/x/1 kept');
+      expect(await synod('shard rules')).to.include('no rules');
+      expect(await synod('shard allow t/ --depth 1')).to.equal('');
+      expect(await synod('shard split t/m')).to.equal('');
+      expect(await synod(`group add ${second!}`)).to.equal(`${second!} is in group 2\n`);
+      expect(await synod('shard list')).to.match(
+        /^FROM +GROUP +STATE\n"" +1\n"t\/" +1\n"t\/m" +2\n"t0" +1\nmap version \d+\n$/,
+      );
+      expect(JSON.parse(await synod('shard list --map-version 1 --json'))).to.have.nested.property(
+        'shards.length',
+        3,
+      );
+      expect(await synod('shard where t/x/1')).to.equal('2\n');
+      const report = await synod('check --prefix t/x --duration 1s --rate 100 --clients 2 --json');
+      expect(JSON.parse(report)).to.nested.include({ verdict: 'linearizable', 'transactions.checked': true });
+      const save = `snapshot save ${join(groups.directory, 'backup')}`;
+      expect(await synod(save)).to.match(/^3 .*synod shard gather/);
+      expect(await synod('shard gather t/')).to.equal('');
+      expect(await synod('shard list')).to.match(/STATE\n"" +1\nmap/);
+      expect(await synod('group drain 2')).to.equal('group 2 is drained\n');
+      expect(await synod('group remove 2')).to.include('group 2 is removed');
+      expect(await synod('get t/x/1')).to.include('kept');
+      expect(await synod(save)).to.match(/^keys +1$/m);
+    }));
+
+  it('name the way forward after wrong input, and change nothing', () =>
+    Groups.with(
+      { groups: 3, optionsOf: (group) => (group === 2 ? { quotaBytes: 1024 * 1024 } : {}) },
+      async (groups) => {
+        const synod = synodAt(groups);
+        await groups.clerk(3).put('own', 'key');
+        expect(await synod('group drain 1')).to.include('synod group add');
+        expect(await synod(`group add ${groups.endpoints(1)[0]!}`)).to.include('start a new cluster');
+        await groups.allow('t/');
+        await groups.join(2);
+        const before = await groups.query();
+        for (const [line, error] of [
+          [`group add ${groups.endpoints(3)[0]!}`, /^3 .*has keys.*empty data directories/],
+          ['group drain 7', /^3 .*no group 7; see `synod group list`/],
+          ['group drain 1', /^3 .*synod shard allow ""/],
+          ['group remove 2', /^3 .*synod group drain 2/],
+          ['shard move t/a/ 7', /^3 .*no group 7/],
+          ['shard move t/a/b 2', /^3 .*inside the unit "t\/a\/"/],
+          ['shard move other 2', /^3 .*no rule covers "other".*synod shard allow/],
+          ['shard move t/a/', /^64 .*--unpin/],
+          ['shard split t/b t/a/b', /^3 .*inside the unit/],
+          [`shard split t/${'x'.repeat(300)}`, /^3 .*at most 256 bytes/],
+          ['shard allow t/a/b --each-key', /^3 .*use the whole unit/],
+          ['shard allow u/', /^64 .*--depth/],
+          ['shard gather t/a/', /^3 .*no rule for/],
+          ['shard list --map-version 99', /^3 .*versions of the map are 0 to/],
+        ] as const)
+          expect(await synod(line), line).to.match(error);
+        expect(await groups.query()).to.deep.equal(before);
+        expect(await groups.clerk(3).get('own')).to.equal('key');
+
+        const clerk = groups.clerk();
+        await clerk.transaction({
+          then: [{ put: 't/leased/1', value: '', leaseId: await clerk.leases.grant(600) }],
+        });
+        expect(await synod('shard move t/leased/ 2')).to.match(/^3 .*stays in group 1: keys with leases/);
+        for (const key of ['t/big/1', 't/big/2']) await clerk.put(key, 'x'.repeat(700_000));
+        expect(await synod('shard move t/big/ 2')).to.match(/^3 .*exceed the quota of group 2/);
+        await groups.expectKeyCounts([3, 0]);
+        expect(await synod('shard move t/small/ 2')).to.equal('');
+        await clerk.put('t/small/1', 'no alarm');
+      },
+    ));
+});
