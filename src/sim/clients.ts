@@ -23,6 +23,7 @@ const unexpectedReasons: readonly CallReason[] = [
   'SEQUENCE_REUSED',
   'SESSION_NEVER_ISSUED',
   'BAD_REQUEST',
+  'NOT_HERE',
 ];
 
 interface Client {
@@ -159,13 +160,12 @@ export class Clients {
       callable:
         index === plainClient || index === repeatingClient
           ? new PlainClient(
-              this.#cluster
-                .clientEnds(host, process, index)
-                .map(
-                  index === plainClient && this.#plan.seed % 2 === 1
-                    ? etcdClientConnection
-                    : clientConnection,
-                ),
+              (
+                this.#cluster.allEnds?.(host, process, index) ??
+                this.#cluster.clientEnds(host, process, index)
+              ).map(
+                index === plainClient && this.#plan.seed % 2 === 1 ? etcdClientConnection : clientConnection,
+              ),
               process.clock,
               index === repeatingClient && this.#remembersRequests ? random : undefined,
             )

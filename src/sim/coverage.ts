@@ -50,6 +50,21 @@ const storeCounters = [
   'leases abandoned',
 ];
 
+/** Only with several groups. */
+export const shardCounters = [
+  'shard-moved',
+  'shard-move-cancelled',
+  ...[
+    'calls on a unit',
+    'late commands',
+    'cancellations',
+    'old maps',
+    'groups cut off',
+    'drains',
+    'advances',
+  ].map((name) => `shards: ${name}`),
+];
+
 const quorumEngineCounters = [
   ...storeCounters,
   'fault message-interference',
@@ -122,6 +137,7 @@ export const counterGroups: readonly CounterGroup[] = [
     ],
   },
   { title: 'versioned store', counters: storeCounters },
+  { title: 'shards', counters: shardCounters },
   { title: 'partitions', counters: partitions },
   { title: 'faults', counters: ['faults', ...commonFaults, 'fault message-interference', ...diskFaults] },
   { title: 'network', counters: ['messages delivered', 'messages lost', 'messages duplicated'] },

@@ -17,6 +17,8 @@ export interface SimulationOptions {
   readonly seed: number;
   /** Default 3. Every fifth seed of a quorum-based engine adds two, because some bugs need two lagging replicas. */
   readonly replicas?: number | undefined;
+  /** Groups of replicas among which keys move, for a quorum-based engine; default 1. */
+  readonly groups?: number | undefined;
   /** Operations of all clients together; default 208. */
   readonly operations?: number | undefined;
   /** Indexes of the drawn faults to inject; default all. */
@@ -40,6 +42,7 @@ export interface Plan {
   readonly engine: AnyEngineName;
   readonly seed: number;
   readonly replicas: number;
+  readonly groups: number;
   readonly faultPolicy: FaultPolicy;
   readonly networkConditions: NetworkConditions;
   readonly clockDrift: number;
@@ -85,23 +88,26 @@ const maxClients = 16;
 const segmentBytes = { ofShortKeys: [8 * 1024, 16 * 1024], ofLongKeys: [8 * 1024, 64 * 1024] } as const;
 
 export function drawPlan(options: SimulationOptions): Plan {
-  const { engine, seed, operations = defaultOperations } = options;
-  const { changesMembers = engine !== 'primary-backup' && seed % memberChangesEverySeeds === 0 } = options;
+  const { engine, seed, groups = 1, operations = defaultOperations } = options;
+  const {
+    changesMembers = groups === 1 && engine !== 'primary-backup' && seed % memberChangesEverySeeds === 0,
+  } = options;
   const added = changesMembers ? additionalReplicas.count : replicasAddedFor(engine, seed);
-  const replicas = (options.replicas ?? defaultReplicas) + added;
+  const replicas = (options.replicas ?? defaultReplicas) + (groups === 1 ? added : 0);
   const random = seededRandom(deriveSeed(seed, `plan of ${engine} with ${replicas}`));
-  const safetyPhaseMs = random.between(12_000, 25_000);
+  const safetyPhaseMs = random.between(12_000, 25_000) / Math.min(2, groups);
   const clients = drawClients(operations, random);
-  const hasLongKeys = random.below(3) === 0;
+  const hasLongKeys = random.below(3) === 0 && groups === 1;
   const sizes = segmentBytes[hasLongKeys ? 'ofLongKeys' : 'ofShortKeys'];
   const hasBursts = random.below(3) === 0;
   const faultPolicy =
     engine === 'primary-backup' && random.below(5) > 1 ? 'within-fault-model' : 'unrestricted';
-  const faults = drawFaults({ engine, replicas, faultPolicy, changesMembers, safetyPhaseMs, random });
+  const faults = drawFaults({ engine, replicas, groups, faultPolicy, changesMembers, safetyPhaseMs, random });
   return {
     engine,
     seed,
     replicas,
+    groups,
     faultPolicy,
     networkConditions: normalConditions(random),
     clockDrift: random.below(2) === 0 ? 0 : 0.1,
@@ -121,9 +127,9 @@ export function drawPlan(options: SimulationOptions): Plan {
     segmentBytes: sizes[random.below(sizes.length)] ?? sizes[0],
     proposedLimits: drawLimits(engine, seed, hasLongKeys),
     clients,
-    ...drawStoreClients(engine, seed),
+    ...(groups === 1 ? drawStoreClients(engine, seed) : { storeClients: 1, lockClients: 0 }),
     keyCount: 3 + random.below(hasBursts ? 3 : 8),
-    keyPrefix: hasLongKeys ? 'long '.repeat(longPrefixWords) : '',
+    keyPrefix: hasLongKeys ? 'long '.repeat(longPrefixWords) : groups > 1 ? 'moving/' : '',
     burstIntervalMs: hasBursts ? random.between(100, 1500) : undefined,
     safetyPhaseMs,
     faults,

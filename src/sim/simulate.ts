@@ -13,6 +13,7 @@ import { Guest } from './guest.js';
 import { LockClients } from './lock-clients.js';
 import { repeatedWrite, splitHistory } from './periods.js';
 import { drawPlan, type Plan, type SimulationOptions } from './plan.js';
+import { ShardedCluster } from './shards/sharded-cluster.js';
 import { StoreClients } from './store-clients.js';
 
 export interface RunOptions
@@ -183,7 +184,8 @@ class Run {
       const message = `${repeated.kind} ${repeated.value} was executed before and after a restore`;
       return { verdict: failed('a write is executed once', message) };
     }
-    const contradiction = this.#storeClients.check() ?? this.#lockClients.check();
+    const contradiction =
+      this.#storeClients.check() ?? this.#lockClients.check() ?? this.#cluster.activity?.check();
     if (contradiction !== undefined)
       return { verdict: failed(`versioned store: ${contradiction.rule}`, contradiction.message) };
     if (!isPartial && history.length === 0) {
@@ -212,6 +214,7 @@ class Run {
     this.#storeClients.start();
     this.#lockClients.start();
     this.#guest.start();
+    this.#cluster.activity?.start();
     const endMs = beginMs + safetyPhaseMs;
     time.schedule(endMs, () => undefined);
     await this.#runUntil(
@@ -228,6 +231,7 @@ class Run {
     this.#storeClients.onHealed();
     this.#lockClients.onHealed();
     this.#guest.stop();
+    this.#cluster.activity?.onHealed();
     await this.#runUntil(
       () => (this.#clients.areDone ? undefined : `${this.#clients.inFlight} requests have not completed`),
       livenessLimitMs,
@@ -322,6 +326,7 @@ function newCluster(simulation: Simulation, plan: Plan, hooks: ClusterHooks): Si
   const { engine } = plan;
   if (engine === 'primary-backup')
     return new PrimaryBackupCluster(simulation, { ...plan, replicaCount: plan.replicas });
+  if (plan.groups > 1) return new ShardedCluster(simulation, plan, engine);
   const isUpgraded = plan.faults.some(({ kind }) => kind === 'upgrade');
   const earlierStateVersions = stateVersions.maximum - stateVersions.minimum;
   return new VotingCluster(simulation, {

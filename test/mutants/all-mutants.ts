@@ -9,6 +9,7 @@ import { omnipaxosMutants } from './omnipaxos.js';
 import { peerMessageMutants } from './peer-messages.js';
 import { primaryBackupMutants } from './primary-backup.js';
 import { readMutants } from './reads.js';
+import { shardMutants } from './shards.js';
 import { stateFileMutants } from './state-file.js';
 import { upgradeMutants } from './upgrades.js';
 import { versionedStoreMutants } from './versioned-store.js';
@@ -28,4 +29,5 @@ export const mutants: readonly Mutant[] = [
   ...apiMutants,
   ...upgradeMutants,
   ...membershipMutants,
+  ...shardMutants,
 ];

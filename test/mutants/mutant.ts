@@ -20,13 +20,14 @@ export interface Mutant {
   readonly engine: AnyEngineName;
   /** Replicas to simulate, if the bug hardly ever shows with three. */
   readonly replicas?: number;
+  readonly groups?: number;
   /** Whether impossible messages are sent in the name of the replicas. */
   readonly hasImpostor?: boolean;
   /** Whether the voters change in every seed; by default in none. */
   readonly changesMembers?: boolean;
   /** Runs in place of random faults. */
   readonly scenario?: keyof typeof memberScenarios;
-  /** A deterministic test file that runs in place of the simulation, for instance `state/sessions`. */
+  /** A test file that runs in place of the simulation, for instance `state/sessions`. */
   readonly detectedBy?: string;
   /** Further changes that are correct but make the bug visible more often. */
   readonly setting?: readonly Edit[];

@@ -49,6 +49,7 @@ async function runSeed(mutant: Mutant, seed: number) {
   const { verdict } = await simulate({
     engine,
     replicas,
+    groups: mutant.groups,
     seed,
     hasImpostor,
     changesMembers,

@@ -54,6 +54,11 @@ const simOptions = (): Option[] => [
     'cluster size, an odd number from 3 to 9; every fifth seed adds two replicas',
     parseReplicas,
   ).default(defaultReplicas),
+  valueOption(
+    '--groups <count>',
+    'simulate this many groups, among which keys move',
+    integer(2, 30),
+  ).conflicts(['record', 'totals', 'page']),
   valueOption('--operations <count>', 'client operations per seed', integer(1, mostOperations)).default(
     defaultOperations,
   ),

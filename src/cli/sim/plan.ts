@@ -4,7 +4,7 @@ import { drawPlan } from '../../sim/plan.js';
 import { simulatedEngines } from '../../sim/seed-result.js';
 import { requireWritable } from '../check/plan.js';
 import { wrongUsage } from '../errors.js';
-import { allEngines, highestSeed } from '../flags.js';
+import { allEngines, highestSeed, votingEngines } from '../flags.js';
 import type { SeedRequest } from './request.js';
 
 export interface SimFlags {
@@ -13,6 +13,7 @@ export interface SimFlags {
   readonly seeds: number;
   readonly from: number;
   readonly replicas: number;
+  readonly groups?: number;
   readonly operations: number;
   readonly steps?: number;
   readonly faults?: readonly number[];
@@ -26,7 +27,7 @@ export interface SimFlags {
 }
 
 /** Size of each simulation. */
-export type SimulationSize = Pick<SeedRequest, 'replicas' | 'operations' | 'steps'>;
+export type SimulationSize = Pick<SeedRequest, 'replicas' | 'groups' | 'operations' | 'steps'>;
 
 export interface SeedsPlan {
   readonly kind: 'seeds';
@@ -51,9 +52,16 @@ export type SimPlan =
 
 /** @throws CommandFailure if the flags conflict */
 export async function simPlan(flags: SimFlags): Promise<SimPlan> {
-  const { engine, seed, seeds: count, from, replicas, operations, steps, record } = flags;
+  const { engine, seed, seeds: count, from, replicas, groups, operations, steps, record } = flags;
   if (flags.totals !== undefined) return { kind: 'totals', file: flags.totals };
-  const size = { replicas, operations, ...(steps === undefined ? {} : { steps }) };
+  if (groups !== undefined && engine === 'primary-backup')
+    throw wrongUsage('--groups needs a voting engine: use --engine paxos or omnipaxos');
+  const size = {
+    replicas,
+    operations,
+    ...(groups === undefined ? {} : { groups }),
+    ...(steps === undefined ? {} : { steps }),
+  };
   if (seed !== undefined) return await seedPlan(flags, seed, size);
   rejectSingleSeedFlags(flags);
   if (from + count - 1 > highestSeed) {
@@ -64,7 +72,7 @@ export async function simPlan(flags: SimFlags): Promise<SimPlan> {
   await requireWritable('--record', record);
   return {
     kind: 'seeds',
-    engines: engine === allEngines ? simulatedEngines : [engine],
+    engines: engine === allEngines ? (groups === undefined ? simulatedEngines : votingEngines) : [engine],
     from,
     count,
     size,

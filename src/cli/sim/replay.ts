@@ -11,6 +11,7 @@ export function replayCommand(request: RunOptions): string {
     seed,
     replicas = defaultReplicas,
     operations = defaultOperations,
+    groups,
     steps,
     onlyFaults,
   } = request;
@@ -18,6 +19,7 @@ export function replayCommand(request: RunOptions): string {
     `synod sim --engine ${engine} --seed ${seed}`,
     ...(replicas === defaultReplicas ? [] : [`--replicas ${replicas}`]),
     ...(operations === defaultOperations ? [] : [`--operations ${operations}`]),
+    ...(groups === undefined ? [] : [`--groups ${groups}`]),
     ...(steps === undefined ? [] : [`--steps ${steps}`]),
     ...(onlyFaults === undefined ? [] : [`--faults ${onlyFaults.join(',') || noFaults}`]),
   ].join(' ');

@@ -74,7 +74,8 @@ export function engineReport(
 ): EngineReport {
   // A failed seed ends early, and an interrupted run is incomplete.
   const checksCoverage = !wasInterrupted && size.steps === undefined && totals.failed.length === 0;
-  const isDefault = size.replicas === defaultReplicas && size.operations === defaultOperations;
+  const isDefault =
+    size.groups === undefined && size.replicas === defaultReplicas && size.operations === defaultOperations;
   const missed = checksCoverage
     ? [...missingActivity(totals), ...(isDefault ? missedCoverage(totals) : [])]
     : [];

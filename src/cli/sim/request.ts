@@ -9,6 +9,7 @@ export const seedRequest = z.object({
   engine: z.enum(simulatedEngines),
   seed: z.number(),
   replicas: z.number(),
+  groups: z.number().optional(),
   operations: z.number(),
   /** Ends the simulation after this many events. */
   steps: z.number().optional(),

@@ -1,6 +1,7 @@
 import { AccessControl } from '../../api/access/access-control.js';
 import { KeySet } from '../../state/auth/key-set.js';
 import { hashToken, Policy, type User } from '../../api/access/policy.js';
+import type { ConnectToGroup } from '../../api/shards/links.js';
 import { storeMethods } from '../../api/store-methods.js';
 import { MethodTable } from '../../api/table.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
@@ -43,10 +44,12 @@ export class SimulatedApi {
     hasEtcd: boolean,
     private readonly clock: Clock,
     private readonly random: Random,
+    connectToGroup?: ConnectToGroup,
   ) {
     const schemes = { clients: 'http', peers: 'http' } as const;
     const etcd = hasEtcd ? { clock, random, schemes, watches, toleratedTimeouts } : undefined;
-    this.table = new MethodTable(storeMethods({ replica, access, etcd }).methods, access);
+    const { methods, peerMethods } = storeMethods({ replica, access, etcd, connectToGroup });
+    this.table = new MethodTable([...methods, ...peerMethods], access);
   }
 
   /** Calls `onSent` when the transport has accepted a response of a stream. */

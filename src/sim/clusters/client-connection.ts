@@ -4,6 +4,8 @@ import type { MethodTable } from '../../api/table.js';
 import type { ReplicaConnection } from '../../client/endpoint-selector.js';
 import { pipelineMethod } from '../../client/pipeline-service.js';
 import { Pipeline } from '../../client/pipeline.js';
+import { locateOver } from '../../client/shard-service.js';
+import { directKey } from '../../rpc/metadata.js';
 import { clientId, type Request, type Result } from '../../state/operation.js';
 import { ApiTransport, headersOf, type ClientEnds } from './api-transport.js';
 import { etcdConnection, executeWithEtcd } from './etcd-connection.js';
@@ -55,11 +57,19 @@ export const clientConnection = (ends: ClientEnds): ReplicaConnection => connect
 export const etcdClientConnection = (ends: ClientEnds): ReplicaConnection => connection(ends, true);
 
 /** The connection of a clerk, which sends its operations over Pipeline streams. */
-export function clerkConnection(ends: ClientEnds): ReplicaConnection {
+export const clerkConnection = (ends: ClientEnds): ReplicaConnection => pipelineConnection(ends, undefined);
+
+/** As `clerkConnection`, for a clerk that finds the groups of its keys by itself. */
+export const directConnection = (ends: ClientEnds): ReplicaConnection => ({
+  ...pipelineConnection(ends, 'true'),
+  locate: locateOver(new ApiTransport(ends)),
+});
+
+function pipelineConnection(ends: ClientEnds, direct: 'true' | undefined): ReplicaConnection {
   const unary = clientConnection(ends);
   const transport = new ApiTransport(ends);
   const pipeline = new Pipeline(
-    (clusterId) => transport.duplex(pipelineMethod, headersOf({ clusterId })),
+    (clusterId) => transport.duplex(pipelineMethod, { ...headersOf({ clusterId }), [directKey]: direct }),
     ends.caller.clock,
   );
   return {

@@ -1,3 +1,4 @@
+import type { StoreViolation } from '../../check/versioned/violation.js';
 import type { BaseClerk } from '../../client/base-clerk.js';
 import type { AnyEngineName } from '../../replica/engine.js';
 import type { Machine } from '../core/machine.js';
@@ -34,6 +35,13 @@ export interface Operator {
   readonly isRestoring: boolean;
 }
 
+/** Clients and faults that a cluster brings with it. */
+export interface Activity {
+  start(): void;
+  onHealed(): void;
+  check(): StoreViolation | undefined;
+}
+
 /** Real servers of one engine on simulated machines. */
 export interface SimulatedCluster {
   readonly engine: AnyEngineName;
@@ -44,6 +52,7 @@ export interface SimulatedCluster {
   readonly faultModel?: FaultModel;
   /** Undefined for an engine without disks. */
   readonly operator?: Operator;
+  readonly activity?: Activity;
   /** Starts a process on a machine that has none. */
   boot(machine: Machine): void;
   /** The machine whose server claims to lead; undefined if there is none. */
@@ -55,6 +64,8 @@ export interface SimulatedCluster {
   clerk(host: string, process: SimulatedProcess, first: number): BaseClerk;
   /** Where connections from this process to all servers begin and end, starting with the server at index `first`. */
   clientEnds(host: string, process: SimulatedProcess, first: number): readonly ClientEnds[];
+  /** With several groups: those to the servers of all groups, and not only of the first. */
+  allEnds?(host: string, process: SimulatedProcess, first: number): readonly ClientEnds[];
   /** More than one after a restore. */
   readonly periods: readonly Period[];
   /** Whether every server serves requests, so that faults may begin. */

@@ -1,24 +1,20 @@
 import { BaseClerk } from '../../client/base-clerk.js';
 import { inOneCluster } from '../../client/cluster-binding.js';
 import { RoundRobinSelector } from '../../client/round-robin-selector.js';
-import type { SessionParameters } from '../../state/limits.js';
 import { stateVersions } from '../../state/versions.js';
 import { openDataDirectory, type DataDirectory } from '../../replica/directory/data-directory.js';
 import type { EngineName } from '../../replica/engine.js';
 import { RemovedFromCluster } from '../../replica/membership/admission.js';
 import type { Replica } from '../../replica/replica.js';
-import type { ReadPath, ReplicaSettings } from '../../replica/replica-options.js';
-import type { LogLimits } from '../../replica/snapshots/compactor.js';
+import type { ReplicaSettings } from '../../replica/replica-options.js';
 import { InvariantViolation } from '../../replicated-log/errors.js';
 import { replicaId } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import type { Random } from '../../runtime/random.js';
-import type { SliceLimits } from '../../runtime/time-slices.js';
-import { Machine, type DiskLatency } from '../core/machine.js';
+import { Machine } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
 import { recordingLogger } from '../core/recording.js';
 import type { Simulation } from '../core/simulation.js';
-import type { Impostor } from '../faults/impostor.js';
 import { checkDurableDone, checkRefusals } from '../monitors/peers.js';
 import type { Period } from '../periods.js';
 import type { ClientEnds } from './api-transport.js';
@@ -33,25 +29,8 @@ import type { OpenTransport, SimulatedReplica } from './simulated-engine.js';
 import { InstalledSoftware } from './software.js';
 import { SimulatedApi } from './api.js';
 import { differenceBetween, hostLogger, replicaOf, runningAt, staysDown, type Host } from './voting-host.js';
+import type { VotingClusterOptions } from './voting-options.js';
 import { VotingPeriod } from './voting-period.js';
-
-export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLimits' | 'stateMemoryBytes'> {
-  readonly engine: EngineName;
-  readonly replicaCount: number;
-  readonly sessionParameters: SessionParameters;
-  readonly checkpointIntervalSlots: number;
-  readonly sliceLimits?: SliceLimits | undefined;
-  readonly logLimits: LogLimits;
-  readonly segmentBytes: number;
-  readonly reads: ReadPath;
-  readonly diskLatency: DiskLatency;
-  /** Sends impossible messages in the name of the replicas. */
-  readonly impostor?: Impostor | undefined;
-  /** Called when a restored cluster takes the place of the one before. */
-  readonly onRestored?: () => void;
-  /** The cluster begins with software that applies no later state version; see `upgrade`. Default: the latest software. */
-  readonly earlierStateVersion?: number;
-}
 
 /** Small enough for compactions of the history within a run. */
 const history = { historyLimits: { historyBytes: 8000, chunkBytes: 500 }, usedHistoryLimitBytes: 12_000 };
@@ -90,7 +69,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     this.#options = options;
     this.engine = engine;
     const ids = Array.from({ length: replicaCount }, (_, index) => replicaId(index + 1));
-    this.#members = ids.map((id) => ({ id, address: `replica-${id}` }));
+    this.#members = ids.map((id) => ({ id, address: `${options.group?.namePrefix ?? ''}replica-${id}` }));
     this.#hosts = this.#members.map(({ id, address }) => ({
       id,
       machine: new Machine(simulation, address, diskLatency),
@@ -128,12 +107,14 @@ export class VotingCluster implements SimulatedCluster, Operator {
         (running) => {
           if (process.state === 'ended') return;
           const random = this.#simulation.randomFor(`store of ${process.name}`);
-          const api = new SimulatedApi(running.replica, true, process.clock, random);
+          const connect = this.#options.group?.connectFrom(machine.host, process);
+          const api = new SimulatedApi(running.replica, true, process.clock, random, connect);
           host.running = { ...running, process, api };
           // Without its directory, a replica begins with a state that the cluster never had.
           // The learner in its place can be the first to apply a change.
           if (!machine.injectedFaults.has('lost-directory') || host.joined !== undefined)
             this.#period.follow(running.replica);
+          this.#options.group?.onStarted(running.replica);
           host.checksUntilStateCheck = 0;
           running.replica.registry.clientAddresses.set(host.id, machine.host);
           running.replica.start();
@@ -305,7 +286,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   get #nextClusterId(): string {
-    return `simulated-${this.#periods.length + 1}`;
+    return `${this.#options.group?.namePrefix ?? ''}simulated-${this.#periods.length + 1}`;
   }
 
   #beginPeriod(start: Pick<Period, 'initial' | 'revisionBump'>): VotingPeriod {
@@ -349,11 +330,13 @@ export class VotingCluster implements SimulatedCluster, Operator {
       logLimits: this.#options.logLimits,
       checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
       sliceLimits: this.#options.sliceLimits,
+      pieceBytes: this.#options.group?.pieceBytes,
       reads: this.#options.reads,
       onApplied: (slot, commands, results) => {
         recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });
         voters.observe(slot, commands, results);
         applyOrder.observe(slot, commands, results);
+        this.#options.group?.onApplied(slot, commands, results);
       },
       helloIntervalMs,
       roundTimeoutMs,

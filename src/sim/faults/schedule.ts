@@ -17,6 +17,8 @@ export const logUniform = (random: Random, low: number, high: number): number =>
 export interface FaultScheduleOptions {
   readonly engine: AnyEngineName;
   readonly replicas: number;
+  /** Default 1. */
+  readonly groups?: number;
   readonly faultPolicy: FaultPolicy;
   readonly changesMembers: boolean;
   /** Period in which faults begin. */
@@ -169,13 +171,13 @@ const sessionFaults: readonly FaultGenerator[] = [
 
 /** Draws the faults of one run, sorted by time. Faults outside an engine's fault model are never drawn for it. */
 export function drawFaults(options: FaultScheduleOptions): Fault[] {
-  const { engine, faultPolicy, changesMembers, safetyPhaseMs, random } = options;
+  const { engine, groups = 1, faultPolicy, changesMembers, safetyPhaseMs, random } = options;
   const generators = [
     ...commonFaults,
     ...sessionFaults,
     ...messageFaults(engine),
     ...(engine === 'primary-backup' ? [] : diskFaults),
-    ...(engine === 'primary-backup' || changesMembers ? [] : faultsOfFixedSize),
+    ...(engine === 'primary-backup' || changesMembers || groups > 1 ? [] : faultsOfFixedSize),
   ];
   const count = minFaults + random.below(maxFaults - minFaults + 1);
   const faults = Array.from({ length: count }, (): Fault => {

@@ -7,6 +7,7 @@ import { isTombstone, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
+import { Listeners } from '../../runtime/events.js';
 
 /** Prefix of the keys that only the clients for transactions use. */
 export const storePrefix = 'versioned/';
@@ -18,6 +19,7 @@ export const leasedPrefix = 'leased/';
  * watched then.
  */
 export class StoreChanges {
+  readonly applied = new Listeners<[StoreEvent]>();
   readonly #changes: { at: number; change: Change }[] = [];
   readonly #leasedChanges: { at: number; change: Change }[] = [];
   /** Those that exist now. */
@@ -79,6 +81,7 @@ export class StoreChanges {
     if (history.firstRevision > this.#revision + 1)
       throw new RangeError(`no replica has reported the changes starting at revision ${this.#revision + 1}`);
     for (const event of history.changes(this.#revision + 1, 0)) {
+      this.applied.emit(event);
       const { key } = event.change;
       if (key.startsWith(storePrefix)) this.#changes.push({ at, change: changeOf(event) });
       if (!key.startsWith(leasedPrefix)) continue;
@@ -90,13 +93,13 @@ export class StoreChanges {
   }
 }
 
-const entryOf = ({ key, value, modRevision, createRevision, version }: Version): Entry =>
+const entryOf = ({ key, value, modRevision, origin, createRevision, version }: Version): Entry =>
   new Entry({
     ...{ key: fromBinaryString(key).toString(), bytes: fromBinaryString(value) },
-    ...{ revision: modRevision, createRevision, version },
+    ...{ revision: origin?.revision ?? modRevision, createRevision, version },
   });
 
-function changeOf({ change, before }: StoreEvent): Change {
+export function changeOf({ change, before }: StoreEvent): Change {
   const previous = before && entryOf(before);
   return isTombstone(change)
     ? {

@@ -1,0 +1,40 @@
+import type { ConnectToGroup } from '../../api/shards/links.js';
+import type { EngineName } from '../../replica/engine.js';
+import type { Replica } from '../../replica/replica.js';
+import type { ReadPath, ReplicaSettings } from '../../replica/replica-options.js';
+import type { ApplyObserver } from '../../state/machine.js';
+import type { DiskLatency } from '../core/machine.js';
+import type { SimulatedProcess } from '../core/process.js';
+import type { SessionParameters } from '../../state/limits.js';
+import type { LogLimits } from '../../replica/snapshots/compactor.js';
+import type { SliceLimits } from '../../runtime/time-slices.js';
+import type { Impostor } from '../faults/impostor.js';
+
+/** Makes a cluster one of several groups. */
+export interface GroupOptions {
+  /** Of the hosts and the cluster id. */
+  readonly namePrefix: string;
+  readonly pieceBytes: number;
+  readonly connectFrom: (host: string, process: SimulatedProcess) => ConnectToGroup;
+  readonly onStarted: (replica: Replica) => void;
+  readonly onApplied: ApplyObserver;
+}
+
+export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLimits' | 'stateMemoryBytes'> {
+  readonly engine: EngineName;
+  readonly replicaCount: number;
+  readonly sessionParameters: SessionParameters;
+  readonly checkpointIntervalSlots: number;
+  readonly sliceLimits?: SliceLimits | undefined;
+  readonly logLimits: LogLimits;
+  readonly segmentBytes: number;
+  readonly reads: ReadPath;
+  readonly diskLatency: DiskLatency;
+  /** Sends impossible messages in the name of the replicas. */
+  readonly impostor?: Impostor | undefined;
+  /** Called when a restored cluster takes the place of the one before. */
+  readonly onRestored?: () => void;
+  /** The cluster begins with software that applies no later state version; see `upgrade`. Default: the latest software. */
+  readonly earlierStateVersion?: number;
+  readonly group?: GroupOptions;
+}

@@ -1,0 +1,171 @@
+import type { Mutant } from './mutant.js';
+
+type Change = readonly [file: string, find: string, replace: string];
+
+const simulated = (name: string, rule: string, ...changes: Change[]): Mutant => ({
+  ...{ name, rule, engine: 'omnipaxos', groups: 3 },
+  edits: changes.map(([file, find, replace]) => ({ file: `${file}.js`, find, replace })),
+});
+
+/** For a bug that needs an order of events which random faults rarely produce. */
+const directed = (...mutant: Parameters<typeof simulated>): Mutant => ({
+  ...simulated(...mutant),
+  detectedBy: 'state/shards/moves',
+});
+
+const [steps, pieces, commands] = ['state/shards/move-steps', 'state/shards/pieces', 'state/shards/commands'];
+const [mover, ledger] = ['replica/shards/mover', 'state/write-ledger'];
+
+export const shardMutants: readonly Mutant[] = [
+  simulated('no-lanes', 'S1: each group writes in its own lane', [
+    commands,
+    '? sharding?.group : undefined',
+    '? 1 : undefined',
+  ]),
+  directed('advance-not-logged', 'S2: a closed revision stays closed after a restart', [
+    commands,
+    'store.advance(kind.value);',
+    '',
+  ]),
+  directed('owner-before-barrier', 'S4: a read checks ownership after its barrier', [
+    'state/read-view',
+    'this.checkOwnership?.() ?? 0',
+    '0',
+  ]),
+  simulated(
+    'get-without-owner',
+    'S4: a read checks ownership',
+    ['state/machine', 'sharding && !servesKey(', 'false && !servesKey('],
+    ['api/caller', "operation.key !== ''", 'false'],
+  ),
+  simulated('writes-while-frozen', 'S4: a frozen range takes no write', [
+    'state/shards/holdings',
+    '|| phase === Phase.CANCELLED',
+    '|| phase === Phase.CANCELLED || phase === Phase.FROZEN',
+  ]),
+  simulated('serves-before-release', 'S5: the target serves only after the release', [
+    'state/shards/holdings',
+    '|| phase === Phase.CANCELLED',
+    '|| phase === Phase.CANCELLED || phase === Phase.COMPLETE',
+  ]),
+  simulated(
+    'release-before-complete',
+    'S5: a release needs a complete target',
+    [
+      mover,
+      'await this.#freeze();',
+      'return this.#freeze().then(() => this.#step(move.source, Step.RELEASE));',
+    ],
+    [steps, 'if (phase !== Phase.COMPLETE)', 'if (phase !== Phase.COMPLETE && phase !== Phase.INCOMING)'],
+  ),
+  directed('release-after-cancel', 'S5: a cancelled move is not released', [
+    steps,
+    'return phase === Phase.FROZEN ?',
+    'return phase === Phase.FROZEN || phase === Phase.CANCELLED ?',
+  ]),
+  simulated('cancel-after-release', 'S5: a released move is not cancelled', [
+    steps,
+    'return isLeaving(holding) ?',
+    'return isLeaving(holding) || phase === Phase.RELEASED ?',
+  ]),
+  directed('no-move-numbers', 'S6: the steps of earlier moves are ignored', [
+    steps,
+    'part.move >= move.number',
+    'part.move === move.number',
+  ]),
+  simulated('no-floor', 'S7: the target continues above the revision of the source', [
+    steps,
+    'store.advance(floor + 1);',
+    '',
+  ]),
+  directed(
+    'floor-at-freeze',
+    'S7: the floor is the revision at the release',
+    [steps, 'phase: Phase.RELEASED, floor: store.revision', 'phase: Phase.RELEASED'],
+    [steps, '{ phase: Phase.FROZEN }', '{ phase: Phase.FROZEN, floor: store.revision }'],
+  ),
+  simulated('history-stays', 'S8: the history moves with the keys', [
+    steps,
+    'Math.max(store.compactRevision,',
+    'Math.max(store.revision,',
+  ]),
+  directed('history-not-held', 'S8: the source keeps the history during a move', [
+    commands,
+    'store.holdHistory(',
+    'void (',
+  ]),
+  simulated('moved-history-unread', 'S8: a moved version is read at its original revision', [
+    'state/mvcc/reader',
+    'version.origin.revision <= revision',
+    'false',
+  ]),
+  simulated('shortcut-over-moved-versions', 'S8: the state file finds moved versions', [
+    'state/mvcc/disk/commit',
+    'change.origin ? undefined :',
+    '',
+  ]),
+  directed('no-cursor', 'S9: pieces follow the cursor', [
+    steps,
+    'piece?.next?.pieces === cursor.pieces + 1',
+    'true',
+  ]),
+  simulated('last-piece-before-freeze', 'S9: only a frozen range has a last piece', [
+    pieces,
+    'isCaughtUp && phase === Phase.FROZEN',
+    'isCaughtUp',
+  ]),
+  simulated('moves-overlap', 'S10: a key has one move at a time', [
+    'state/shards/map',
+    'overlaps(move, shard) ||',
+    '',
+  ]),
+  simulated('finish-before-drop', 'S10: a move ends after the source has deleted its copy', [
+    mover,
+    'await this.#repeat(move.source, Step.DROP, Phase.RELEASED);',
+    'this.local.options.settings.clock.timer(2000, () => this.#repeat(move.source, Step.DROP, Phase.RELEASED).catch(() => undefined));',
+  ]),
+  simulated(
+    'doubt-goes-elsewhere',
+    'S11: a write in doubt is retried in its session only',
+    ['client/shard-routes', "operation.kind === 'get' ?", 'true ?'],
+    ['client/shard-routes', 'readLimitMs = 3000', 'readLimitMs = 300'],
+  ),
+  directed('not-here-not-recorded', 'S11: a session records that the key was elsewhere', [
+    ledger,
+    'this.runOnce(session, undefined, identity, () => notHere, subject)',
+    'notHere',
+  ]),
+  directed('owner-before-session', 'S11: the record of the session comes before ownership', [
+    'state/store-writes',
+    'const repeated = this.ledger().repeated(session, identity) ??',
+    "const repeated = [this.state.get({ key: write.key.text })].find(({ refusal }) => refusal === 'not-here') ?? this.ledger().repeated(session, identity) ??",
+  ]),
+  directed('request-ids-stay', 'S12: request ids move with their keys', [
+    pieces,
+    '&& reader.readRequests()',
+    '',
+  ]),
+  directed('refusal-under-request-id', 'S12: no request id records that the key was elsewhere', [
+    'state/store-writes',
+    'if (repeated !== undefined)',
+    "if (repeated?.refusal === 'not-here' && requestId) this.ledger().requests.runOnce(requestId, identity, () => repeated); if (repeated !== undefined)",
+  ]),
+  {
+    ...simulated(
+      'plain-session-skips-home',
+      'S12: a write with a session asks the group of the session first',
+      ['api/shards/routed-operations', 'home !== number', 'false'],
+    ),
+    detectedBy: 'api/shards/routing.real',
+  },
+  directed('reply-without-history', 'S20: a rebuilt response needs the history of its keys', [
+    'state/shards/replies',
+    'Math.min(before, oldestRevision) < oldest',
+    'false',
+  ]),
+  directed('reply-after-drop', 'S20: a rebuilt response does not see the deletion of a moved range', [
+    'state/mvcc/reader',
+    'version.modRevision <= horizon',
+    'true',
+  ]),
+];
