@@ -23,6 +23,7 @@ import {
   votingEngines,
   writeValues,
 } from './fixture.js';
+import { writeShardsFixture } from './shards-fixture.js';
 import { current } from './software.js';
 
 const generation = process.argv[2];
@@ -62,6 +63,7 @@ for (const engine of votingEngines) {
   await pack(dataDirectory, join(target, engine));
   await writeClusterFixture(generation, engine, current);
 }
+await writeShardsFixture(join(target, 'shards'));
 await copyFile('build/descriptors.binpb', join(target, 'descriptors.binpb'));
 await rm(scratch, { recursive: true });
 console.log(`wrote ${target}`);

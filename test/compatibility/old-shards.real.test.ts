@@ -1,0 +1,26 @@
+import { expect } from 'chai';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Groups } from '../support/groups.js';
+import { fixturesDirectory, unpack } from './fixture.js';
+import { fixtureGroups, writeOnce } from './shards-fixture.js';
+
+describe('groups of an earlier version', () => {
+  for (const generation of readdirSync(fixturesDirectory)) {
+    const fixture = join(fixturesDirectory, generation, 'shards');
+    if (!existsSync(fixture)) continue;
+    it(`complete their move at new addresses, with history and request ids (${generation})`, () =>
+      Groups.with(
+        { ...fixtureGroups, prepare: (directory) => unpack(fixture, directory) },
+        async (groups) => {
+          const expected: unknown = JSON.parse(readFileSync(`${fixture}.json`, 'utf8'));
+          expect(await groups.join(2)).to.deep.equal([2]);
+          await groups.settled();
+          await groups.expectKeyCounts([1, 3]);
+          expect(await writeOnce(groups)).to.deep.equal(expected);
+          await groups.move('', 1);
+          expect(await writeOnce(groups)).to.deep.equal(expected);
+        },
+      ));
+  }
+});
