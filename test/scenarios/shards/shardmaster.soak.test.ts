@@ -1,0 +1,65 @@
+import { expect } from 'chai';
+import { isDeepStrictEqual } from 'node:util';
+import { shards } from '../../support/groups.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
+import { begin, expectEven, ownersIn, shardScenario } from './lab.js';
+
+describe('shardmaster', () => {
+  shardScenario(
+    'join, leave and move; earlier versions after restarts; the same map everywhere',
+    async (groups) => {
+      const maps = [await groups.query(), await begin(groups, 2)];
+      const expectNext = async (active: number[], staying: number[]) => {
+        const [before, map] = [ownersIn(maps.at(-1)!), await groups.settled()];
+        expectEven(map, active);
+        for (const [shard, owner] of ownersIn(map).entries())
+          if (staying.includes(owner) && staying.includes(before[shard]!))
+            expect(owner).to.equal(before[shard]);
+        maps.push(map);
+      };
+      await groups.join(3);
+      await expectNext([2, 3], [2]);
+      await groups.join(4);
+      await expectNext([2, 3, 4], [2, 3]);
+      await groups.leave(2);
+      await expectNext([3, 4], [3, 4]);
+      const before = ownersIn(maps.at(-1)!);
+      const other = before[5] === 3 ? 4 : 3;
+      await groups.move('5', other);
+      expect(ownersIn(await groups.query())).to.deep.equal(before.with(5, other));
+      await groups.stop(1);
+      await groups.start(1);
+      for (const group of groups.numbers)
+        for (const address of groups.endpoints(group)) {
+          for (const map of maps)
+            expect(await groups.call(shards.query, { version: map.version }, address)).to.deep.equal(map);
+          await until(`${address} has the map`, hangLimitMs, async () => {
+            const { map } = await groups.call(shards.locate, { key: Buffer.from('5') }, address);
+            return isDeepStrictEqual(map, await groups.query()) || undefined;
+          });
+        }
+    },
+  );
+
+  shardScenario(
+    'concurrent joins and leaves, several at once, and more groups than shards',
+    async (groups) => {
+      expectEven(await begin(groups, 2, 3), [2, 3]);
+      const stayed = await Promise.all(
+        [4, 6, 8, 10].map(async (first) => {
+          const [stays, leaves] = await groups.join(first, first + 1);
+          await groups.leave(leaves!);
+          return stays!;
+        }),
+      );
+      expectEven(await groups.settled(), [2, 3, ...stayed]);
+      const all = groups.numbers.slice(1);
+      await groups.join(...all);
+      expectEven(await groups.settled(), all);
+      await groups.leave(...all.slice(3));
+      expectEven(await groups.settled(), [2, 3, 4]);
+    },
+    { groups: 13, replicas: 1 },
+  );
+});
