@@ -1,0 +1,206 @@
+import type { ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Clerk } from '../src/index.js';
+import { loadUnary } from './load/unary.js';
+import { leaderLoad } from './plan.js';
+import { median, percentile } from './statistics.js';
+import { etcdPaths, synod } from './systems/synod.js';
+import type { Cluster } from './systems/system.js';
+import { cpuSecondsOf, untilIdle } from './systems/usage.js';
+import { outputOf, Workspace } from './systems/workspace.js';
+
+// Measures what docs/shards.md reports: node build/bench/shards.js [cpu] [disk] [passed-on] [move]
+
+type Group = Pick<Cluster, 'ports' | 'processes'>;
+
+const rounds = 3;
+const prefixes = ['a/', 'b/', 'c/'];
+let workspace: Workspace;
+
+const endpointsOf = ({ ports }: Group): string[] => ports.map((port) => `127.0.0.1:${port}`);
+const newDirectory = (): string => join(workspace.directory, randomBytes(4).toString('hex'));
+
+const startGroup = (): Promise<Cluster> =>
+  synod(workspace, { name: 'group', engine: 'omnipaxos', checkout: '.', paths: etcdPaths }).start(
+    newDirectory(),
+  );
+
+async function startSlowGroup(): Promise<Group> {
+  const ports = await workspace.freePorts(3);
+  const peers = ports.map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` }));
+  const start = ({ id, address }: (typeof peers)[number]): ChildProcess =>
+    workspace.spawn(process.execPath, [
+      'build/bench/slow-replica.js',
+      JSON.stringify({ id, peers, listen: address, dataDirectory: newDirectory() }),
+    ]);
+  const group = { ports, processes: peers.map(start) };
+  await command(group, 'shard', 'list');
+  return group;
+}
+
+const command = (root: Group, ...words: string[]): Promise<string> =>
+  outputOf(
+    workspace.spawn(process.execPath, [
+      'build/src/cli/main.js',
+      ...words,
+      '--endpoints',
+      endpointsOf(root).join(),
+      '--timeout',
+      '60s',
+    ]),
+  );
+
+/** Gives each group one of the prefixes. */
+async function shard(root: Group, ...others: Group[]): Promise<void> {
+  await command(root, 'shard', 'allow', '', '--depth', '1');
+  for (const group of others) await command(root, 'group', 'add', ...endpointsOf(group).slice(0, 1));
+  for (const index of others.keys())
+    await command(root, 'shard', 'move', prefixes[index + 1] ?? '', String(index + 2));
+}
+
+/** Puts to each prefix at a fixed rate while `during` runs, and returns the latencies. A failed put ends the program. */
+async function paced(
+  clerk: Clerk,
+  used: readonly string[],
+  perSecond: number,
+  during: Promise<unknown>,
+): Promise<number[]> {
+  const [startMs, value, ended] = [performance.now(), 'v'.repeat(256), new AbortController()];
+  const puts: Promise<number>[] = [];
+  void during.then(() => ended.abort());
+  for (let count = 0; !ended.signal.aborted;) {
+    await sleep(10);
+    const nowMs = performance.now();
+    for (; count < ((nowMs - startMs) * perSecond) / 1000; count += 1)
+      for (const prefix of used)
+        puts.push(clerk.put(`${prefix}${count % 1000}`, value).then(() => performance.now() - nowMs));
+  }
+  return Promise.all(puts);
+}
+
+/** Puts with 64 calls in flight for each prefix, and returns their number. */
+async function saturated(
+  clerk: Clerk,
+  used: readonly string[],
+  keyOf: (count: number) => string | undefined,
+): Promise<number> {
+  const value = randomBytes(2048).toString('hex');
+  let count = 0;
+  const put = async (prefix: string): Promise<void> => {
+    for (let key = keyOf(count); key !== undefined; key = keyOf(count)) {
+      count += 1;
+      await clerk.put(prefix + key, value);
+    }
+  };
+  await Promise.all(used.flatMap((prefix) => Array.from({ length: 64 }, () => put(prefix))));
+  return count;
+}
+
+/** Runs two measurements in turn, after one round to warm up. */
+async function compare(
+  title: string,
+  first: () => Promise<number>,
+  second: () => Promise<number>,
+): Promise<void> {
+  const pairs: [number, number][] = [];
+  for (let round = 0; round <= rounds; round += 1) pairs.push([await first(), await second()]);
+  const measured = pairs.slice(1);
+  console.log(
+    `${title}: ${median(measured.map(([one, other]) => one / other)).toFixed(2)} (${measured.map((pair) => pair.map(Math.round).join(' / ')).join(', ')})`,
+  );
+}
+
+type Measure = (clerk: Clerk, groups: readonly Group[]) => Promise<number>;
+
+async function threeAgainstOne(title: string, start: () => Promise<Group>, measure: Measure): Promise<void> {
+  const [single, ...groups] = [await start(), await start(), await start(), await start()] as const;
+  await shard(...groups);
+  const [ofThree, ofOne] = [
+    new Clerk({ endpoints: endpointsOf(groups[0]) }),
+    new Clerk({ endpoints: endpointsOf(single) }),
+  ];
+  await compare(
+    `${title}, three groups / one`,
+    () => measure(ofThree, groups),
+    () => measure(ofOne, [single]),
+  );
+  await Promise.all([ofThree.close(), ofOne.close()]);
+}
+
+const cpuPerPut: Measure = async (clerk, groups) => {
+  const before = groups.map(({ processes }) => cpuSecondsOf(processes));
+  const { length } = await paced(clerk, prefixes.slice(0, groups.length), 1000, sleep(5000));
+  const seconds = groups.map(({ processes }, index) => cpuSecondsOf(processes) - (before[index] ?? 0));
+  const total = seconds.reduce((sum, own) => sum + own);
+  if (groups.length > 1)
+    console.log(`  shares: ${seconds.map((own) => `${Math.round((100 * own) / total)} %`).join(', ')}`);
+  return (1e6 * total) / length;
+};
+
+const putsPerSecond: Measure = async (clerk, groups) => {
+  const startMs = performance.now();
+  const count = await saturated(clerk, prefixes.slice(0, groups.length), (next) =>
+    performance.now() - startMs < 8000 ? `${next % 100}` : undefined,
+  );
+  return (1000 * count) / (performance.now() - startMs);
+};
+
+async function passedOn(): Promise<void> {
+  const [root, other] = [await startGroup(), await startGroup()];
+  await command(root, 'group', 'add', ...endpointsOf(other).slice(0, 1));
+  const rateAt = async (cluster: Cluster): Promise<number> => {
+    await untilIdle(() => cpuSecondsOf(root.processes));
+    const context = {
+      workspace,
+      cluster,
+      seconds: 4,
+      leader: await cluster.leader(),
+      begin: () => Promise.resolve(),
+    };
+    const { answered, seconds } = await loadUnary(context, leaderLoad('put', 256));
+    return answered / seconds;
+  };
+  await compare(
+    'etcd puts per second, passed on / direct',
+    () => rateAt(other),
+    () => rateAt(root),
+  );
+}
+
+async function move(): Promise<void> {
+  const root = await startGroup();
+  await shard(root, await startGroup());
+  const clerk = new Clerk({ endpoints: endpointsOf(root) });
+  await saturated(clerk, ['a/'], (count) => (count < 65_536 ? `filled-${count}` : undefined));
+  await untilIdle(() => cpuSecondsOf(root.processes));
+  const report = async (title: string, during: Promise<unknown>): Promise<void> => {
+    const startMs = performance.now();
+    const waitsMs = await paced(clerk, ['a/'], 1000, during);
+    const waits = [0.5, 0.99, 1].map((share) => Math.round(percentile(waitsMs, share) ?? NaN)).join(' / ');
+    console.log(
+      `${title}: ${((performance.now() - startMs) / 1000).toFixed(1)} s; puts take ${waits} ms (median / p99 / longest)`,
+    );
+  };
+  await report('no move', sleep(10_000));
+  await report('move of 256 MiB', command(root, 'shard', 'move', 'a/', '2'));
+  await clerk.close();
+}
+
+const parts: Record<string, () => Promise<void>> = {
+  cpu: () => threeAgainstOne('µs of CPU time for a put', startGroup, cpuPerPut),
+  disk: () => threeAgainstOne('puts per second on disks of 2 MiB/s', startSlowGroup, putsPerSecond),
+  'passed-on': passedOn,
+  move,
+};
+
+process.on('exit', () => workspace.close());
+for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(parts)) {
+  workspace = new Workspace(tmpdir());
+  const run = parts[name];
+  if (run === undefined) throw new RangeError(`the parts are ${Object.keys(parts).join(', ')}`);
+  await run();
+  workspace.close();
+}
