@@ -53,10 +53,18 @@ const command = (root: Group, ...words: string[]): Promise<string> =>
     ]),
   );
 
+async function addGroup(root: Group, group: Group): Promise<void> {
+  // A new group must be empty, and the check for readiness has written a key.
+  const clerk = new Clerk({ endpoints: endpointsOf(group) });
+  await clerk.delete({ prefix: '' });
+  await clerk.close();
+  await command(root, 'group', 'add', ...endpointsOf(group).slice(0, 1));
+}
+
 /** Gives each group one of the prefixes. */
 async function shard(root: Group, ...others: Group[]): Promise<void> {
   await command(root, 'shard', 'allow', '', '--depth', '1');
-  for (const group of others) await command(root, 'group', 'add', ...endpointsOf(group).slice(0, 1));
+  for (const group of others) await addGroup(root, group);
   for (const index of others.keys())
     await command(root, 'shard', 'move', prefixes[index + 1] ?? '', String(index + 2));
 }
@@ -150,7 +158,7 @@ const putsPerSecond: Measure = async (clerk, groups) => {
 
 async function passedOn(): Promise<void> {
   const [root, other] = [await startGroup(), await startGroup()];
-  await command(root, 'group', 'add', ...endpointsOf(other).slice(0, 1));
+  await addGroup(root, other);
   const rateAt = async (cluster: Cluster): Promise<number> => {
     await untilIdle(() => cpuSecondsOf(root.processes));
     const context = {
