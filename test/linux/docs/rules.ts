@@ -20,6 +20,11 @@ const shortBench: Rule = {
  * of a page share one shell, which begins without a cluster. A command that needs more gets a rule here: see `Rule`.
  */
 export const rules: Readonly<Record<string, readonly Rule[]>> = {
+  'docs/shards.md': [
+    { command: 'dev --groups', ready },
+    { command: 'shard where', prints: /^3$/m },
+    { command: 'get acme', prints: /^gold$/m },
+  ],
   'README.md': [
     { command: 'make run', ready },
     { command: './synod get greeting', prints: /^hello$/m },
