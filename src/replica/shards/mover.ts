@@ -69,7 +69,10 @@ export class Mover {
       const next = local.piece(move, target.cursor);
       if (next === undefined) break;
       const dueMs = this.#nowMs + pieceBytes(next.piece) / bytesPerMs;
-      target = await this.#step(move.target, Step.IMPORT, { piece: next.piece });
+      [target] = await Promise.all([
+        this.#step(move.target, Step.IMPORT, { piece: next.piece }),
+        next.isCaughtUp ? undefined : next.prefetchNext(),
+      ]);
       this.#progressMs = this.#nowMs;
       if (this.#holding?.phase !== Phase.COPYING) continue;
       if (next.isCaughtUp) await this.#freeze();

@@ -9,6 +9,7 @@ import {
 } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf, fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { hashText } from '../hashed-text.js';
+import { StoredVersion } from '../mvcc/disk/record.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { hashBytes, live, revisionOf, valueBytesOf, type Version } from '../mvcc/version.js';
 import type { RecentRequests, RecordedRequest } from '../recent-requests.js';
@@ -31,7 +32,7 @@ const cost = { item: 512, skipped: 64, cold: 4096 } as const;
 
 /** Collects the keys at the base, then their changes, then their request ids (S9). Each method returns whether it has reached the end. */
 class PieceReader {
-  readonly versions: MovedVersion[] = [];
+  readonly versions: Version[] = [];
   readonly requests: RecordedRequest[] = [];
   #bytes = 0;
 
@@ -82,15 +83,7 @@ class PieceReader {
   #take(found: Version | undefined): boolean {
     const bytes = found === undefined ? cost.skipped : cost.item + found.key.length + valueBytesOf(found);
     if (!this.#fits(this.data.store.reader.isCold ? Math.max(bytes, cost.cold) : bytes)) return false;
-    if (found === undefined) return true;
-    const { key, value, createRevision, version } = found;
-    this.versions.push({
-      key: fromBinaryString(key),
-      value: fromBinaryString(value),
-      createRevision,
-      modRevision: revisionOf(found),
-      version,
-    });
+    if (found !== undefined) this.versions.push(found);
     return true;
   }
 
@@ -100,10 +93,33 @@ class PieceReader {
   }
 }
 
+const movedVersion = (found: Version): MovedVersion => ({
+  key: fromBinaryString(found.key),
+  value: fromBinaryString(found.value),
+  createRevision: found.createRevision,
+  modRevision: revisionOf(found),
+  version: found.version,
+});
+
+/** Loads the long values of a piece on another thread. A failure is left to the read that follows. */
+async function prefetch(
+  reader: PieceReader,
+  { stored }: VersionedStore,
+  base: number,
+  holdings: readonly Holding[],
+): Promise<void> {
+  if (stored?.table.isCold !== true) return;
+  if (reader.readKeys(base)) reader.readChanges(base, holdings);
+  const places = reader.versions.filter((version) => version instanceof StoredVersion);
+  await stored.readAhead(places, Infinity).catch(() => undefined);
+}
+
 export interface NextPiece {
   readonly piece: Piece;
   /** Only later writes remain, so the range can be frozen. */
   readonly isCaughtUp: boolean;
+  /** Prepares the read of the following piece. It must be called in the same turn. */
+  readonly prefetchNext: () => Promise<void>;
 }
 
 /** Any replica of the source can read the piece that follows a cursor. Returns undefined unless the range is leaving. */
@@ -123,8 +139,22 @@ export function readPiece(
   const requests = bufferOf(encodeChunk({ kind: 'requests', requests: reader.requests }));
   const isLast = isCaughtUp && phase === Phase.FROZEN;
   return {
-    piece: { next: reader.cursor, base, versions: reader.versions, requests, isLast, hasLongHistory },
+    piece: {
+      next: reader.cursor,
+      base,
+      versions: reader.versions.map(movedVersion),
+      requests,
+      isLast,
+      hasLongHistory,
+    },
     isCaughtUp,
+    prefetchNext: () =>
+      prefetch(
+        new PieceReader(data, move, { ...reader.cursor }, limitBytes),
+        data.store,
+        base,
+        sharding.holdings,
+      ),
   };
 }
 
