@@ -12,6 +12,11 @@ import type { GroupClient } from './group-client.js';
 /** Without a group, the client uses the clerk's own endpoints, whose replicas pass its operations on. @throws RangeError */
 export type OpenGroup = (group?: GroupAddresses) => GroupClient;
 
+interface Search {
+  readonly key: string;
+  readonly location: Promise<Location | undefined>;
+}
+
 interface Route {
   /** Undefined if the addresses cannot be used. */
   readonly client: GroupClient | undefined;
@@ -19,6 +24,8 @@ interface Route {
   checkedMs: number;
   runningCalls: number;
   check?: Promise<void> | undefined;
+  /** By the first key of a shard. */
+  searches?: Map<string, Search>;
 }
 
 /** A write in doubt must stay with its group (S11), so a group that has been silent for this long is checked before it gets one. */
@@ -75,10 +82,10 @@ export class ShardRoutes {
       } catch (error) {
         const isCutShort = endMs < deadlineMs && error instanceof ClerkError && error.kind === 'timed-out';
         if (!isNotHere(error) && !isCutShort) throw error;
-        await clock.sleep(pauseAfterMs(clock.now() - startMs), signal);
+        const pauseMs = pauseAfterMs(clock.now() - startMs);
         owner = isCutShort
           ? undefined
-          : (await withDeadline(this.#locate(route, key), { clock, deadlineMs, signal }, ended))?.owner;
+          : await withDeadline(this.#findOwner(route, key, pauseMs), { clock, deadlineMs, signal }, ended);
       } finally {
         route.runningCalls -= 1;
       }
@@ -126,6 +133,27 @@ export class ShardRoutes {
       checkedMs: this.clock.now(),
       check: undefined,
     });
+  }
+
+  /** The calls that wait for a shard share one request, because one for each would take longer than the move. */
+  async #findOwner(route: Route, key: string, pauseMs: number): Promise<number | undefined> {
+    const searches = (route.searches ??= new Map<string, Search>());
+    const shard = this.#shardOf(key);
+    const search = searches.get(shard) ?? {
+      key,
+      location: this.clock
+        .sleep(pauseMs)
+        .then(() => (this.#isClosed ? undefined : this.#locate(route, key)))
+        .finally(() => searches.delete(shard)),
+    };
+    searches.set(shard, search);
+    const location = await search.location;
+    // The response can bring a map that separates the two keys.
+    return this.#shardOf(search.key) === this.#shardOf(key) ? location?.owner : undefined;
+  }
+
+  #shardOf(key: string): string {
+    return this.#map === undefined ? '' : partAt(this.#map.shards, key).start;
   }
 
   async #locate(route: Route, key: string): Promise<Location | undefined> {
