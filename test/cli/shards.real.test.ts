@@ -32,6 +32,8 @@ describe('synod group and synod shard', () => {
       expect(await synod('shard where t/x/1')).to.equal('2\n');
       const report = await synod('check --prefix t/x --duration 1s --rate 100 --clients 2 --json');
       expect(JSON.parse(report)).to.nested.include({ verdict: 'linearizable', 'transactions.checked': true });
+      const keys = (await synod('list t/x')).trim().split('\n');
+      expect(keys).to.include('t/x/1');
       const save = `snapshot save ${join(groups.directory, 'backup')}`;
       expect(await synod(save)).to.match(/^3 .*synod shard gather/);
       expect(await synod('shard gather t/')).to.equal('');
@@ -39,7 +41,7 @@ describe('synod group and synod shard', () => {
       expect(await synod('group drain 2')).to.equal('group 2 is drained\n');
       expect(await synod('group remove 2')).to.include('group 2 is removed');
       expect(await synod('get t/x/1')).to.include('kept');
-      expect(await synod(save)).to.match(/^keys +1$/m);
+      expect(await synod(save)).to.match(new RegExp(`^keys +${keys.length}$`, 'm'));
     }));
 
   it('name the way forward after wrong input, and change nothing', () =>
