@@ -1,3 +1,4 @@
+import { countBefore } from '../../runtime/binary-search.js';
 import { HashSum } from '../../runtime/hash.js';
 import { isTombstone, live, valueBytesOf, type Version } from './version.js';
 
@@ -93,18 +94,6 @@ export const chunkCounters = [
   'writtenBytes',
   'supersededCount',
 ] as const;
-
-/** Number of items for which `isBefore` holds. They come first. */
-export function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
-  let [low, high] = [0, items.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const item = items[middle];
-    if (item !== undefined && isBefore(item)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
 
 /** The preceding version of the same key, also if it is a tombstone. Undefined if there is none or it is compacted. */
 export function versionBefore(

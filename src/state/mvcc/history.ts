@@ -1,5 +1,6 @@
+import { countBefore } from '../../runtime/binary-search.js';
 import { Listeners } from '../../runtime/events.js';
-import { Chunk, countBefore } from './chunk.js';
+import { Chunk } from './chunk.js';
 import type { Version } from './version.js';
 
 export type { StoreEvent } from './chunk.js';

@@ -1,7 +1,8 @@
+import { countBefore } from '../../runtime/binary-search.js';
 import sortedBTree from 'sorted-btree';
 import { ReadExpired } from '../../runtime/table.js';
 import { resultsOf, type Steps } from '../../runtime/time-slices.js';
-import { changesIn, countBefore, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
+import { changesIn, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
 import { IndexEntry } from './disk/key-index.js';
 import type { ReadAhead } from './disk/read-ahead.js';
 import { StoredVersion } from './disk/record.js';

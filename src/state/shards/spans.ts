@@ -1,7 +1,9 @@
+import { countBefore } from '../../runtime/binary-search.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { shortened } from '../../runtime/printable.js';
-import { countBefore } from '../mvcc/chunk.js';
 import { endOf, unlimited, withPrefix, type KeyRange } from '../mvcc/key-range.js';
+
+export { partAt } from './search.js';
 
 /** The keys from `start` to `end`, without `end`. A partition is a sorted list of spans that covers all keys. */
 export interface Span {
@@ -32,12 +34,6 @@ export const keyRangeOf = ({ start, end }: Span): KeyRange => ({
 export const overlaps = (one: Span, other: Span): boolean => one.start < other.end && other.start < one.end;
 
 export const includes = ({ start, end }: Span, key: string): boolean => key >= start && key < end;
-
-export function partAt<Part extends Pick<Span, 'start'>>(partition: readonly Part[], key: string): Part {
-  const part = partition[countBefore(partition, ({ start }) => start <= key) - 1];
-  if (part === undefined) throw new Error('the ranges do not cover all keys');
-  return part;
-}
 
 export const partsIn = <Part extends Span>(partition: readonly Part[], span: Span): Part[] =>
   partition.slice(
