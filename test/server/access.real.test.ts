@@ -190,7 +190,7 @@ describe('a replica with an access file', () => {
       expect(await answering('wrong-token', status.UNAUTHENTICATED)).to.have.members(refused);
     });
 
-    it('to a user without roles, except for the status, the members and reflection', async () => {
+    it('to a user without roles, except for the status, the members, the map of shards and reflection', async () => {
       const refused = await answering('guest-token', status.PERMISSION_DENIED);
       const allowed = (await ofServer()).filter((path) => !refused.includes(path));
       expect(allowed).to.have.members([
@@ -198,6 +198,8 @@ describe('a replica with an access file', () => {
         '/etcdserverpb.Maintenance/Status',
         '/etcdserverpb.Maintenance/Alarm',
         '/etcdserverpb.Cluster/MemberList',
+        '/synod.shard.v1.ShardService/Query',
+        '/synod.shard.v1.ShardService/Locate',
         '/synod.inspect.v1.InspectService/GetStatus',
         '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
         '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo',
