@@ -6,7 +6,7 @@ import type { VersionedStore } from '../../state/mvcc/store.js';
 import { live, revisionOf, type Version } from '../../state/mvcc/version.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { servesKey } from '../../state/shards/ownership.js';
-import { partAt } from '../../state/shards/spans.js';
+import { partAt } from '../../state/shards/search.js';
 import type { Simulation } from '../core/simulation.js';
 import { changeOf } from '../monitors/store-changes.js';
 

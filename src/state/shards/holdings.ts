@@ -2,7 +2,8 @@ import { Phase, type Holding, type Move, type Sharding } from '../../../gen/syno
 import type { KeyRange } from '../mvcc/key-range.js';
 import { rootGroup } from './map.js';
 import { mapOf } from './map-versions.js';
-import { allKeys, partAt, partsIn, spanOf } from './spans.js';
+import { partAt } from './search.js';
+import { allKeys, partsIn, spanOf } from './spans.js';
 
 export const noKeys: Holding = {
   ...allKeys,

@@ -4,7 +4,7 @@ import type { Transaction } from '../mvcc/transaction.js';
 import type { SessionOperation, WriteResult } from '../operation.js';
 import { highest, holdingsIn, isLeaving, isReadable, isWritable } from './holdings.js';
 import { rootGroup } from './map.js';
-import { partAt } from './spans.js';
+import { partAt } from './search.js';
 
 /** The detail is recorded in sessions and covered by the digest. */
 export const notHere: WriteResult = {

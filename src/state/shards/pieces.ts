@@ -17,7 +17,8 @@ import { resultText } from '../session-entry.js';
 import type { RequestFragment } from '../snapshot/format.js';
 import { decodeChunk, encodeChunk } from '../snapshot/wire.js';
 import { holdingOf, isLeaving } from './holdings.js';
-import { includes, keyRangeOf, partAt } from './spans.js';
+import { partAt } from './search.js';
+import { includes, keyRangeOf } from './spans.js';
 
 /** What moves with a range. */
 export interface GroupData {

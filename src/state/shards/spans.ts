@@ -3,8 +3,6 @@ import { fromBinaryString } from '../../runtime/bytes.js';
 import { shortened } from '../../runtime/printable.js';
 import { endOf, unlimited, withPrefix, type KeyRange } from '../mvcc/key-range.js';
 
-export { partAt } from './search.js';
-
 /** The keys from `start` to `end`, without `end`. A partition is a sorted list of spans that covers all keys. */
 export interface Span {
   readonly start: string;
