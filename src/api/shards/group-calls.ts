@@ -63,7 +63,7 @@ async function executeRequest(
 export function groupCalls(group: CalledGroup, methods: readonly Method[]): ExecuteCall {
   const byPath = new Map(methods.map((method) => [method.path, method]));
   return async ({ path, request, requestId }, frame, { connection, signal }) => {
-    if (!group.replica.hasLeader) throw notSent(`group ${group.local.number} has no leader`);
+    if (!group.replica.hasLeader) throw notSent('the group has no leader');
     const context = {
       connection,
       signal,

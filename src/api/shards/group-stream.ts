@@ -34,6 +34,10 @@ const callOverheadBytes = 1024;
 export const notSent = (message: string): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${message}` });
 
+/** Whether a call that is safe to repeat can succeed later. */
+export const isOutage = (error: unknown): boolean =>
+  error instanceof CallError && ['NOT_PROPOSED', 'OUTCOME_UNKNOWN', 'QUEUE_FULL'].includes(error.reason);
+
 const tooManyCalls = (): CallError =>
   new CallError({
     code: 'RESOURCE_EXHAUSTED',

@@ -24,8 +24,12 @@ import { overlaps, prefixSpan } from '../../state/shards/spans.js';
 import { closedForImport } from '../caller.js';
 import { unary, type Method, type MethodContext, type Traits } from '../method.js';
 import type { CalledGroup } from './group-calls.js';
+import { isOutage } from './group-stream.js';
 import { NotHere } from './placement.js';
 import type { Router } from './router.js';
+
+/** A cluster that has just started can be electing its leader. */
+const enrolmentMs = { limit: 4000, pause: 100 } as const;
 
 const mapToWire = ({ version, groups, rules, shards, moves }: ShardMap): QueryResponse => ({
   version,
@@ -114,17 +118,25 @@ class ShardApi {
       hasAccessFile: this.group.hasAccessFile,
       isTrial,
     };
-    try {
-      const { group } = await this.router.links.request(
-        { clusterId: '', peerAddresses: [address] },
-        { $case: 'enrolment', value },
-      );
-      if (group === undefined) throw new Error('its response is empty');
-      return group;
-    } catch (error) {
-      throw shardsRefused(
-        `cannot add the cluster at the peer address ${address}: ${describeCallError(errorMessage(error))}`,
-      );
+    const {
+      settings: { clock },
+      closing,
+    } = this.group.local.options;
+    for (const endMs = clock.now() + enrolmentMs.limit; ; await clock.sleep(enrolmentMs.pause, closing)) {
+      try {
+        const { group } = await this.router.links.request(
+          { clusterId: '', peerAddresses: [address] },
+          { $case: 'enrolment', value },
+        );
+        if (group === undefined) throw new Error('its response is empty');
+        return group;
+      } catch (error) {
+        if (closing.aborted) throw error;
+        if (!isOutage(error) || clock.now() >= endMs)
+          throw shardsRefused(
+            `cannot add the cluster at the peer address ${address}: ${describeCallError(errorMessage(error))}`,
+          );
+      }
     }
   }
 

@@ -1,9 +1,12 @@
 import { expect } from 'chai';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KVService, MaintenanceService } from '../../../gen/etcdserverpb/rpc.js';
 import { ClerkError } from '../../../src/index.js';
 import { Groups } from '../../support/groups.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';
 import { rejection } from '../../support/rejection.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 import {
   compareNumber,
   EtcdClient,
@@ -138,6 +141,18 @@ describe('a cluster with shards', () => {
       expect((await rejection(changes.next(), ClerkError)).message).to.include('the keys are in group 3');
       const past = await groups.clerk(3).watch({ prefix: 't/a/' }, { fromRevision: 1 });
       expect(await rejection(past.next(), ClerkError)).to.include({ reason: 'SEVERAL_GROUPS' });
+    }));
+
+  it('adds a cluster that has no leader at the first attempt', () =>
+    Groups.with({ groups: 2, replicas: 2 }, async (groups) => {
+      await groups.stop(2, groups.replicas(2).slice(1));
+      await until(
+        'the leader is lost',
+        hangLimitMs,
+        () => !groups.replicas(2)[0]!.status().serving || undefined,
+      );
+      const [numbers] = await Promise.all([groups.join(2), sleep(300).then(() => groups.start(2))]);
+      expect(numbers).to.deep.equal([2]);
     }));
 
   it('needs no other group for a clerk that reaches the owner', () =>
