@@ -7,6 +7,7 @@ import { whileAppending } from '../../support/appenders.js';
 import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
+import { scenario } from '../report.js';
 import { engines } from '../variant.js';
 
 const tenants = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `/t/${name}/`);
@@ -14,66 +15,75 @@ const value = 'v'.repeat(8000);
 
 describe('a cluster of processes with data, under 16 clerks that append', () => {
   for (const engine of engines)
-    it(`gets two groups, loses leaders during moves, and drains a group (${engine})`, async function () {
-      this.timeout(4 * hangLimitMs);
-      const groups = await Promise.all(
-        [1, 2, 3].map(() => flaggedCluster(['--engine', engine, '--election-timeout', '200ms'])),
-      );
-      const endpoints = groups[0]!.addresses;
-      const clerks = Array.from({ length: 16 }, () => new Clerk({ endpoints }));
-      const synod = async (...words: string[]) => {
-        const { exitCode, stdout, stderr } = await runClient([...words, '--endpoints', endpoints.join()]);
-        expect(exitCode, stderr).to.equal(0);
-        return stdout;
-      };
-      const killLeader = async (number: number) => {
-        const group = groups[number - 1]!;
-        const client = new StatusClient(group.addresses[0]!);
-        const status = await client.getStatus({ timeoutMs: hangLimitMs });
-        client.close();
-        const leader = (status.reachable ? status.leader?.id : undefined) ?? 1;
-        expect(await synod('shard', 'list')).to.include('moving to group');
-        await group.kill([leader]);
-        await sleep(1000);
-        await group.start([leader]);
-        await until(
-          'the moves complete',
-          hangLimitMs,
-          async () => !/mov|delet/.test(await synod('shard', 'list')) || undefined,
+    scenario(
+      'shards',
+      `gets two groups, loses leaders during moves, and drains a group (${engine})`,
+      4 * hangLimitMs,
+      async ({ observe }) => {
+        const counts = observe({ peerCount: 9, rpcCount: 0, operationCount: 0 });
+        const groups = await Promise.all(
+          [1, 2, 3].map(() => flaggedCluster(['--engine', engine, '--election-timeout', '200ms'])),
         );
-      };
-      try {
-        await Promise.all(groups.map((group) => group.start()));
-        for (const tenant of tenants)
-          await Promise.all(
-            Array.from({ length: 300 }, (_, index) => clerks[0]!.put(`${tenant}${index}`, value)),
+        const endpoints = groups[0]!.addresses;
+        const clerks = Array.from({ length: 16 }, () => new Clerk({ endpoints }));
+        const synod = async (...words: string[]) => {
+          const { exitCode, stdout, stderr } = await runClient([...words, '--endpoints', endpoints.join()]);
+          counts.rpcCount += 1;
+          expect(exitCode, stderr).to.equal(0);
+          return stdout;
+        };
+        const killLeaderDuring = async (number: number, ...command: string[]) => {
+          const group = groups[number - 1]!;
+          const client = new StatusClient(group.addresses[0]!);
+          const status = await client.getStatus({ timeoutMs: hangLimitMs });
+          client.close();
+          const leader = (status.reachable ? status.leader?.id : undefined) ?? 1;
+          // The moves can complete before the command returns.
+          await Promise.all([
+            until(
+              'a move is listed',
+              hangLimitMs,
+              async () => (await synod('shard', 'list')).includes('moving to group') || undefined,
+            ).then(() => group.kill([leader])),
+            synod(...command, '--no-wait'),
+          ]);
+          await sleep(1000);
+          await group.start([leader]);
+          await until(
+            'the moves complete',
+            hangLimitMs,
+            async () => !/mov|delet/.test(await synod('shard', 'list')) || undefined,
           );
-        const calls = await whileAppending(
-          clerks,
-          tenants.map((tenant) => `${tenant}log`),
-          async () => {
-            await synod('shard', 'allow', '/t/', '--depth', '1');
-            await synod('shard', 'split', ...tenants.slice(1));
-            await synod('group', 'add', groups[1]!.addresses[0]!, '--no-wait');
-            await killLeader(1);
-            await synod('group', 'add', groups[2]!.addresses[0]!, '--no-wait');
-            await killLeader(3);
-            await synod('group', 'drain', '2', '--no-wait');
-            await killLeader(2);
-            expect(await synod('group', 'list')).to.match(/^2 +drained +0 [^]*^3 +active +3 /m);
-          },
-          150,
-        );
-        console.log(`  ${calls} calls`);
-        await groups[1]!.kill();
-        for (const prefix of tenants) {
-          let count = 0;
-          for await (const entry of clerks[0]!.list({ prefix })) count += Number(entry.value === value);
-          expect(count, prefix).to.equal(300);
+        };
+        try {
+          await Promise.all(groups.map((group) => group.start()));
+          for (const tenant of tenants)
+            await Promise.all(
+              Array.from({ length: 300 }, (_, index) => clerks[0]!.put(`${tenant}${index}`, value)),
+            );
+          counts.operationCount = await whileAppending(
+            clerks,
+            tenants.map((tenant) => `${tenant}log`),
+            async () => {
+              await synod('shard', 'allow', '/t/', '--depth', '1');
+              await synod('shard', 'split', ...tenants.slice(1));
+              await killLeaderDuring(1, 'group', 'add', groups[1]!.addresses[0]!);
+              await killLeaderDuring(3, 'group', 'add', groups[2]!.addresses[0]!);
+              await killLeaderDuring(2, 'group', 'drain', '2');
+              expect(await synod('group', 'list')).to.match(/^2 +drained +0 [^]*^3 +active +3 /m);
+            },
+            150,
+          );
+          await groups[1]!.kill();
+          for (const prefix of tenants) {
+            let count = 0;
+            for await (const entry of clerks[0]!.list({ prefix })) count += Number(entry.value === value);
+            expect(count, prefix).to.equal(300);
+          }
+        } finally {
+          await Promise.all(clerks.map((clerk) => clerk.close()));
+          for (const group of groups) await group.close();
         }
-      } finally {
-        await Promise.all(clerks.map((clerk) => clerk.close()));
-        for (const group of groups) await group.close();
-      }
-    });
+      },
+    );
 });
