@@ -4,14 +4,14 @@ import { LogError } from '../replicated-log/errors.js';
 import { CallError } from '../rpc/call-error.js';
 import { importKey, requestedCluster, requestIdKey } from '../rpc/metadata.js';
 import { toBinaryString } from '../runtime/bytes.js';
-import { Cancellation } from '../runtime/cancellation.js';
-import type { Login } from '../state/administration.js';
+import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
+import { leasesOf, type Login } from '../state/administration.js';
 import { keyOf, type EncodedStoreOperation, type EncodedWrite } from '../state/codec/encoded-write.js';
 import { encodeIssuer } from '../state/codec/issuer.js';
 import type { ImportStep } from '../state/import-steps.js';
 import { encodeStoreOperation } from '../state/codec/store-wire.js';
 import type { RequestLimits } from '../state/limits.js';
-import type { KeyRange } from '../state/mvcc/key-range.js';
+import { everyKey, type KeyRange } from '../state/mvcc/key-range.js';
 import type { Outcome } from '../state/mvcc/transaction.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { GetOperation, Result, Session, SessionOperation, SessionRequest } from '../state/operation.js';
@@ -26,14 +26,15 @@ import type { User } from './access/policy.js';
 import type { KeysOfLease, Rights } from './access/rights.js';
 import type { MethodContext } from './method.js';
 import { checkReadable, checkWritable, NotHere, notHereFor } from './shards/placement.js';
+import type { SharedLeases } from './shards/shared-leases.js';
 
 export type CalledReplica = Pick<ServiceBackend, 'frontend' | 'view' | 'requestLimits' | 'group'>;
 
 /** Throws unless a request is permitted. */
 type Check = (rights: Rights) => void;
 
-/** Throws unless a write can run in this group. */
-type Place = (sharding: Sharding) => void;
+/** Throws unless a write can run in this group, and returns its first key. */
+type Place = (sharding: Sharding) => string | undefined;
 
 const binaryKey = ({ key }: GetOperation): string => toBinaryString(Buffer.from(key));
 
@@ -60,6 +61,7 @@ export class Caller {
     private readonly origin: Origin,
     /** Names the call's only write, so that a retry does not run it again. */
     readonly requestId: string | undefined,
+    private readonly leases?: SharedLeases,
   ) {}
 
   /**
@@ -73,6 +75,7 @@ export class Caller {
     context: MethodContext,
     writes: 'one' | 'many' | 'uncancelled',
     waitsForLeader = false,
+    leases?: SharedLeases,
   ): Caller {
     const { metadata, connection, intercept } = context;
     const signal = writes === 'uncancelled' ? new Cancellation() : context.signal;
@@ -84,6 +87,7 @@ export class Caller {
       context,
       { signal, clusterId, client: connection, waitsForLeader: waitsForLeader && clusterId === undefined },
       writes === 'one' ? metadata.get(requestIdKey) : undefined,
+      leases,
     );
   }
 
@@ -97,6 +101,10 @@ export class Caller {
       { signal: new Cancellation() },
       undefined,
     );
+  }
+
+  get signal(): CancelSignal {
+    return this.origin.signal;
   }
 
   get limits(): RequestLimits {
@@ -121,6 +129,7 @@ export class Caller {
           !servesKey(sharding, binaryKey(operation))
         )
           throw notHereFor(sharding, binaryKey(operation), true);
+        if (sharding) this.replica.group?.sampler.add(binaryKey(operation));
         return this.frontend.get(operation, this.origin);
       },
     );
@@ -128,13 +137,11 @@ export class Caller {
 
   write(write: EncodedWrite, session: Session | undefined, requestId = this.requestId): Promise<Result> {
     const place: Place = (sharding) => {
-      // Only the log can reject a write with a session, because an earlier copy may have run (S11).
-      if (session !== undefined) {
-        this.#checkHome();
-        return;
-      }
       const key = toBinaryString(keyOf(write));
-      if (!acceptsKey(sharding, key)) throw notHereFor(sharding, key);
+      // Only the log can reject a write with a session, because an earlier copy may have run (S11).
+      if (session !== undefined) this.#checkHome();
+      else if (!acceptsKey(sharding, key)) throw notHereFor(sharding, key);
+      return key;
     };
     return this.#write(write, session, (rights) => rights.checkWrite(write), place, requestId);
   }
@@ -157,7 +164,10 @@ export class Caller {
     return this.#read(
       (rights) => rights.checkRead(ranges),
       () => {
-        if (this.#sharding && this.#isForThisGroup) checkReadable(this.#sharding, ranges);
+        if (this.#sharding && this.#isForThisGroup) {
+          checkReadable(this.#sharding, ranges);
+          this.replica.group?.sampler.add(ranges[0]?.key);
+        }
         return this.frontend.read(isSerializable, this.origin);
       },
       (view) => (view.checkOwnership = () => checkReadable(this.#sharding, ranges)),
@@ -197,19 +207,23 @@ export class Caller {
       const detail = `the operation has ${length} bytes; the limit is ${this.limits.bytes}`;
       throw logCallError(new LogError({ kind: 'refused', reason: 'command-too-large', detail }));
     }
-    const check: Check = (rights) => rights.checkOperation(operation, reveals, this.#keysOfLease());
+    const shared = this.leases?.local.hasLanes === true ? this.leases : undefined;
+    const ids = shared && operation.kind !== 'change-auth' ? leasesOf(operation) : [];
+    const keysOf = ids.length > 0 ? await this.#keysInAllGroups(ids) : undefined;
+    const check: Check = (rights) => rights.checkOperation(operation, reveals, keysOf ?? this.#keysOfLease());
     const view = this.replica.view();
     if (operation.kind === 'grant-lease' && !view.hasRoomForLease) throw new StoreRefused('no-space');
     const checkMemory =
       operation.kind === 'transaction' ? view.memoryCheck(operation.transaction) : undefined;
     if (checkMemory !== undefined) await this.#ifPermitted(check, checkMemory);
-    const result = await this.#write(
-      write,
-      undefined,
-      check,
-      (sharding) => checkWritable(sharding, operation, reveals),
-      this.requestId,
-    );
+    const place: Place = (sharding) => checkWritable(sharding, operation, reveals);
+    const propose = (): Promise<Result> => this.#write(write, undefined, check, place, this.requestId);
+    const result = await (shared && ids.length > 0 && operation.kind === 'transaction'
+      ? this.#ifPermitted(check, () => {
+          if (this.#sharding) place(this.#sharding);
+          return shared.withLeases(operation.transaction, propose, this.signal);
+        })
+      : propose());
     if (result.kind !== 'stored') throw new Error(`an operation returned ${result.kind}`);
     if (typeof result.outcome === 'string') throw new StoreRefused(result.outcome);
     return result.outcome;
@@ -217,9 +231,13 @@ export class Caller {
 
   /** Renews a lease, if it exists. */
   async renewLease(id: LeaseId): Promise<void> {
+    const keysOf = this.leases?.local.hasLanes === true ? await this.#keysInAllGroups([id]) : undefined;
     await this.#ifPermitted(
-      (rights) => rights.checkLease(id, this.#keysOfLease()),
-      () => this.frontend.propose({ kind: 'renew-lease', id }, this.origin),
+      (rights) => rights.checkLease(id, keysOf ?? this.#keysOfLease()),
+      () => {
+        if ((this.#sharding?.group ?? rootGroup) !== rootGroup) throw new NotHere(rootGroup);
+        return this.frontend.propose({ kind: 'renew-lease', id }, this.origin);
+      },
     );
   }
 
@@ -325,7 +343,8 @@ export class Caller {
     const propose = (): Promise<Result> => {
       const { fence, isImporting, sharding } = this.replica.view().administration;
       if (isImporting) throw closedForImport();
-      if (sharding && this.#isForThisGroup) place(sharding);
+      const key = sharding && this.#isForThisGroup ? place(sharding) : undefined;
+      if (key !== undefined) this.replica.group?.sampler.add(key);
       const user = this.user?.stored?.name ?? '';
       const write = fence === 0 && user === '' ? plain : { ...plain, issuer: encodeIssuer({ fence, user }) };
       return this.frontend.propose({ kind: 'write', write, session, requestId }, this.origin);
@@ -335,6 +354,16 @@ export class Caller {
         throw this.#routable(error, false);
       return this.#write(plain, session, check, place, requestId);
     });
+  }
+
+  /** Returns undefined if the client may write any key. */
+  async #keysInAllGroups(ids: readonly LeaseId[]): Promise<KeysOfLease | undefined> {
+    const { leases, user } = this;
+    if (leases === undefined || user === undefined || user.write.covers(everyKey)) return undefined;
+    await this.barrier();
+    const keys = new Map<LeaseId, string[]>();
+    for (const id of new Set(ids)) keys.set(id, await leases.keysOf(id, this.signal));
+    return (id) => keys.get(id) ?? [];
   }
 
   #keysOfLease(): KeysOfLease {

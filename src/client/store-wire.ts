@@ -176,9 +176,7 @@ function cancelledWatch({ compactRevision, cancelReason }: WatchResponse): CallE
           'REVISION_COMPACTED',
           `the changes before revision ${compactRevision} have been compacted`,
         ]
-      : cancelReason.startsWith('synod: ')
-        ? ['FAILED_PRECONDITION', 'SEVERAL_GROUPS', cancelReason]
-        : ['PERMISSION_DENIED', 'ACCESS_DENIED', cancelReason.replace(/^rpc error: code = \w+ desc = /, '')];
+      : ['PERMISSION_DENIED', 'ACCESS_DENIED', cancelReason.replace(/^rpc error: code = \w+ desc = /, '')];
   return new CallError({ code, reason, message });
 }
 

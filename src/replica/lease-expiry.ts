@@ -1,6 +1,6 @@
 import sortedBTree from 'sorted-btree';
 import type { LeaseCommand } from '../state/operation.js';
-import type { Lease, Leases } from '../state/mvcc/leases.js';
+import { isTimed, type Lease, type Leases } from '../state/mvcc/leases.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { ReplicaId } from '../replicated-log/ids.js';
@@ -190,7 +190,7 @@ export class LeaseExpiry {
     const before = this.#deadlines;
     this.#deadlines = new Map();
     this.#order.clear();
-    const all = [...(leases?.view().entries() ?? [])];
+    const all = [...(leases?.view().entries() ?? [])].filter(isTimed);
     for (const lease of all.sort((one, other) => one.renewal - other.renewal)) {
       const known = before.get(lease.id);
       if (known?.lease.renewal === lease.renewal) this.#add(known);

@@ -303,13 +303,12 @@ export class Replica<Opened extends Engine = Engine> {
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   async *save(signal: CancelSignal): AsyncIterable<TransferChunk> {
     await readyToSave(this.engine.log, this.#state, signal);
-    this.group.checkSave('synod');
-    yield* this.snapshotProvider.chunks();
+    yield* (this.group.hasLanes ? this.group.saveAll?.(signal) : undefined) ?? this.snapshotProvider.chunks();
   }
 
   async stateToSave(signal: CancelSignal): Promise<StateView> {
     await readyToSave(this.engine.log, this.#state, signal);
-    this.group.checkSave('etcd');
+    this.group.checkWhole();
     return this.#state.snapshot().view;
   }
 

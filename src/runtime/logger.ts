@@ -33,6 +33,7 @@ export type LogEvent =
   | 'no-space-alarm'
   | 'quota-missing'
   | 'voters-changed'
+  | 'shards-balanced'
   | 'shard-moved'
   | 'shard-move-cancelled'
   | 'shard-task-failed'

@@ -5,8 +5,15 @@ import { saveAsEtcd } from '../etcd-data/save.js';
 import { realClock } from '../nodejs/clock.js';
 import { directoryMode } from '../nodejs/directory.js';
 import type { Replica } from '../replica/replica.js';
+import { IncomingState } from '../replica/state-file/incoming.js';
+import { isKeepalive } from '../replicated-log/snapshot-chunks.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
+import { defaultSessionParameters } from '../state/limits.js';
+import { KeyValueStateMachine } from '../state/machine.js';
+import { rootGroup } from '../state/shards/map.js';
+import type { StateView } from '../state/snapshot/writer.js';
+import { withScratchState } from './scratch-state.js';
 
 export interface BackupOptions {
   /** Created if missing. It must be outside the data directory. */
@@ -34,11 +41,19 @@ export class Backups {
 
   constructor(
     readonly options: Required<BackupOptions>,
-    private readonly replica: Pick<Replica, 'stateToSave' | 'identity' | 'serving' | 'view'>,
+    private readonly replica: Pick<
+      Replica,
+      'save' | 'stateToSave' | 'group' | 'identity' | 'serving' | 'view'
+    >,
     private readonly logger: Logger,
   ) {
     const { clusterId, replica: id } = replica.identity;
     this.#prefix = `synod-${encodeURIComponent(clusterId)}-${id}-`;
+  }
+
+  /** Group 1 saves the keys of all groups. */
+  get isResponsible(): boolean {
+    return this.replica.group.number === rootGroup;
   }
 
   /** Resolves after the signal has aborted. */
@@ -50,7 +65,12 @@ export class Backups {
     let dueMs = realClock.now() + this.lastMs + options.intervalMs - Date.now();
     while (!signal.aborted) {
       const startMs = realClock.now();
-      if (startMs >= dueMs && replica.serving && !replica.view().administration.isImporting)
+      if (
+        startMs >= dueMs &&
+        this.isResponsible &&
+        replica.serving &&
+        !replica.view().administration.isImporting
+      )
         dueMs =
           startMs + Math.min(options.intervalMs, (await this.#attempt(signal)) ? Infinity : retryLimitMs);
       await realClock.sleep(Math.min(retryLimitMs, Math.max(pollMs, dueMs - realClock.now())), signal);
@@ -74,17 +94,34 @@ export class Backups {
     await mkdir(directory, { recursive: true, mode: directoryMode });
     for (const { path } of await this.#list(`.db${partialSuffix}`)) await rm(path, { force: true });
     const timeMs = Date.now();
-    const state = await this.replica.stateToSave(signal);
     const earlier = await this.#list('.db');
     const path = join(directory, `${this.#prefix}${stampOf(timeMs)}.db`);
-    const bytes = await saveAsEtcd(state, { path, signal }, realClock);
+    const saved = await this.#withState(signal, async (state) => ({
+      bytes: await saveAsEtcd(state, { path, signal }, realClock),
+      revision: state.store.counters.revision,
+    }));
     this.lastMs = timeMs;
     for (const old of earlier.reverse().slice(keep - 1)) await rm(old.path, { force: true });
-    this.logger.info('backup-saved', 'saved and verified a backup', {
-      path,
-      bytes,
-      revision: state.store.counters.revision,
-    });
+    this.logger.info('backup-saved', 'saved and verified a backup', { path, ...saved });
+  }
+
+  /** The keys of several groups are collected in a scratch state first, because etcd's format orders them by revision. */
+  async #withState<Value>(signal: AbortSignal, use: (state: StateView) => Promise<Value>): Promise<Value> {
+    const { replica } = this;
+    if (!replica.group.hasLanes) return use(await replica.stateToSave(signal));
+    // The fixed name lets the next attempt remove what a killed process has left.
+    const parent = join(this.options.directory, `.${this.#prefix}scratch`);
+    const clear = (): Promise<void> => rm(parent, { recursive: true, force: true });
+    await clear();
+    return withScratchState(parent, async (scratch) => {
+      const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
+      const incoming = new IncomingState(state, scratch);
+      for await (const { chunk } of replica.save(signal))
+        if (!isKeepalive(chunk)) await incoming.take(chunk.content);
+      await incoming.finish();
+      await incoming.install();
+      return use(state.snapshot().view);
+    }).finally(clear);
   }
 
   /** The files of this replica, oldest first. */

@@ -17,7 +17,7 @@ import { emptyStore } from '../state/mvcc/store.js';
 import { tallyFor } from '../state/mvcc/tally.js';
 import { replicaId, type Slot } from '../replicated-log/ids.js';
 import type { Member } from '../replicated-log/peer-registry.js';
-import type { SnapshotChunk } from '../replicated-log/snapshot-chunks.js';
+import { isKeepalive, type SnapshotChunk } from '../replicated-log/snapshot-chunks.js';
 import { chunkFromWire } from '../replicated-log/wire.js';
 import { parseAddress } from '../rpc/address.js';
 import { CallError } from '../rpc/call-error.js';
@@ -108,17 +108,24 @@ async function saveFrom(
   let writer: SnapshotFileWriter | undefined;
   let bytes = 0;
   let timer = startTimer();
+  const restartTimer = (): void => {
+    if (options.isTimeoutPerChunk !== true) return;
+    timer.cancel();
+    timer = startTimer();
+  };
   try {
     for await (const { through, chunk } of streamCall(channel, definition.save)({}, { signal: expired })) {
-      const { number, content, last } = verifiedChunk(chunkFromWire(chunk));
+      const received = verifiedChunk(chunkFromWire(chunk));
+      const { number, content, last } = received;
+      if (isKeepalive(received)) {
+        restartTimer();
+        continue;
+      }
       if (number === 0 && options.format !== 'etcd')
         writer = await beginSnapshotFile(disk, basename(path), through);
       await builder.take(content);
       await writer?.write(content);
-      if (options.isTimeoutPerChunk === true) {
-        timer.cancel();
-        timer = startTimer();
-      }
+      restartTimer();
       bytes += content.length;
       onProgress?.(bytes);
       if (last) {

@@ -24,6 +24,8 @@ export interface LockClientOptions {
   readonly process: SimulatedProcess;
   readonly connections: readonly ReplicaConnection[];
   readonly rounds: number;
+  /** Whether the keys of a lease need a transaction each. */
+  readonly hasUnits: boolean;
   readonly thinkTimeMs: () => number;
   readonly recorder: LeaseRecorder;
   /** Whether the cluster has a versioned store. */
@@ -105,7 +107,8 @@ export class LockClient {
     const then = ['one', 'two'].map((name) => ({
       ...{ put: `${leasedPrefix}${name}/${suffix}`, value: this.name, leaseId: lease.id },
     }));
-    await store.transact({ then });
+    for (const steps of this.#options.hasUnits ? then.map((step) => [step]) : [then])
+      await store.transact({ then: steps });
     simulation.counters.add('leases with keys');
     await this.#hold(() => lease.end(), closing, lease.ended);
   }

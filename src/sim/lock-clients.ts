@@ -26,7 +26,13 @@ export class LockClients {
       const process = simulation.newProcess(name);
       const pauses = simulation.randomFor(`pauses of ${name}`);
       return new LockClient({
-        ...{ simulation, process, recorder, rounds: roundsPerClient },
+        ...{
+          simulation,
+          process,
+          recorder,
+          rounds: plan.groups > 1 ? roundsPerClient / 2 : roundsPerClient,
+          hasUnits: plan.groups > 1,
+        },
         connections: cluster.clientEnds(name, process, index).map(clientConnection),
         thinkTimeMs: () => pauses.between(0, this.#isHealed ? 20 : plan.safetyPhaseMs / roundsPerClient),
         isAvailable: () => this.#changes?.firstRevision !== undefined,
@@ -56,7 +62,7 @@ export class LockClients {
 
   /** The keys that still exist, whose leases no client renews any more; undefined if there are none. */
   get remainingKeys(): string | undefined {
-    const keys = [...(this.#changes?.leasedKeys ?? [])];
+    const keys = [...((this.#cluster.leased ?? this.#changes)?.leasedKeys ?? [])];
     return keys.length === 0 ? undefined : `${keys.join(' and ')} outlived their leases`;
   }
 
@@ -66,7 +72,11 @@ export class LockClients {
     const jumpsMs = faults.reduce((sum, fault) => sum + (fault.kind === 'clock-jump' ? fault.byMs : 0), 0);
     for (const [index, { beginMs, storeChanges }] of periods.entries()) {
       const period = { beginMs, endMs: periods[index + 1]?.beginMs ?? Infinity };
-      const violation = this.#recorder.check(storeChanges?.leasedChanges ?? [], { drift, jumpsMs }, period);
+      const violation = this.#recorder.check(
+        (this.#cluster.leased ?? storeChanges)?.leasedChanges ?? [],
+        { drift, jumpsMs },
+        period,
+      );
       if (violation !== undefined) return violation;
     }
     return undefined;

@@ -127,7 +127,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     segmentBytes: sizes[random.below(sizes.length)] ?? sizes[0],
     proposedLimits: drawLimits(engine, seed, hasLongKeys),
     clients,
-    ...(groups === 1 ? drawStoreClients(engine, seed) : { storeClients: 1, lockClients: 0 }),
+    ...(groups === 1 ? drawStoreClients(engine, seed) : { storeClients: 1, lockClients: 2 }),
     keyCount: 3 + random.below(hasBursts ? 3 : 8),
     keyPrefix: hasLongKeys ? 'long '.repeat(longPrefixWords) : groups > 1 ? 'moving/' : '',
     burstIntervalMs: hasBursts ? random.between(100, 1500) : undefined,

@@ -55,7 +55,7 @@ export function withAuthChange(before: Administration, change: AuthChange): Admi
   return { ...before, auth, fence: before.fence + Number(canWithdraw(before.auth, change)) };
 }
 
-function leasesOf(operation: StoreOperation | TransactionOperation): LeaseId[] {
+export function leasesOf(operation: StoreOperation | TransactionOperation): LeaseId[] {
   if (operation.kind === 'revoke-lease') return [operation.id];
   if (operation.kind === 'put') return operation.lease === undefined ? [] : [operation.lease];
   if (operation.kind !== 'transaction') return [];

@@ -307,6 +307,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (sharding !== undefined && this.versions !== undefined) {
       this.#administration = administration;
       configureStore(this.versions, undefined);
+      for (const { id, ttlSeconds, share } of this.versions.leases.view().entries())
+        if (share) this.versions.leases.renew(id, ttlSeconds);
       // The history of moved keys cannot be read without the record of their moves.
       if (revisionBump === 0 && sharding.map?.hasLanes === true) this.versions.bump(1);
     }

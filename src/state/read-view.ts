@@ -8,6 +8,7 @@ import type { StoreEvent } from './mvcc/history.js';
 import { evaluateInSlices, replyInSlices } from './long-reads.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Leases } from './mvcc/leases.js';
+import type { VersionReader } from './mvcc/reader.js';
 import type { VersionedStore } from './mvcc/store.js';
 import {
   evaluate,
@@ -32,12 +33,14 @@ export class StoreRefused extends Error {
   }
 }
 
+const marksLimit = 128;
+
 export interface RangeSize {
   readonly keyCount: number;
   /** Of the keys and their values, without history. */
   readonly bytes: number;
-  /** The first key of the upper half, by bytes; undefined with fewer than two keys. */
-  readonly middleKey: string | undefined;
+  /** Evenly spaced keys, each with the bytes up to the next one. */
+  readonly marks: readonly { readonly key: string; readonly weight: number }[];
 }
 
 /** Lists the keys of a range at one revision. */
@@ -127,7 +130,7 @@ export class ReadView {
   }
 
   /** Leases have no history, so these are the current ones. */
-  get leases(): Pick<Leases, 'size' | 'get' | 'keys' | 'allKeys' | 'view'> {
+  get leases(): Pick<Leases, 'size' | 'get' | 'accepts' | 'keys' | 'allKeys' | 'view'> {
     return this.#pin().leases;
   }
 
@@ -148,6 +151,16 @@ export class ReadView {
   /** A store in memory needs no limit, because requests only refer to its versions. */
   requestMemory(): RequestMemory {
     return new RequestMemory(this.source.versions?.stored === undefined ? Infinity : this.requestMemoryBytes);
+  }
+
+  /** For the keys that a request holds of other groups. */
+  copyMemory(): RequestMemory {
+    return new RequestMemory(this.requestMemoryBytes);
+  }
+
+  /** See `VersionedStore.frozen`. */
+  frozen(): VersionReader {
+    return this.#unchanged().frozen();
   }
 
   /** Leases stay in memory, however large the quota is. */
@@ -207,20 +220,26 @@ export class ReadView {
     return undefined;
   }
 
-  /** Reads the keys of a range one and a half times, but no long value. */
-  async sizeOf(range: KeyRange): Promise<RangeSize> {
-    let [keyCount, bytes, lowerBytes] = [0, 0, 0];
-    await this.scan(range, (version) => {
+  /** Reads the keys of a range, but no long value. */
+  async sizeOf(range: KeyRange, isCancelled?: () => boolean): Promise<RangeSize> {
+    let starts: { readonly key: string; readonly offsetBytes: number }[] = [];
+    let [keyCount, bytes, spacingBytes] = [0, 0, 0];
+    const visit = (version: Version): void => {
+      if (bytes >= (starts.at(-1)?.offsetBytes ?? 0) + spacingBytes)
+        starts.push({ key: version.key, offsetBytes: bytes });
+      if (starts.length > marksLimit) {
+        starts = starts.filter((_, index) => index % 2 === 0);
+        spacingBytes = bytes / starts.length;
+      }
       keyCount += 1;
       bytes += liveBytesOf(version);
-    });
-    let middleKey: string | undefined;
-    const visit = (version: Version): void => {
-      if (lowerBytes > 0 && 2 * lowerBytes + liveBytesOf(version) >= bytes) middleKey = version.key;
-      lowerBytes += liveBytesOf(version);
     };
-    await this.scan(range, visit, this.revision, () => middleKey !== undefined);
-    return { keyCount, bytes, middleKey };
+    await this.scan(range, visit, this.revision, isCancelled);
+    const marks = starts.map(({ key, offsetBytes }, index) => ({
+      key,
+      weight: (starts[index + 1]?.offsetBytes ?? bytes) - offsetBytes,
+    }));
+    return { keyCount, bytes, marks };
   }
 
   /**

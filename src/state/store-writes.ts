@@ -4,11 +4,14 @@ import type { AuthChange } from './auth/changes.js';
 import { issuerOf, withoutIssuer } from './codec/issuer.js';
 import type { BytesWrite } from './codec/write-decoder.js';
 import { untilCompacted } from './mvcc/history.js';
-import { expireLease, renewLeases, run, type StoreOperation } from './mvcc/operation.js';
+import type { Lease } from './mvcc/leases.js';
+import { expireLease, renewLeases, run, unchanged, type StoreOperation } from './mvcc/operation.js';
 import { expireLeaseInSlices, runInSlices, type Slicing } from './mvcc/sliced.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { Result, Session, StoreCommand, WriteResult } from './operation.js';
 import type { QuotaGuard } from './quota-guard.js';
+import { withCompaction } from './shards/commands.js';
+import { beginEnding } from './shards/leases.js';
 import { readsLostHistory } from './shards/ownership.js';
 import type { StateStore } from './store.js';
 import type { UnboundedCommand } from './unbounded-commands.js';
@@ -37,8 +40,7 @@ export class StoreWrites {
     if (command.kind === 'renew-leases')
       return { kind: 'leases-renewed', ids: renewLeases(store, command.ids) };
     if (command.kind === 'expire-lease') {
-      const expired =
-        !this.state.administration.isImporting && expireLease(store, command.id, command.renewal);
+      const expired = !this.#defersExpiry(store, command) && expireLease(store, command.id, command.renewal);
       return { kind: 'lease-expired', expired };
     }
     const { session, operation, requestId } = command;
@@ -46,7 +48,8 @@ export class StoreWrites {
     const write = (): WriteResult =>
       operation.kind === 'change-auth'
         ? this.#changeAuth(operation.change, store)
-        : (this.#denial(issued, operation, store) ?? {
+        : (this.#denial(issued, operation, store) ??
+          this.#overGroups(operation, store) ?? {
             kind: 'stored',
             outcome: run(store, operation, this.quota.admits),
           });
@@ -69,7 +72,7 @@ export class StoreWrites {
   ): Sliced<Result> {
     if (command.kind === 'expire-lease') {
       const expired =
-        !this.state.administration.isImporting &&
+        !this.#defersExpiry(store, command) &&
         (yield* expireLeaseInSlices(store, command.id, command.renewal, budget));
       return { kind: 'lease-expired', expired };
     }
@@ -83,9 +86,24 @@ export class StoreWrites {
       this.ledger().misplaced(session, identity, operation);
     if (earlier !== undefined) return earlier;
     let result = requestId === undefined ? undefined : this.ledger().requests.recorded(requestId, identity);
-    result ??= this.#denial(issued, operation, store);
+    result ??= this.#denial(issued, operation, store) ?? this.#overGroups(operation, store);
     result ??= { kind: 'stored', outcome: yield* runInSlices(store, operation, budget, this.quota.admits) };
     return this.ledger().runOnce(session, requestId, identity, () => result, operation);
+  }
+
+  #defersExpiry(store: VersionedStore, { id, renewal }: Pick<Lease, 'id' | 'renewal'>): boolean {
+    const { isImporting, sharding } = this.state.administration;
+    return isImporting || beginEnding(sharding, store, id, renewal);
+  }
+
+  /** Records what other groups must do for an operation. Returns its result if nothing is left to do here. */
+  #overGroups(operation: StoreOperation, store: VersionedStore): WriteResult | undefined {
+    const { administration } = this.state;
+    if (operation.kind === 'compact' && operation.revision <= store.revision)
+      this.setAdministration(withCompaction(administration, operation.revision));
+    return operation.kind === 'revoke-lease' && beginEnding(administration.sharding, store, operation.id)
+      ? { kind: 'stored', outcome: unchanged(store) }
+      : undefined;
   }
 
   #changeAuth(change: AuthChange, { revision }: VersionedStore): WriteResult {

@@ -73,10 +73,18 @@ export class WriteLedger {
     run: () => WriteResult,
     subject: Subject,
   ): WriteResult {
-    const result =
-      requestId === undefined ? run() : this.requests.runOnce(requestId, identity, run, this.#keyOf(subject));
+    const result = requestId === undefined ? run() : this.#runNamed(requestId, identity, run, subject);
     this.sessions.record(session, result, this.state.version.recordsWriteHashes ? identity.hash : undefined);
     return result;
+  }
+
+  #runNamed(id: string, identity: WriteIdentity, run: () => WriteResult, subject: Subject): WriteResult {
+    if (this.state.administration.sharding?.map?.hasLanes !== true)
+      return this.requests.runOnce(id, identity, run, this.#keyOf(subject));
+    const result = this.requests.recorded(id, identity) ?? run();
+    // The write is repeated if this group only had not adopted the lease.
+    if (result.kind === 'stored' && result.outcome === 'lease-not-found') return result;
+    return this.requests.runOnce(id, identity, () => result, this.#keyOf(subject));
   }
 
   #keyOf(subject: Subject): string | undefined {

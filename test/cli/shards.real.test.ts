@@ -23,7 +23,7 @@ describe('synod group and synod shard', () => {
       expect(await synod('shard split t/m')).to.equal('');
       expect(await synod(`group add ${second!}`)).to.equal(`${second!} is in group 2\n`);
       expect(await synod('shard list')).to.match(
-        /^FROM +GROUP +STATE\n"" +1\n"t\/" +1\n"t\/m" +2\n"t0" +1\nmap version \d+\n$/,
+        /^FROM +GROUP .*STATE\n"" +1 .*\n"t\/" +1 .*\n"t\/m" +2 .*\n"t0" +1 .*\nmap version \d+\n$/,
       );
       expect(JSON.parse(await synod('shard list --map-version 1 --json'))).to.have.nested.property(
         'shards.length',
@@ -34,10 +34,14 @@ describe('synod group and synod shard', () => {
       expect(JSON.parse(report)).to.nested.include({ verdict: 'linearizable', 'transactions.checked': true });
       const keys = (await synod('list t/x')).trim().split('\n');
       expect(keys).to.include('t/x/1');
-      const save = `snapshot save ${join(groups.directory, 'backup')}`;
-      expect(await synod(save)).to.match(/^3 .*synod shard gather/);
+      const save = `snapshot save ${join(groups.directory, 'backup')} --force`;
+      expect(await synod(save)).to.match(new RegExp(`^keys +${keys.length}$`, 'm'));
+      expect(await synod('status')).to.include('This is group 1 of 2, with 3 of 4 shards');
+      expect(await synod('shard balance off')).to.equal('the balancer is off\n');
+      expect(await synod('shard balance plan')).to.equal('the balancer is off\nnothing to do now\n');
+      expect(await synod('shard balance on')).to.equal('the balancer is on\n');
       expect(await synod('shard gather t/')).to.equal('');
-      expect(await synod('shard list')).to.match(/STATE\n"" +1\nmap/);
+      expect(await synod('shard list')).to.match(/STATE\n"" +1 .*\nmap/);
       expect(await synod('group drain 2')).to.equal('group 2 is drained\n');
       expect(await synod('group remove 2')).to.include('group 2 is removed');
       expect(await synod('get t/x/1')).to.include('kept');
@@ -57,6 +61,9 @@ describe('synod group and synod shard', () => {
         const before = await groups.query();
         for (const [line, error] of [
           [`group add ${groups.endpoints(3)[0]!}`, /^3 .*has keys.*empty data directories/],
+          [`group add ${groups.endpoints(3)[0]!} --as 2`, /^3 .*group 2 still responds/],
+          [`group add ${groups.endpoints(3)[0]!} --as 1`, /^3 .*restore a backup/],
+          ['shard balance now', /^64 .*on, off, plan/],
           ['group drain 7', /^3 .*no group 7; see `synod group list`/],
           ['group drain 1', /^3 .*synod shard allow ""/],
           ['group remove 2', /^3 .*synod group drain 2/],
@@ -76,13 +83,9 @@ describe('synod group and synod shard', () => {
         expect(await groups.clerk(3).get('own')).to.equal('key');
 
         const clerk = groups.clerk();
-        await clerk.transaction({
-          then: [{ put: 't/leased/1', value: '', leaseId: await clerk.leases.grant(600) }],
-        });
-        expect(await synod('shard move t/leased/ 2')).to.match(/^3 .*stays in group 1: keys with leases/);
         for (const key of ['t/big/1', 't/big/2']) await clerk.put(key, 'x'.repeat(700_000));
         expect(await synod('shard move t/big/ 2')).to.match(/^3 .*exceed the quota of group 2/);
-        await groups.expectKeyCounts([3, 0]);
+        await groups.expectKeyCounts([2, 0]);
         expect(await synod('shard move t/small/ 2')).to.equal('');
         await clerk.put('t/small/1', 'no alarm');
       },

@@ -116,7 +116,7 @@ export const shardMutants: readonly Mutant[] = [
   ]),
   simulated('moves-overlap', 'S10: a key has one move at a time', [
     'state/shards/map',
-    'overlaps(move, shard) ||',
+    'moving.has(shard) ||',
     '',
   ]),
   simulated('finish-before-drop', 'S10: a move ends after the source has deleted its copy', [

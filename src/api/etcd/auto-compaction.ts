@@ -1,6 +1,7 @@
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
+import { laneCount } from '../../state/mvcc/lanes.js';
 import { Caller } from '../caller.js';
 import { leaderOf } from './maintenance.js';
 
@@ -30,7 +31,8 @@ export async function compactByPolicy(
     if (signal.aborted) return;
     const [view, nowMs] = [replica.view(), clock.now()];
     if (!view.isAvailable || view.administration.isImporting) continue;
-    samples.push({ dueMs: nowMs + retentionMs, revision: view.revision - revisions });
+    const step = replica.group?.hasLanes === true ? laneCount : 1;
+    samples.push({ dueMs: nowMs + retentionMs, revision: view.revision - step * revisions });
     const revision = samples.findLast(({ dueMs }) => dueMs <= nowMs)?.revision ?? 0;
     samples = samples.filter(({ dueMs }) => dueMs > nowMs);
     if (revision <= view.compactRevision || leaderOf(replica.status()) !== replica.identity.replica) continue;

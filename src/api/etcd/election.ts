@@ -10,37 +10,28 @@ import type {
   ResignResponse,
 } from '../../../gen/v3electionpb/v3election.js';
 import { oneKey } from '../../state/mvcc/key-range.js';
-import type { ReadView } from '../../state/read-view.js';
+import { toCallError } from '../../rpc/call-error.js';
 import { revisionOf, type Version } from '../../state/mvcc/version.js';
 import { isAborted } from '../../runtime/abort.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Caller } from '../caller.js';
-import { requestErrors } from './errors.js';
+import { requestErrors, toEtcdError } from './errors.js';
 import { Headers } from './header.js';
 import type { EtcdBackend } from './kv.js';
 import type { LeaseApi } from './lease.js';
-import {
-  keysOfLock,
-  lockError,
-  putClaim,
-  whileClaimed,
-  type ClaimKey,
-  type LockQueue,
-} from './lock-queue.js';
+import { keysOfLock, lockError, type ClaimKey, type LockQueue } from './lock-queue.js';
 import { leaseOrNew } from './lock.js';
 import { keyValueOf } from './range.js';
 import { nearestExact } from './transaction-wire.js';
-import type { WatchFeed } from './watch-feed.js';
 
 /** The service `v3electionpb.Election`, without its transport. An election is a lock: who has it is the leader. */
 export class ElectionApi {
   readonly #headers: Headers;
 
   constructor(
-    private readonly backend: EtcdBackend,
+    backend: EtcdBackend,
     private readonly queue: LockQueue,
-    private readonly feed: WatchFeed,
     private readonly leases: LeaseApi,
   ) {
     this.#headers = new Headers(backend);
@@ -60,16 +51,16 @@ export class ElectionApi {
   async proclaim({ leader, value }: ProclaimRequest, caller: Caller): Promise<ProclaimResponse> {
     const claim = claimOf(leader);
     const lease = await leaseOrNew(leader?.lease ?? 0n, this.leases, caller);
-    const transaction = whileClaimed(claim, putClaim(claim.key, toBinaryString(value), lease));
-    const { revision, changes } = await caller.run({ kind: 'transaction', transaction });
-    if (changes === 0) throw lockError('election: not leader');
+    const { revision, succeeded } = await this.queue.keys.change(
+      { ...claim, put: { value: toBinaryString(value), lease } },
+      caller,
+    );
+    if (!succeeded) throw lockError('election: not leader');
     return { header: this.#headers.at(revision) };
   }
 
   async resign({ leader }: ResignRequest, caller: Caller): Promise<ResignResponse> {
-    const claim = claimOf(leader);
-    const transaction = whileClaimed(claim, { kind: 'delete', range: oneKey(claim.key) });
-    const { revision } = await caller.run({ kind: 'transaction', transaction });
+    const { revision } = await this.queue.keys.change(claimOf(leader), caller);
     return { header: this.#headers.at(revision) };
   }
 
@@ -92,8 +83,8 @@ export class ElectionApi {
       if (leader !== undefined) {
         yield this.#responseOf(leader, revision);
         yield* this.#valuesAfter(leader, caller, signal);
-      } else if (isEmpty(this.backend.view().range(range))) {
-        await this.feed.nextChange([range], signal);
+      } else {
+        await this.queue.keys.feed.nextChange([range], revision, signal);
       }
     }
   }
@@ -103,10 +94,13 @@ export class ElectionApi {
     const range = oneKey(leader.key);
     let last = leader;
     while (!isAborted(signal)) {
-      const view = this.backend.view();
-      if (view.get(leader.key)?.createRevision !== leader.createRevision) return;
-      const versions = versionsAfter(view, last);
-      if (versions.length === 0) await this.feed.nextChange([range], signal);
+      const {
+        revision,
+        versions: [newest],
+      } = await this.queue.keys.list(range, signal);
+      if (newest?.createRevision !== leader.createRevision) return;
+      const versions = await this.#versionsAfter(last, newest, signal);
+      if (versions.length === 0) await this.queue.keys.feed.nextChange([range], revision, signal);
       for (const version of versions) {
         // The rights of the client can have changed.
         caller.checkWatching(range);
@@ -116,14 +110,30 @@ export class ElectionApi {
     }
   }
 
+  /** The versions that followed one, as far as they are kept. */
+  async #versionsAfter(last: Version, newest: Version, signal: CancelSignal): Promise<Version[]> {
+    const versions: Version[] = [];
+    try {
+      for (
+        let version: Version | undefined = newest;
+        version !== undefined && version.version > last.version;
+      ) {
+        versions.push(version);
+        if (version.version === last.version + 1) break;
+        [version] = (await this.queue.keys.list(oneKey(last.key), signal, revisionOf(version) - 1)).versions;
+      }
+    } catch (error) {
+      if (toCallError(toEtcdError(error)).reason !== 'REVISION_COMPACTED') throw error;
+    }
+    return versions.reverse();
+  }
+
   async #leaderOf(name: string, caller: Caller) {
-    const range = keysOfLock(name);
-    const view = await caller.read([range], false);
-    const first: { version?: Version } = {};
-    await view.scan(range, (version) => {
-      if (version.createRevision < (first.version?.createRevision ?? Infinity)) first.version = version;
-    });
-    return { revision: view.revision, leader: first.version };
+    const { revision, versions } = await this.queue.keys.read(keysOfLock(name), caller, caller.signal);
+    let leader: Version | undefined;
+    for (const version of versions)
+      if (version.createRevision < (leader?.createRevision ?? Infinity)) leader = version;
+    return { revision, leader };
   }
 
   #responseOf(leader: Version, revision: number): LeaderResponse {
@@ -136,19 +146,4 @@ function claimOf(leader: LeaderKey | undefined): ClaimKey {
   if (leader === undefined) throw lockError('"leader" field must be provided');
   if (leader.key.length === 0) throw requestErrors.emptyKey();
   return { key: toBinaryString(leader.key), createRevision: nearestExact(leader.rev) };
-}
-
-const isEmpty = ([first]: Iterable<Version>): boolean => first === undefined;
-
-/** The versions that followed one, as far as they are kept. */
-function versionsAfter(view: ReadView, last: Version): Version[] {
-  const [key, modRevision] = [last.key, revisionOf(last)];
-  const versions: Version[] = [];
-  let version = view.get(key);
-  while (version !== undefined && revisionOf(version) > modRevision) {
-    versions.push(version);
-    const revision = revisionOf(version) - 1;
-    version = revision < view.compactRevision ? undefined : view.get(key, revision);
-  }
-  return versions.reverse();
 }

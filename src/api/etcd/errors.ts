@@ -6,6 +6,7 @@ import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { Unidentified, type CredentialsProblem } from '../access/unidentified.js';
+import { GroupUnavailable } from '../shards/placement.js';
 
 const invalid = (message: string): CallError =>
   new CallError({ code: 'INVALID_ARGUMENT', reason: 'BAD_REQUEST', message });
@@ -176,6 +177,7 @@ export function toEtcdError(error: unknown): unknown {
     case 'OUTCOME_UNKNOWN':
       return translated({ code: 'UNAVAILABLE', message: outcomeUnknownText });
     case 'NOT_PROPOSED':
+      if (error instanceof GroupUnavailable) return Object.assign(error, { message: notExecuted });
       return translated({ code: 'UNAVAILABLE', message: notExecuted });
     case 'MEMBERS_NOT_READY':
       return translated({

@@ -16,17 +16,24 @@ import type {
 } from '../../state/mvcc/transaction.js';
 import { readsRanges } from '../../state/long-reads.js';
 import type { ReadView } from '../../state/read-view.js';
+import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
+import { servesSince } from '../../state/shards/holdings.js';
+import { rootGroup } from '../../state/shards/map.js';
+import { footprintOf } from '../../state/shards/ownership.js';
+import { keyRangeOf } from '../../state/shards/spans.js';
 import type { Clock } from '../../runtime/clock.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { Caller } from '../caller.js';
-import { checkOneUnit } from '../shards/placement.js';
+import { checkOneUnit, checkServed, Elsewhere, spanBelow } from '../shards/placement.js';
+import type { GroupQueries } from '../shards/queries.js';
+import { SpreadRange } from '../shards/spread-range.js';
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
 import { PageCounts } from './page-counts.js';
 import { encodeLongTransaction } from './long-responses.js';
-import { checkRange, checkStreamedRange, rangeOf, Selection } from './range.js';
+import { checkRange, checkStreamedRange, rangeOf, requestFor, Selection } from './range.js';
 import {
   encodeKey,
   encodePut,
@@ -66,6 +73,7 @@ export class KeyValueApi {
   constructor(
     private readonly backend: EtcdBackend,
     private readonly clock: Clock,
+    private readonly queries?: GroupQueries,
   ) {
     this.#headers = new Headers(backend);
   }
@@ -77,10 +85,13 @@ export class KeyValueApi {
   }
 
   /** As `range`, for a request that has only a key. */
-  async get(key: string, caller: Caller): Promise<Uint8Array> {
+  async get(key: string, caller: Caller): Promise<Uint8Array | EncodedReply> {
     const prefetched = this.backend.view().prefetch(key);
     if (prefetched !== undefined) await prefetched;
     const view = await caller.read([{ key, end: undefined }], false);
+    const { sharding } = view.administration;
+    if (sharding && !servesSince(sharding, keyRangeOf(spanBelow(key)), Infinity))
+      return this.range(requestFor(oneKey(key)), caller);
     return encodeKey(this.#headers.encodedAt(view.revision), view.get(key));
   }
 
@@ -96,7 +107,29 @@ export class KeyValueApi {
 
   async #read(request: RangeRequest, caller: Caller): Promise<RangeReply> {
     const range = rangeOf(request);
-    const view = await caller.read([range], request.serializable);
+    const { queries } = this;
+    try {
+      const view = await caller.read([range], request.serializable);
+      if (queries?.local.hasLanes === true) {
+        const named = requestedRevision(request);
+        if ((named ?? 0) > view.revision) return await this.#readSpread(queries, request, caller);
+        if (range.end === undefined && named === undefined && !request.serializable)
+          checkServed(queries.local.sharding, spanBelow(range.key));
+      }
+      return await this.select(request, range, view);
+    } catch (error) {
+      if (!(error instanceof Elsewhere) || queries === undefined) throw error;
+      return this.#readSpread(queries, request, caller);
+    }
+  }
+
+  async #readSpread(queries: GroupQueries, request: RangeRequest, { signal }: Caller): Promise<RangeReply> {
+    const selected = await new SpreadRange(queries, request, this.backend.view().copyMemory(), signal).read();
+    return { ...selected, header: this.#headers.encodedAt(selected.revision) };
+  }
+
+  /** Applies the options of a request to a range of the local store. */
+  async select(request: RangeRequest, range: KeyRange, view: ReadView): Promise<RangeReply> {
     const revision = requestedRevision(request) ?? view.revision;
     const selection = new Selection(request, view.requestMemory());
     const counts = this.#counts.get(view.history) ?? new PageCounts();
@@ -192,6 +225,8 @@ export class KeyValueApi {
     request?: TxnRequest,
   ): Promise<Uint8Array | EncodedReply> {
     checkDuplicates(transaction);
+    if (this.queries?.local.hasLanes === true)
+      await this.queries.closeNamed(footprintOf(transaction).newestRevision, caller.signal);
     const reveals = request === undefined ? [] : revealedKeys(request);
     const view = isReadOnly(transaction)
       ? await this.#viewFor(transaction, request !== undefined && isSerializable(request), caller)
@@ -218,7 +253,10 @@ export class KeyValueApi {
 
   async compact({ revision }: CompactionRequest, caller: Caller): Promise<CompactionResponse> {
     const operation = { kind: 'compact', revision: Math.max(0, nearestExact(revision)) } as const;
+    if (this.queries?.local.hasLanes === true && this.queries.local.number === rootGroup)
+      await this.queries.closeNamed(operation.revision, caller.signal);
     const outcome = await caller.run(operation);
+    await this.queries?.router.publishCompaction();
     return { header: this.#headers.at(outcome.revision) };
   }
 

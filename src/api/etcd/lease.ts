@@ -1,3 +1,4 @@
+import { LeaseService as service } from '../../../gen/etcdserverpb/rpc.js';
 import type {
   LeaseGrantRequest,
   LeaseGrantResponse,
@@ -10,18 +11,21 @@ import type {
   LeaseTimeToLiveResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { FlowControl } from '../../grpc-server/call.js';
-import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { Lease } from '../../state/mvcc/leases.js';
+import { everyKey, oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
+import { isTimed, type Lease } from '../../state/mvcc/leases.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
-import { fromBinaryString } from '../../runtime/bytes.js';
+import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { hash64Bytes, Hasher } from '../../runtime/hash.js';
 import type { Random } from '../../runtime/random.js';
 import { StoreRefused } from '../../state/read-view.js';
+import { rootGroup } from '../../state/shards/map.js';
 import type { Caller } from '../caller.js';
 import { RequestThrottle } from '../request-throttle.js';
-import { refusalError, requestErrors } from './errors.js';
+import { GroupUnavailable, NotHere } from '../shards/placement.js';
+import type { SharedLeases } from '../shards/shared-leases.js';
+import { outcomeUnknown, refusalError, requestErrors } from './errors.js';
 import { Headers } from './header.js';
 import type { EtcdBackend } from './kv.js';
 
@@ -44,6 +48,7 @@ export class LeaseApi {
   constructor(
     private readonly backend: EtcdBackend & Pick<ServiceBackend, 'leaseRemainingMs' | 'electionTimeoutMs'>,
     private readonly random: Random,
+    private readonly shared?: SharedLeases,
   ) {
     this.#headers = new Headers(backend);
   }
@@ -57,6 +62,12 @@ export class LeaseApi {
     // A retry of the call must grant the same lease.
     const id = ID || (requestId === undefined ? leaseNumber(this.random.hex(16)) : leaseIdOf(requestId));
     const operation = { kind: 'grant-lease', id: String(id), ttlSeconds: Number(ttl) } as const;
+    // A client can see the keys of a lease vanish before its id is free.
+    if (ID !== 0n && this.#spread) {
+      await caller.read([], false);
+      if (!(await this.#spread.hasEnded(operation.id, caller.signal)))
+        throw new GroupUnavailable('the earlier lease is still ending');
+    }
     try {
       const { revision } = await caller.run(operation);
       return { header: this.#headers.at(revision), ID: id, TTL: ttl, error: '' };
@@ -67,21 +78,44 @@ export class LeaseApi {
     }
   }
 
+  /** Grants a lease within another call, which cannot be passed on. */
+  async grantForLock(TTL: bigint, caller: Caller): Promise<LeaseGrantResponse> {
+    try {
+      return await this.grant({ TTL, ID: 0n }, caller);
+    } catch (error) {
+      const router = this.shared?.queries.router;
+      if (!(error instanceof NotHere) || router === undefined) throw error;
+      return router.atRoot(() => router.call(rootGroup, service.leaseGrant, { TTL, ID: 0n }), caller.signal);
+    }
+  }
+
   async revoke({ ID }: LeaseRevokeRequest, caller: Caller): Promise<LeaseRevokeResponse> {
     if (ID === 0n) throw refusalError('lease-not-found');
     // The rights of the client depend on the keys that the lease has now.
     await caller.read([], false);
     const { revision } = await caller.run({ kind: 'revoke-lease', id: String(ID) });
-    return { header: this.#headers.at(revision) };
+    if (this.#spread === undefined) return { header: this.#headers.at(revision) };
+    if (!(await this.#spread.hasEnded(String(ID), caller.signal))) throw outcomeUnknown();
+    return { header: this.#headers.current };
   }
 
   /** Renews a lease. A TTL of 0 in the response means that there is none. */
   async keepAlive({ ID }: LeaseKeepAliveRequest, caller: Caller): Promise<LeaseKeepAliveResponse> {
     const id = String(ID);
-    if (ID !== 0n) await caller.renewLease(id);
+    try {
+      if (ID !== 0n) await caller.renewLease(id);
+    } catch (error) {
+      if (!(error instanceof NotHere) || this.shared === undefined) throw error;
+      return this.shared.renewAtRoot(id, caller.signal);
+    }
     // The lease may have ended since the renewal.
     const { revision, leases } = this.backend.view();
-    return { header: this.#headers.at(revision), ID, TTL: BigInt(leases.get(id)?.ttlSeconds ?? 0) };
+    const lease = leases.get(id);
+    return {
+      header: this.#headers.at(revision),
+      ID,
+      TTL: BigInt(lease && isTimed(lease) ? lease.ttlSeconds : 0),
+    };
   }
 
   async timeToLive(
@@ -90,11 +124,22 @@ export class LeaseApi {
   ): Promise<LeaseTimeToLiveResponse> {
     const id = String(ID);
     const { revision, leases } = await caller.read([], false);
+    const router = this.#spread?.queries.router;
+    if (router !== undefined && router.local.number !== rootGroup) {
+      const response = await router.atRoot(
+        () => router.call(rootGroup, service.leaseTimeToLive, { ID, keys: hasKeys }),
+        caller.signal,
+      );
+      caller.checkRead(rangesOf(response.keys.map(toBinaryString)));
+      return response;
+    }
     const header = this.#headers.at(revision);
     const lease = leases.get(id);
     if (lease === undefined) return { header, ID, TTL: -1n, grantedTTL: 0n, keys: [] };
     const remainingMs = this.backend.leaseRemainingMs(id) ?? 0;
-    const keys = hasKeys ? [...leases.keys(id)].sort() : [];
+    const keys = hasKeys
+      ? (this.#spread ? await this.#spread.keysOf(id, caller.signal) : [...leases.keys(id)]).sort()
+      : [];
     if (hasKeys) caller.checkRead(keys.map(oneKey));
     return {
       header,
@@ -107,9 +152,15 @@ export class LeaseApi {
 
   async leases(caller: Caller): Promise<LeaseLeasesResponse> {
     const { revision, leases } = await caller.read([], false);
-    caller.checkRead(rangesOf(leases.allKeys()));
+    caller.checkRead(this.#spread ? [everyKey] : rangesOf(leases.allKeys()));
+    if ((this.#spread?.local.number ?? rootGroup) !== rootGroup) throw new NotHere(rootGroup, true);
     const ids = this.#byExpiry(leases.view().entries()).map((id) => ({ ID: BigInt(id) }));
     return { header: this.#headers.at(revision), leases: ids };
+  }
+
+  /** Undefined until a group is added. */
+  get #spread(): SharedLeases | undefined {
+    return this.shared?.local.hasLanes === true ? this.shared : undefined;
   }
 
   /** The ids of the leases, beginning with the one that expires first. */

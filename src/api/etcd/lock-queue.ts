@@ -1,11 +1,10 @@
 import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { PutOperation, Transaction, TransactionOperation } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
-import { Caller, type CalledReplica } from '../caller.js';
-import type { WatchFeed } from './watch-feed.js';
+import { Caller } from '../caller.js';
+import type { Listed, LockKeys } from './lock-keys.js';
 
 export interface LockClaim {
   readonly name: string;
@@ -41,23 +40,21 @@ export const lockError = (message: string): CallError =>
 
 export const keysOfLock = (name: string): KeyRange => withPrefix(`${name}/`);
 
-/** A transaction that runs an operation if the key of a claim still exists. */
-export const whileClaimed = (
-  { key, createRevision }: ClaimKey,
-  operation: TransactionOperation,
-): Transaction => ({
-  compares: [{ range: oneKey(key), relation: 'equal', target: 'create', operand: createRevision }],
-  success: [operation],
-  failure: [],
-});
+/** @throws CallError if the caller has given up, or the key is gone */
+function checkClaim(own: ClaimKey, { versions }: Listed, signal: CancelSignal): void {
+  if (signal.aborted) throw lockError('context canceled');
+  if (!versions.some(({ key, createRevision }) => key === own.key && createRevision === own.createRevision))
+    throw lockError('mutex: session is expired');
+}
 
-export const putClaim = (key: string, value: string, lease: bigint): PutOperation => ({
-  kind: 'put',
-  key,
-  value,
-  lease: String(lease),
-  keepsLease: false,
-});
+/** The last claim before another one. Further ones cannot appear. */
+function lastBefore(own: ClaimKey, { versions }: Listed): Version | undefined {
+  let last: Version | undefined;
+  for (const version of versions)
+    if (version.createRevision < own.createRevision && version.createRevision > (last?.createRevision ?? 0))
+      last = version;
+  return last;
+}
 
 const removalAttempts = 3;
 const removalPauseMs = 500;
@@ -71,8 +68,7 @@ export class LockQueue {
   readonly #callers = new Map<string, Callers>();
 
   constructor(
-    private readonly backend: CalledReplica,
-    private readonly feed: WatchFeed,
+    readonly keys: LockKeys,
     private readonly clock: Clock,
   ) {}
 
@@ -107,66 +103,38 @@ export class LockQueue {
   ): Promise<AcquiredLock> {
     const { own, isNew, claimedRevision } = await this.#claim(key, claim, caller, signal);
     if (isNew) callers.unused = own;
-    let before = await this.#before(claim.name, own);
-    if (before !== undefined) {
-      callers.unused = own;
-      while (before !== undefined) {
-        while (this.#exists(before)) {
-          this.#checkClaim(own, signal);
-          await this.feed.nextChange([oneKey(before.key), oneKey(key)], signal);
-        }
-        before = await this.#before(claim.name, own);
+    let hasWaited = false;
+    for (;;) {
+      const listed = await this.keys.list(keysOfLock(claim.name), signal);
+      const before = lastBefore(own, listed);
+      if (before === undefined) {
+        // This replica can be behind the others, where the lease may have ended.
+        const latest = hasWaited ? await this.keys.read(oneKey(key), caller, signal) : listed;
+        checkClaim(own, latest, signal);
+        return { ...own, claimedRevision, revision: latest.revision };
       }
-      // This replica can be behind the others, where the lease may have ended.
-      await caller.read([oneKey(key)], false);
+      [callers.unused, hasWaited] = [own, true];
+      checkClaim(own, listed, signal);
+      await this.keys.feed.nextChange([oneKey(before.key), oneKey(key)], listed.revision, signal);
     }
-    this.#checkClaim(own, signal);
-    return { ...own, claimedRevision, revision: this.backend.view().revision };
-  }
-
-  /** @throws CallError if the caller has given up, or the key is gone */
-  #checkClaim(own: ClaimKey, signal: CancelSignal): void {
-    if (signal.aborted) throw lockError('context canceled');
-    if (!this.#exists(own)) throw lockError('mutex: session is expired');
   }
 
   /** Creates the key, unless the lease has claimed the lock before. */
   async #claim(key: string, { name, lease, value }: LockClaim, caller: Caller, signal: CancelSignal) {
-    const transaction: Transaction = {
-      compares: [{ range: oneKey(key), relation: 'equal', target: 'create', operand: 0 }],
-      success: [putClaim(key, value ?? '', lease)],
-      failure: [],
-    };
+    const put = { value: value ?? '', lease };
     while (!signal.aborted) {
-      const { revision, changes } = await caller.run({ kind: 'transaction', transaction }, [
+      const { revision, succeeded } = await this.keys.change({ key, createRevision: 0, put }, caller, [
         keysOfLock(name),
       ]);
-      if (changes > 0)
+      if (succeeded)
         return { own: { key, createRevision: revision }, isNew: true, claimedRevision: revision };
-      const present = this.backend.view().get(key);
+      const [present] = (await this.keys.list(oneKey(key), signal)).versions;
       if (present === undefined) continue;
       const own: ClaimKey = { key, createRevision: present.createRevision };
-      if (value !== undefined && present.value !== value) {
-        const change = whileClaimed(own, putClaim(key, value, lease));
-        await caller.run({ kind: 'transaction', transaction: change });
-      }
+      if (value !== undefined && present.value !== value) await this.keys.change({ ...own, put }, caller);
       return { own, isNew: false, claimedRevision: revision };
     }
     throw lockError('context canceled');
-  }
-
-  #exists({ key, createRevision }: ClaimKey): boolean {
-    return this.backend.view().get(key)?.createRevision === createRevision;
-  }
-
-  /** The last claim before another one. Further ones cannot appear. */
-  async #before(name: string, { createRevision }: ClaimKey): Promise<Version | undefined> {
-    const last: { version?: Version } = {};
-    await this.backend.view().scan(keysOfLock(name), (version) => {
-      const isBefore = version.createRevision < createRevision;
-      if (isBefore && version.createRevision > (last.version?.createRevision ?? 0)) last.version = version;
-    });
-    return last.version;
   }
 
   #leave(key: string, callers: Callers): void {
@@ -182,11 +150,10 @@ export class LockQueue {
 
   /** If this fails, the key stays until its lease ends. */
   async #remove(claim: ClaimKey): Promise<void> {
-    const transaction = whileClaimed(claim, { kind: 'delete', range: oneKey(claim.key) });
-    const caller = Caller.internal(this.backend);
+    const caller = Caller.internal(this.keys.backend);
     for (let attempt = 1; attempt <= removalAttempts; attempt += 1) {
       try {
-        await caller.run({ kind: 'transaction', transaction });
+        await this.keys.change(claim, caller);
         return;
       } catch {
         if (attempt < removalAttempts) await this.clock.sleep(removalPauseMs);

@@ -4,7 +4,6 @@ import type {
   UnlockRequest,
   UnlockResponse,
 } from '../../../gen/v3lockpb/v3lock.js';
-import { oneKey } from '../../state/mvcc/key-range.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Caller } from '../caller.js';
@@ -19,7 +18,7 @@ const defaultTtlSeconds = 60n;
 
 /** Returns the lease that a client names, or a new one. */
 export const leaseOrNew = async (lease: bigint, leases: LeaseApi, caller: Caller): Promise<bigint> =>
-  lease === 0n ? (await leases.grant({ TTL: defaultTtlSeconds, ID: 0n }, caller)).ID : lease;
+  lease === 0n ? (await leases.grantForLock(defaultTtlSeconds, caller)).ID : lease;
 
 /** The service `v3lockpb.Lock`, without its transport. */
 export class LockApi {
@@ -43,9 +42,7 @@ export class LockApi {
 
   async unlock({ key }: UnlockRequest, caller: Caller): Promise<UnlockResponse> {
     if (key.length === 0) throw requestErrors.emptyKey();
-    const deletion = { kind: 'delete', range: oneKey(toBinaryString(key)) } as const;
-    const transaction = { compares: [], success: [deletion], failure: [] };
-    const { revision } = await caller.run({ kind: 'transaction', transaction });
+    const { revision } = await this.queue.keys.change({ key: toBinaryString(key) }, caller);
     return { header: this.#headers.at(revision) };
   }
 }

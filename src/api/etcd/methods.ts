@@ -14,7 +14,8 @@ import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { AccessControl } from '../access/access-control.js';
 import { Caller } from '../caller.js';
 import { duplex, responseStream, unary, type Method, type MethodContext, type Traits } from '../method.js';
-import type { Router } from '../shards/router.js';
+import type { GroupQueries } from '../shards/queries.js';
+import { SharedLeases } from '../shards/shared-leases.js';
 import { AuthApi, authMethods } from './auth.js';
 import type { MemberSettings } from './cluster.js';
 import { ElectionApi } from './election.js';
@@ -22,13 +23,13 @@ import { toEtcdError, toLockError } from './errors.js';
 import { KeyValueApi } from './kv.js';
 import { LeaderRequirement, requiresLeader } from './leader-requirement.js';
 import { KeepAliveStream, LeaseApi } from './lease.js';
+import { LockKeys } from './lock-keys.js';
 import { LockQueue } from './lock-queue.js';
 import { LockApi } from './lock.js';
 import { operatorMethods } from './operator-methods.js';
 import type { EncodedReply } from './range-encoding.js';
 import { readKeyRequest, readPutRequest } from './short-requests.js';
 import { readPutTransaction, readTransactionRequest } from './transaction-request.js';
-import type { WatchFeed } from './watch-feed.js';
 import { encodeWatchReply } from './watch-wire.js';
 import { defaultWatchSettings, type WatchSettings } from './watch-settings.js';
 import { WatchApi } from './watch.js';
@@ -61,13 +62,20 @@ const waitsForLeader = (context: MethodContext, isStream: boolean): boolean =>
   isStream ||
   (!context.isPassedOn && !requiresLeader(context) && context.metadata.get(requestIdKey) === undefined);
 
-/** The methods of the etcd API, and its watches for their number. */
+export interface EtcdApi {
+  readonly methods: Method[];
+  readonly keyValues: KeyValueApi;
+  readonly watches: WatchApi;
+  readonly leases: LeaseApi;
+}
+
 export function etcdMethods(
   replica: ServiceBackend,
   access: AccessControl | undefined,
   { clock, random, ...settings }: EtcdSettings,
-  router?: Router,
-): { readonly methods: Method[]; readonly watches: Pick<WatchApi, 'count'> } {
+  queries?: GroupQueries,
+): EtcdApi {
+  const shared = queries && new SharedLeases(queries);
   const leader = new LeaderRequirement(replica, clock, settings.toleratedTimeouts);
   const receiveLimitBytes = (settings.maxRequestBytes ?? defaultRequestLimits.bytes) + messageMarginBytes;
   const traits = { receiveLimitBytes, toError: toEtcdError };
@@ -75,22 +83,23 @@ export function etcdMethods(
     replica,
     traits: { ...traits, permission: 'keys' },
     callerOf: (context, writes) =>
-      Caller.of(replica, access, context, writes, waitsForLeader(context, writes === 'many')),
+      Caller.of(replica, access, context, writes, waitsForLeader(context, writes === 'many'), shared),
   };
-  const watches = new WatchApi(replica, clock, { ...defaultWatchSettings, ...settings.watches });
-  const leases = new LeaseApi(replica, random);
+  const watches = new WatchApi(replica, clock, { ...defaultWatchSettings, ...settings.watches }, queries);
+  const leases = new LeaseApi(replica, random, shared);
+  const kv = new KeyValueApi(replica, clock, queries);
   const methods = [
-    ...keyMethods(setting, clock),
+    ...keyMethods(setting, kv),
     watchMethod(setting, watches),
     ...leaseMethods(setting, leases),
-    ...lockMethods(setting, leases, watches.feed, clock),
+    ...lockMethods(setting, leases, new LockKeys(replica, watches.routed, queries), clock),
     ...operatorMethods(replica, access, { ...settings, clock }, traits),
     ...authMethods(
-      new AuthApi(replica, access, (context) => setting.callerOf(context, 'one'), router),
+      new AuthApi(replica, access, (context) => setting.callerOf(context, 'one'), queries?.router),
       traits,
     ),
   ];
-  return { methods: methods.map((method) => leader.apply(method)), watches };
+  return { methods: methods.map((method) => leader.apply(method)), keyValues: kv, watches, leases };
 }
 
 /** A response up to this length is sent in one piece, which is faster. */
@@ -104,8 +113,7 @@ const joinedIfShort = (response: EncodedReply | Uint8Array): EncodedReply | Uint
 /** For handlers that return encoded responses. */
 const encoded = { responseSerialize: (response: Uint8Array): Uint8Array => response };
 
-function keyMethods({ replica, traits, callerOf }: Setting, clock: Clock): Method[] {
-  const kv = new KeyValueApi(replica, clock);
+function keyMethods({ replica, traits, callerOf }: Setting, kv: KeyValueApi): Method[] {
   const readTransaction = (message: Buffer): Transaction | undefined =>
     readTransactionRequest(message, replica.requestLimits.operations);
   return [
@@ -179,12 +187,12 @@ const leaseMethods = ({ traits, callerOf }: Setting, leases: LeaseApi): Method[]
   }),
 ];
 
-function lockMethods(setting: Setting, leases: LeaseApi, feed: WatchFeed, clock: Clock): Method[] {
+function lockMethods(setting: Setting, leases: LeaseApi, keys: LockKeys, clock: Clock): Method[] {
   const { replica, callerOf } = setting;
   const traits = { ...setting.traits, toError: toLockError };
-  const queue = new LockQueue(replica, feed, clock);
+  const queue = new LockQueue(keys, clock);
   const locks = new LockApi(replica, queue, leases);
-  const elections = new ElectionApi(replica, queue, feed, leases);
+  const elections = new ElectionApi(replica, queue, leases);
   // A write that was abandoned could create the key of a claim after its removal.
   const caller = (context: MethodContext): Caller => callerOf(context, 'uncancelled');
   return [
@@ -199,7 +207,9 @@ function lockMethods(setting: Setting, leases: LeaseApi, feed: WatchFeed, clock:
       elections.proclaim(request, caller(context)),
     ),
     unary(electionService.resign, traits, (request, context) => elections.resign(request, caller(context))),
-    unary(electionService.leader, traits, (request, context) => elections.leader(request, caller(context))),
+    unary(electionService.leader, traits, (request, context) =>
+      elections.leader(request, callerOf(context, 'one')),
+    ),
     responseStream(electionService.observe, traits, (request, context) =>
       elections.observe(request, callerOf(context, 'many'), context.signal),
     ),

@@ -1,7 +1,7 @@
 import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
-  type RangeRequest,
+  RangeRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
@@ -90,6 +90,20 @@ function filterOf(request: RangeRequest): ((version: Version) => boolean) | unde
     (minCreate === 0 || version.createRevision >= minCreate) &&
     (maxCreate === 0 || version.createRevision <= maxCreate);
 }
+
+/** Whether the response has the first `limit` keys of the range. */
+export const isPlainPage = (request: RangeRequest): boolean =>
+  request.limit > 0n &&
+  !request.countOnly &&
+  orderOf(request) === undefined &&
+  filterOf(request) === undefined;
+
+/** Returns a request without options. */
+export const requestFor = ({ key, end = '' }: KeyRange): RangeRequest => ({
+  ...RangeRequest.decode(noBytes),
+  key: fromBinaryString(key),
+  rangeEnd: fromBinaryString(end),
+});
 
 export interface Selected {
   readonly versions: readonly Version[];

@@ -2,7 +2,7 @@ import type { StoreEvent } from '../../state/mvcc/history.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import type { ReadView } from '../../state/read-view.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import type { CancelSignal } from '../../runtime/cancellation.js';
+import { servesSince } from '../../state/shards/holdings.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { RangeIndex } from './range-index.js';
 import { ReadExpired, TableDamage } from '../../runtime/table.js';
@@ -24,6 +24,12 @@ export interface Watcher {
   receive(events: readonly StoreEvent[], through: number): boolean;
   /** The history has lost changes that the watcher has not received. The feed has forgotten the watcher. */
   onCompacted(compactRevision: number): void;
+  /** This group does not have the changes from `next` on. The feed has forgotten the watcher. */
+  onMoved(watcher: Watcher): void;
+  /** The watcher has received everything, and waits for new changes. */
+  onCaughtUp?(revision: number): void;
+  /** Whether other groups must send the version before each change. */
+  readonly hasPrevious?: boolean;
 }
 
 /** Changes that a watcher will receive at once. Ends between two revisions. */
@@ -35,7 +41,7 @@ interface Batch {
 }
 
 const batchLimitRevisions = 1000;
-const batchLimitBytes = 1024 * 1024;
+export const batchLimitBytes = 1024 * 1024;
 
 /** Bounds what is retained for watchers that keep up, in case the feed itself is slower than the writes for long. */
 const liveLimitBytes = 256 * 1024 * 1024;
@@ -78,6 +84,13 @@ class HistoryReader {
     if (this.watchers.size === 0) return Infinity;
     const [oldest] = this.#batches.values();
     return oldest?.events[0]?.change.modRevision ?? this.#revision;
+  }
+
+  positionOf(watcher: Watcher): number | undefined {
+    if (!this.watchers.has(watcher)) return undefined;
+    return (
+      this.#batches.get(watcher)?.events[0]?.change.modRevision ?? Math.max(watcher.next, this.#revision)
+    );
   }
 
   /** Must be called before the first watcher is added. */
@@ -172,6 +185,7 @@ export class WatchFeed {
   /** Watchers for the next reading of the past. */
   readonly #waiting = new Set<Watcher>();
   #history: WatchHistory | undefined;
+  #holdings: object | undefined;
   #timer: Timer | undefined;
   #releaseTimer: Timer | undefined;
 
@@ -197,11 +211,13 @@ export class WatchFeed {
   add(watcher: Watcher): void {
     const view = this.backend.view();
     const { revision } = view;
-    this.#follow(view);
     this.#paused.delete(watcher);
-    if (watcher.next > revision) {
+    this.#follow(view);
+    if (!servesSince(view.administration.sharding, watcher.range, watcher.next)) watcher.onMoved(watcher);
+    else if (watcher.next > revision) {
       if (this.#live.watchers.size === 0) this.#live.begin(revision + 1);
       this.#live.add(watcher);
+      watcher.onCaughtUp?.(revision);
     } else {
       this.#waiting.add(watcher);
       this.#schedule();
@@ -216,27 +232,9 @@ export class WatchFeed {
     if (this.#history?.oldestMs !== undefined) this.#schedule();
   }
 
-  /** Resolves when a key in one of the ranges may have changed after this call, or when the signal aborts. */
-  nextChange(ranges: readonly KeyRange[], signal: CancelSignal): Promise<void> {
-    if (signal.aborted) return Promise.resolve();
-    const next = this.backend.view().revision + 1;
-    return new Promise((resolve) => {
-      const wake = (): true => {
-        for (const watcher of watchers) this.delete(watcher);
-        signal.removeEventListener('abort', wake);
-        resolve();
-        return true;
-      };
-      const watchers = ranges.map((range): Watcher => ({
-        range,
-        next,
-        accepts: () => true,
-        receive: wake,
-        onCompacted: wake,
-      }));
-      for (const watcher of watchers) this.add(watcher);
-      signal.addEventListener('abort', wake);
-    });
+  /** The first revision whose changes a watcher has not received. */
+  positionOf(watcher: Watcher): number {
+    return this.#live.positionOf(watcher) ?? this.#past.positionOf(watcher) ?? watcher.next;
   }
 
   /** The present revision, if all these watchers have received everything up to it. */
@@ -259,7 +257,23 @@ export class WatchFeed {
     });
   }
 
-  #follow({ history }: ReadView): WatchHistory {
+  /** Precedes each read, so that no watcher gets beyond the revision at which its keys left (S17). */
+  #giveUpMoved({ sharding }: ReadView['administration']): void {
+    if (sharding?.holdings === this.#holdings) return;
+    this.#holdings = sharding?.holdings;
+    for (const watchers of [this.#live.watchers, this.#past.watchers, this.#waiting, this.#paused]) {
+      for (const watcher of watchers) {
+        const next = this.positionOf(watcher);
+        if (servesSince(sharding, watcher.range, next)) continue;
+        this.delete(watcher);
+        watcher.next = next;
+        watcher.onMoved(watcher);
+      }
+    }
+  }
+
+  #follow({ history, administration }: ReadView): WatchHistory {
+    this.#giveUpMoved(administration);
     this.#history ??= new WatchHistory(history, this.clock);
     this.#history.follow(history);
     return this.#history;

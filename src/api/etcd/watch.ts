@@ -9,13 +9,16 @@ import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { isTombstone } from '../../state/mvcc/version.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
+import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Caller } from '../caller.js';
 import { RequestThrottle } from '../request-throttle.js';
-import { watchProblem } from '../shards/placement.js';
+import type { GroupQueries } from '../shards/queries.js';
+import { RoutedFeed, type WatchStart } from '../shards/routed-feed.js';
 import { refusalError, toCancelReason } from './errors.js';
 import { Headers } from './header.js';
 import { rangeOf } from './range.js';
+import { nearestExact } from './transaction-wire.js';
 import { WatchFeed, type Watcher } from './watch-feed.js';
 import { defaultWatchSettings } from './watch-settings.js';
 import { eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
@@ -26,27 +29,19 @@ type WatchingCaller = Pick<Caller, 'run' | 'checkRead' | 'checkWatching'>;
 export class WatchApi {
   readonly headers: Headers;
   readonly feed: WatchFeed;
+  readonly routed: RoutedFeed;
   /** Number of watches in all streams. */
   count = 0;
-  readonly streams = new Set<WatchStream>();
-  #servedRanges: object | undefined;
 
   constructor(
     readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'stateChanged'>,
     readonly clock: Clock,
     readonly settings = defaultWatchSettings,
+    queries?: GroupQueries,
   ) {
     this.headers = new Headers(backend);
     this.feed = new WatchFeed(backend, clock, settings);
-    backend.stateChanged.add(() => this.cancelMovedWatches());
-  }
-
-  cancelMovedWatches(): void {
-    if (this.count === 0) return;
-    const holdings = this.backend.view().administration.sharding?.holdings;
-    if (holdings === this.#servedRanges) return;
-    this.#servedRanges = holdings;
-    for (const stream of this.streams) stream.cancelMoved();
+    this.routed = new RoutedFeed(this.feed, queries);
   }
 
   /** Opens a stream, which can have any number of watches. @throws CallError as long as the cluster has no versioned store */
@@ -82,10 +77,14 @@ function visibleAfter(compactRevision: number, events: readonly StoreEvent[]): r
 
 interface Watch extends Watcher {
   readonly id: bigint;
-  readonly fromRevision: number;
   readonly options: Omit<WatchCreateRequest, 'key' | 'rangeEnd'>;
   /** Since the last report of progress. */
   hasReceived: boolean;
+}
+
+interface Queued {
+  readonly request: WatchRequest;
+  readonly onTaken: () => void;
 }
 
 /** All watches of one client stream. */
@@ -96,6 +95,9 @@ export class WatchStream {
   /** As in etcd, the id of a watch that ended by a compaction stays in use until the client cancels it. */
   readonly #compactedIds = new Set<bigint>();
   readonly #throttle: RequestThrottle;
+  readonly #closed = new Cancellation();
+  /** Defined while a new watch waits for other groups. */
+  #queued: Queued[] | undefined;
   #unsentBytes = 0;
   #nextId = 0n;
   #progressTimer: Timer | undefined;
@@ -107,18 +109,15 @@ export class WatchStream {
     private readonly flow: FlowControl | undefined,
   ) {
     this.#throttle = new RequestThrottle(flow, streamLimitRequests);
-    api.streams.add(this);
   }
 
-  cancelMoved(): void {
-    const { sharding } = this.api.backend.view().administration;
-    for (const watch of this.#watches.values()) {
-      const cancelReason = watchProblem(sharding, watch.range, watch.fromRevision);
-      if (cancelReason !== undefined) this.#cancel(watch, { cancelReason });
-    }
+  receive(request: WatchRequest): void {
+    if (this.#queued === undefined || request.requestUnion?.$case === 'progressRequest')
+      this.#execute(request);
+    else this.#queued.push({ request, onTaken: this.#throttle.begin() });
   }
 
-  receive({ requestUnion }: WatchRequest): void {
+  #execute({ requestUnion }: WatchRequest): void {
     switch (requestUnion?.$case) {
       case 'createRequest':
         this.#create(requestUnion.value);
@@ -140,8 +139,8 @@ export class WatchStream {
   }
 
   close(): void {
-    this.api.streams.delete(this);
-    for (const watch of this.#watches.values()) this.api.feed.delete(watch);
+    this.#closed.abort();
+    for (const watch of this.#watches.values()) this.api.routed.delete(watch);
     this.api.count -= this.#watches.size;
     this.#watches.clear();
     this.#held.clear();
@@ -158,26 +157,45 @@ export class WatchStream {
   }
 
   #create(request: WatchCreateRequest): void {
-    const { revision, compactRevision, administration } = this.api.backend.view();
+    const view = this.api.backend.view();
     const { key, rangeEnd, ...options } = request;
     const range = rangeOf({ key: key.length === 0 ? smallestKey : key, rangeEnd });
-    const fromRevision = Number(options.startRevision) || revision + 1;
-    const cancelReason =
-      this.#refusalOf(request, range) ?? watchProblem(administration.sharding, range, fromRevision);
+    const cancelReason = this.#refusalOf(request, range);
     if (cancelReason !== undefined) {
-      this.#send(revision, { watchId: noWatchId, created: true, canceled: true, cancelReason });
+      this.#send(view.revision, { watchId: noWatchId, created: true, canceled: true, cancelReason });
       return;
     }
+    const prepared = this.api.routed.prepare(range, nearestExact(options.startRevision), this.#closed);
+    if (prepared === undefined) this.#start(options, range, view);
+    else void this.#startLater(options, range, prepared);
+  }
+
+  /** Clients match responses to requests by their order, so later requests wait. */
+  async #startLater(
+    options: Watch['options'],
+    range: KeyRange,
+    prepared: Promise<WatchStart>,
+  ): Promise<void> {
+    const queued: Queued[] = (this.#queued = []);
+    const start = await prepared;
+    this.#queued = undefined;
+    if (this.#closed.aborted) return;
+    this.#start(options, range, start);
+    for (const { request } of queued) this.receive(request);
+    for (const { onTaken } of queued) onTaken();
+  }
+
+  #start(options: Watch['options'], range: KeyRange, { revision, compactRevision }: WatchStart): void {
     const { watchId, filters, progressNotify } = options;
     const watch: Watch = {
       id: watchId === 0n ? this.#freeId() : watchId,
       options,
       range,
-      fromRevision,
-      next: fromRevision,
+      next: nearestExact(options.startRevision) || revision + 1,
+      hasPrevious: options.prevKv,
+      onMoved: this.api.routed.onMoved,
       hasReceived: false,
       accepts: ({ change }) =>
-        change.origin === undefined &&
         !filters.includes(isTombstone(change) ? FilterType.NODELETE : FilterType.NOPUT),
       receive: (events, through) => this.#sendEvents(watch, visibleAfter(compactRevision, events), through),
       onCompacted: (compacted) => this.#cancel(watch, { compactRevision: BigInt(compacted) }),
@@ -186,7 +204,7 @@ export class WatchStream {
     this.api.count += 1;
     this.#send(revision, { watchId: watch.id, created: true });
     if (watch.next < compactRevision) watch.onCompacted(compactRevision);
-    else this.api.feed.add(watch);
+    else this.api.routed.add(watch);
     if (progressNotify) this.#progressTimer ??= this.#startProgressTimer();
   }
 
@@ -224,7 +242,7 @@ export class WatchStream {
   }
 
   #cancel(watch: Watch, why: Pick<WatchReply, 'compactRevision' | 'cancelReason'>): void {
-    this.api.feed.delete(watch);
+    this.api.routed.delete(watch);
     this.#held.delete(watch);
     if (this.#watches.delete(watch.id)) this.api.count -= 1;
     if (why.compactRevision !== undefined) this.#compactedIds.add(watch.id);
@@ -273,8 +291,9 @@ export class WatchStream {
   }
 
   #resume(): void {
-    for (const watch of this.#held) this.api.feed.add(watch);
+    const held = [...this.#held];
     this.#held.clear();
+    for (const watch of held) this.api.routed.add(watch);
   }
 
   /**
@@ -282,9 +301,24 @@ export class WatchStream {
    * answer asks again.
    */
   #reportProgress(watchId: bigint, watches: readonly Watch[]): void {
-    // A long slot reports its changes only at its end.
-    this.api.cancelMovedWatches();
-    const revision = this.api.feed.progressOf(watches);
+    const { spread } = this.api.routed;
+    if (!watches.some((watch) => spread.has(watch))) {
+      const revision = this.api.feed.progressOf(watches);
+      this.#sendProgress(watchId, watches, revision);
+      return;
+    }
+    // Watches of different groups stand at different revisions (S21).
+    for (const watch of watches) {
+      if (!spread.has(watch)) this.#reportProgress(watch.id, [watch]);
+      spread
+        .get(watch)
+        ?.requestProgress((reached) =>
+          this.#sendProgress(this.#watches.size === 1 ? watchId : watch.id, [watch], reached),
+        );
+    }
+  }
+
+  #sendProgress(watchId: bigint, watches: readonly Watch[], revision: number | undefined): void {
     if (revision === undefined || this.#isFull) return;
     if (watches.some(({ options }) => options.startRevision > revision)) return;
     this.#send(revision, { watchId });

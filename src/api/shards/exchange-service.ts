@@ -13,7 +13,7 @@ import { fromRpcStatus, toRpcStatus } from '../../rpc/status.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { duplex, type Method, type MethodContext } from '../method.js';
-import { NotHere } from './placement.js';
+import { Elsewhere, GroupUnavailable, NotHere } from './placement.js';
 
 /** A frame is sent when it reaches this size. Only a single request makes it much larger. */
 export const frameBytes = 1024 * 1024;
@@ -26,7 +26,10 @@ export type ExecuteCall = (
 
 const noBytes = Buffer.alloc(0);
 
-function errorToWire(tag: number, cause: unknown): GroupResult {
+function errorToWire(tag: number, cause: unknown, group: number): GroupResult {
+  if (cause instanceof Elsewhere) return { tag, response: noBytes, error: undefined, elsewhere: cause };
+  // The sender retries, and does not avoid this replica.
+  if (cause instanceof GroupUnavailable) return { tag, response: noBytes, error: undefined, owner: group };
   if (cause instanceof NotHere) return { tag, response: noBytes, error: undefined, owner: cause.owner };
   // The leader of this group is of no use to a client of another one.
   const { code, reason, message, retryAfterMs } = toCallError(cause);
@@ -34,7 +37,8 @@ function errorToWire(tag: number, cause: unknown): GroupResult {
   return { tag, response: noBytes, error: toRpcStatus(error) };
 }
 
-export function errorFromWire({ owner, error }: GroupResult): CallError | undefined {
+export function errorFromWire({ owner, elsewhere, error }: GroupResult): CallError | undefined {
+  if (elsewhere !== undefined) return new Elsewhere(elsewhere.places);
   try {
     return owner === undefined ? error && fromRpcStatus(error) : new NotHere(owner);
   } catch (cause) {
@@ -110,7 +114,7 @@ export const exchangeMethod = (local: LocalGroup, execute: ExecuteCall): Method 
         for (const call of frame.calls)
           execute(call, frame, context)
             .then((response) => sender.respond(call.tag, response))
-            .catch((error: unknown) => sender.add(errorToWire(call.tag, error)));
+            .catch((error: unknown) => sender.add(errorToWire(call.tag, error, local.number)));
       },
       onHalfClose: () => Promise.resolve(),
     };

@@ -14,11 +14,13 @@ import { enrolmentProblem, noResult, notUpgraded } from '../../state/shards/comm
 import type { Method, MethodContext } from '../method.js';
 import { checkSender, type ExecuteCall } from './exchange-service.js';
 import { notSent } from './group-stream.js';
+import type { ExecuteQuery } from './queries.js';
 
 export interface CalledGroup {
   readonly replica: ServiceBackend;
   readonly local: LocalGroup;
   readonly hasAccessFile: boolean;
+  readonly execute: ExecuteQuery;
 }
 
 async function enrol(
@@ -39,6 +41,10 @@ async function enrol(
   // Each replica checks the rights for the requests that it passes on.
   if (enrolment.hasAccessFile !== hasAccessFile)
     throw shardsRefused('all groups need the same access file; start its replicas with the same --access');
+  if (enrolment.reclaim !== undefined)
+    return enrolment.isTrial
+      ? { ...noResult, group }
+      : { ...(await local.apply({ kind: { $case: 'reclaim', value: enrolment.reclaim } })), group };
   const problem = enrolmentProblem(view.administration, view, root);
   if (problem !== undefined) throw shardsRefused(problem);
   if (!enrolment.isTrial) await local.apply({ kind: { $case: 'enrol', value: root } });
@@ -50,13 +56,15 @@ async function executeRequest(
   { kind }: GroupRequest,
   frame: ExchangeRequest,
   context: MethodContext,
-): Promise<ShardResult> {
-  if (kind?.$case === 'enrolment') return enrol(group, kind.value, frame.root, context);
+): ReturnType<ExecuteQuery> {
+  const encoded = (result: ShardResult): Uint8Array => ShardResult.encode(result).finish();
+  if (kind?.$case === 'enrolment') return encoded(await enrol(group, kind.value, frame.root, context));
   checkSender(group.local, frame);
   if (kind === undefined) throw invalidArgument('BAD_REQUEST', 'the request is of an unknown kind');
-  if (kind.$case === 'command') return group.local.apply(kind.value);
+  if (kind.$case === 'command') return encoded(await group.local.apply(kind.value));
+  if (kind.$case !== 'login') return group.execute(kind, context.signal);
   await group.replica.frontend.propose(loginFromWire(kind.value), context);
-  return noResult;
+  return encoded(noResult);
 }
 
 /** Executes the calls of other groups. @param methods those that they may pass on */
@@ -72,7 +80,7 @@ export function groupCalls(group: CalledGroup, methods: readonly Method[]): Exec
     };
     if (path === '') {
       const decoded = parseField(() => GroupRequest.decode(request));
-      return ShardResult.encode(await executeRequest(group, decoded, frame, context)).finish();
+      return executeRequest(group, decoded, frame, context);
     }
     checkSender(group.local, frame);
     const method = byPath.get(path);

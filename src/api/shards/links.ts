@@ -46,8 +46,10 @@ export class GroupLinks {
   async call(to: number | Destination, call: Outgoing): Promise<Buffer> {
     const group = typeof to === 'number' ? groupOf(mapOf(this.local.sharding), to) : to;
     if (group === undefined) throw notSent('this replica has no current map');
-    const link = this.#links.get(group.clusterId) ?? { failedMs: new Map<string, number>() };
-    if (group.clusterId !== '') this.#links.set(group.clusterId, link);
+    // A cluster that is being added is known by its address.
+    const name = group.clusterId || group.peerAddresses.join();
+    const link = this.#links.get(name) ?? { failedMs: new Map<string, number>() };
+    this.#links.set(name, link);
     for (let attempt = 1; ; attempt += 1) {
       const stream = link.stream?.isOpen ? link.stream : this.#open(link, group);
       try {
@@ -61,9 +63,11 @@ export class GroupLinks {
   }
 
   async request(to: number | Destination, kind: GroupRequest['kind']): Promise<ShardResult> {
-    return ShardResult.decode(
-      await this.call(to, { path: '', request: bufferOf(GroupRequest.encode({ kind }).finish()) }),
-    );
+    return ShardResult.decode(await this.send(to, kind));
+  }
+
+  send(to: number | Destination, kind: GroupRequest['kind']): Promise<Buffer> {
+    return this.call(to, { path: '', request: bufferOf(GroupRequest.encode({ kind }).finish()) });
   }
 
   readonly applyIn: ApplyIn = (group, value) =>
@@ -79,7 +83,7 @@ export class GroupLinks {
       clock.now() - (link.failedMs.get(address) ?? -Number.MAX_SAFE_INTEGER);
     const address = link.leader ?? peerAddresses.toSorted((one, other) => calmMs(other) - calmMs(one))[0];
     if (closing.aborted) throw notSent('this replica is stopping');
-    if (address === undefined || calmMs(address) < avoidedMs.atAll)
+    if (address === undefined || (clusterId !== '' && calmMs(address) < avoidedMs.atAll))
       throw notSent(`the group at ${peerAddresses.join(', ')} is unavailable`);
     const sender = registry.clusterId;
     const stream = new GroupStream({

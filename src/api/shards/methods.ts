@@ -1,5 +1,7 @@
 import {
   ShardServiceService as service,
+  type BalanceRequest,
+  type BalanceResponse,
   type JoinRequest,
   type JoinResponse,
   type LocateRequest,
@@ -8,7 +10,7 @@ import {
   type QueryRequest,
   type QueryResponse,
 } from '../../../gen/synod/shard/v1/shard.js';
-import type { Group, MapChange, Sharding, ShardMap } from '../../../gen/synod/shard/v1/state.js';
+import type { Group, MapChange, Reclaim, Sharding, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { invalidArgument, wrongCluster } from '../../replica/call-errors.js';
 import { mapCommand, shardsRefused } from '../../replica/shards/local-group.js';
 import { describeCallError } from '../../rpc/describe-error.js';
@@ -17,30 +19,34 @@ import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { notUpgraded, onlyGroup } from '../../state/shards/commands.js';
 import { ownerOf } from '../../state/shards/holdings.js';
-import { rootGroup } from '../../state/shards/map.js';
-import { mapLimits } from '../../state/shards/map-changes.js';
+import { movingShards, rootGroup } from '../../state/shards/map.js';
+import { mapLimits, replacementProblem } from '../../state/shards/map-changes.js';
 import { mapAt, mapOf } from '../../state/shards/map-versions.js';
-import { overlaps, prefixSpan } from '../../state/shards/spans.js';
+import { prefixSpan } from '../../state/shards/spans.js';
 import { closedForImport } from '../caller.js';
 import { unary, type Method, type MethodContext, type Traits } from '../method.js';
+import { describeBalance, planByLoad } from './balance.js';
 import type { CalledGroup } from './group-calls.js';
 import { isOutage } from './group-stream.js';
 import { NotHere } from './placement.js';
-import type { Router } from './router.js';
+import type { GroupQueries } from './queries.js';
 
 /** A cluster that has just started can be electing its leader. */
 const enrolmentMs = { limit: 4000, pause: 100 } as const;
 
-const mapToWire = ({ version, groups, rules, shards, moves }: ShardMap): QueryResponse => ({
-  version,
-  groups,
-  rules: rules.map(({ prefix, depth }) => ({ prefix: fromBinaryString(prefix), depth })),
-  shards: shards.map((shard) => ({
-    ...shard,
-    start: fromBinaryString(shard.start),
-    isMoving: moves.some((move) => overlaps(move, shard)),
-  })),
-});
+function mapToWire(map: ShardMap): QueryResponse {
+  const [{ version, groups, rules, shards }, moving] = [map, movingShards(map)];
+  return {
+    version,
+    groups,
+    rules: rules.map(({ prefix, depth }) => ({ prefix: fromBinaryString(prefix), depth })),
+    shards: shards.map((shard) => ({
+      ...shard,
+      start: fromBinaryString(shard.start),
+      isMoving: moving.has(shard),
+    })),
+  };
+}
 
 function changeOfMove({ prefix, action }: MoveRequest): MapChange['kind'] {
   if (action === undefined || action.value === false)
@@ -55,23 +61,30 @@ function changeOfMove({ prefix, action }: MoveRequest): MapChange['kind'] {
 class ShardApi {
   constructor(
     private readonly group: CalledGroup,
-    private readonly router: Router,
+    private readonly queries: GroupQueries,
   ) {}
 
   async change(change: MapChange['kind']): Promise<object> {
     const { local } = this.group;
     if (local.number !== rootGroup) throw new NotHere(rootGroup);
-    await local.apply(mapCommand(change, local.describe()));
-    await this.router.publish();
+    await local.apply(mapCommand(change, local.describe(), await planByLoad(this.queries, change)));
+    await this.queries.router.publish();
     return {};
   }
 
-  async join({ peerAddresses }: JoinRequest, context: MethodContext): Promise<JoinResponse> {
+  async balance({ isOn }: BalanceRequest, context: MethodContext): Promise<BalanceResponse> {
+    await this.#catchUp(context, true);
+    if (isOn !== undefined) await this.change({ $case: 'manual', value: !isOn });
+    return describeBalance(this.queries);
+  }
+
+  async join({ peerAddresses, replaces }: JoinRequest, context: MethodContext): Promise<JoinResponse> {
     await this.#catchUp(context, false);
     const { version, administration } = this.group.local.options.state;
     if (!version.hasShards) throw shardsRefused(notUpgraded);
     if (administration.isImporting) throw closedForImport();
     if (peerAddresses.length === 0) throw invalidArgument('BAD_REQUEST', 'no peer address is given');
+    if (replaces !== undefined) return this.#replace(replaces, peerAddresses, context);
     if (this.#map.groups.length + peerAddresses.length > mapLimits.groups)
       throw shardsRefused(`a cluster has at most ${mapLimits.groups} groups`);
     // No cluster is changed unless all of them can join.
@@ -112,8 +125,40 @@ class ShardApi {
     await this.group.replica.frontend.read(false, { signal, waitsForLeader: true });
   }
 
-  async #enrol(address: string, isTrial: boolean): Promise<Group> {
+  async #replace(
+    number: number,
+    [address = '', ...others]: readonly string[],
+    { signal }: MethodContext,
+  ): Promise<JoinResponse> {
+    if (others.length > 0) throw invalidArgument('BAD_REQUEST', 'only one cluster can replace a group');
+    const [map, { rootClusterId }] = [this.#map, this.#sharding];
+    const problem = replacementProblem(map, number);
+    if (problem !== undefined) throw shardsRefused(problem);
+    const spans = map.shards.filter(({ group }) => group === number);
+    const reclaim = { rootClusterId, spans, revision: this.group.local.revision, lastMove: map.lastMove };
+    const { clusterId } = await this.#enrol(address, true, reclaim);
+    const known = map.groups.find((group) => group.clusterId === clusterId)?.number;
+    if (known === number) return { groups: [number] };
+    if (known !== undefined)
+      throw shardsRefused(`${address} is in group ${known}; restore the keys to a new cluster`);
+    const responds = await this.queries.ask(number, { $case: 'barrier', value: true }, signal).then(
+      () => true,
+      () => false,
+    );
+    if (responds)
+      throw shardsRefused(
+        `group ${number} still responds; to retire it, use \`synod group drain ${number}\``,
+      );
+    await this.change({
+      $case: 'replace',
+      value: { ...(await this.#enrol(address, false, reclaim)), number },
+    });
+    return { groups: [number] };
+  }
+
+  async #enrol(address: string, isTrial: boolean, reclaim?: Reclaim): Promise<Group> {
     const value = {
+      reclaim,
       groups: this.#map.groups.map(({ clusterId }) => clusterId),
       hasAccessFile: this.group.hasAccessFile,
       isTrial,
@@ -122,20 +167,22 @@ class ShardApi {
       settings: { clock },
       closing,
     } = this.group.local.options;
-    for (const endMs = clock.now() + enrolmentMs.limit; ; await clock.sleep(enrolmentMs.pause, closing)) {
+    for (let endMs = clock.now() + enrolmentMs.limit; ;) {
       try {
-        const { group } = await this.router.links.request(
+        const { group, hasMore } = await this.queries.router.links.request(
           { clusterId: '', peerAddresses: [address] },
           { $case: 'enrolment', value },
         );
         if (group === undefined) throw new Error('its response is empty');
-        return group;
+        if (!hasMore) return group;
+        endMs = clock.now() + enrolmentMs.limit;
       } catch (error) {
         if (closing.aborted) throw error;
         if (!isOutage(error) || clock.now() >= endMs)
           throw shardsRefused(
             `cannot add the cluster at the peer address ${address}: ${describeCallError(errorMessage(error))}`,
           );
+        await clock.sleep(enrolmentMs.pause, closing);
       }
     }
   }
@@ -150,8 +197,8 @@ class ShardApi {
   }
 }
 
-export function shardMethods(group: CalledGroup, router: Router): Method[] {
-  const api = new ShardApi(group, router);
+export function shardMethods(group: CalledGroup, queries: GroupQueries): Method[] {
+  const api = new ShardApi(group, queries);
   const admin: Traits = { permission: 'admin' };
   const user: Traits = { permission: 'user' };
   return [
@@ -168,6 +215,7 @@ export function shardMethods(group: CalledGroup, router: Router): Method[] {
       api.change({ $case: 'split', value: { keys: keys.map(toBinaryString) } }),
     ),
     unary(service.move, admin, (request) => api.change(changeOfMove(request))),
+    unary(service.balance, admin, (request, context) => api.balance(request, context)),
     unary(service.query, user, (request, context) => api.query(request, context)),
     unary(service.locate, user, (request, context) => api.locate(request, context)),
   ];

@@ -1,19 +1,19 @@
-import type { Sharding } from '../../../gen/synod/shard/v1/state.js';
+import type { Place, Sharding } from '../../../gen/synod/shard/v1/state.js';
 import { CallError, type CallReason } from '../../rpc/call-error.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import type { SessionOperation } from '../../state/operation.js';
 import {
   highest,
   holdingsIn,
-  isLeaving,
   isReadable,
   isWritable,
   ownerOf,
+  placesOf,
 } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { footprintOf } from '../../state/shards/ownership.js';
-import { partsIn, quotedKey, spanOf } from '../../state/shards/spans.js';
+import { partsIn, prefixSpan, quotedKey, spanOf, type Span } from '../../state/shards/spans.js';
 import { keyOfOtherUnit } from '../../state/shards/units.js';
 
 /** A request was not executed, because this group does not serve it now. The owner is this group itself while the keys are frozen. */
@@ -37,7 +37,23 @@ export const notHereFor = (
 const refusal = (reason: CallReason, text: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason, message: `synod: ${text}` });
 
-export const notAcrossGroups = (text: string): CallError => refusal('SEVERAL_GROUPS', text);
+/** A request was not executed, because its keys are in these places. */
+export class Elsewhere extends CallError {
+  constructor(readonly places: Place[]) {
+    super({
+      code: 'FAILED_PRECONDITION',
+      reason: 'NOT_HERE',
+      message: 'synod: not executed; the keys are moving',
+    });
+  }
+}
+
+/** A request was not executed because of another group, so another replica of this one would not help. */
+export class GroupUnavailable extends CallError {
+  constructor(problem: string) {
+    super({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${problem}` });
+  }
+}
 
 /** Applies wherever the keys are now, so that no move breaks a program. @throws CallError */
 export function checkOneUnit(sharding: Sharding | undefined, ranges: readonly KeyRange[]): void {
@@ -51,12 +67,8 @@ export function checkOneUnit(sharding: Sharding | undefined, ranges: readonly Ke
 
 function elsewhere(sharding: Sharding, ranges: readonly KeyRange[], isRead: boolean): CallError {
   const first = notHereFor(sharding, ranges[0]?.key, isRead);
-  for (const span of ranges.map(spanOf)) {
-    const parts = [...partsIn(sharding.holdings, span), ...partsIn(mapOf(sharding).shards, span)];
-    if (parts.some(({ start }) => ownerOf(sharding, start > span.start ? start : span.start) !== first.owner))
-      return notAcrossGroups('the keys are in several groups; use a range within one, see synod shard list');
-  }
-  return first;
+  const places = isRead ? ranges.flatMap((range) => placesOf(sharding, spanOf(range))) : [];
+  return places.some(({ group }) => group !== first.owner) ? new Elsewhere(places) : first;
 }
 
 /** Returns the oldest revision that has moved with the keys. @throws CallError unless this group serves all of them */
@@ -67,42 +79,29 @@ export function checkReadable(sharding: Sharding | undefined, ranges: readonly K
   return highest(holdings, 'oldest');
 }
 
-/** Saves the log entry of a write that would be rejected there. @throws CallError */
+/** As `checkReadable`. @throws Elsewhere */
+export function checkServed(sharding: Sharding | undefined, span: Span, serves = isReadable): number {
+  if (sharding === undefined) return 0;
+  const holdings = partsIn(sharding.holdings, span);
+  if (!holdings.every(serves)) throw new Elsewhere(placesOf(sharding, span));
+  return highest(holdings, 'oldest');
+}
+
+/** Kubernetes reads a key to learn how recent its cache of the keys below it must be, so the revision covers those too (S18). */
+export const spanBelow = (key: string): Span => prefixSpan(key.endsWith('/') ? key : `${key}/`);
+
+/** Saves the log entry of a write that would be rejected there. Returns its first key. @throws CallError */
 export function checkWritable(
   sharding: Sharding,
   operation: SessionOperation,
   reveals: readonly KeyRange[],
-): void {
-  if (operation.kind !== 'transaction') {
-    if (operation.kind !== 'compact' && sharding.group !== rootGroup) throw new NotHere(rootGroup);
-    return;
-  }
-  const { ranges, hasLease } = footprintOf(operation.transaction);
-  checkOneUnit(sharding, [...ranges, ...reveals]);
-  const holdings = holdingsIn(sharding, ranges);
-  if (
-    hasLease &&
-    (holdings.some(isLeaving) || ranges.some(({ key }) => ownerOf(sharding, key) !== rootGroup))
-  )
-    throw notAcrossGroups('only keys in group 1 can have leases; pin them there with synod shard move');
-  if (!holdings.every(isWritable)) throw elsewhere(sharding, ranges, false);
-}
-
-/** Describes why this group cannot send the changes of a range from a revision on. */
-export function watchProblem(
-  sharding: Sharding | undefined,
-  range: KeyRange,
-  fromRevision: number,
 ): string | undefined {
-  if (sharding === undefined) return undefined;
-  const holdings = holdingsIn(sharding, [range]);
-  if (!holdings.every(isReadable)) {
-    const error = elsewhere(sharding, [range], true);
-    return error instanceof NotHere
-      ? `synod: the keys are in group ${error.owner}; watch them at one of its replicas, see synod group list`
-      : error.message;
+  if (operation.kind !== 'transaction') {
+    if (sharding.group !== rootGroup) throw new NotHere(rootGroup);
+    return undefined;
   }
-  return fromRevision > highest(holdings, 'activatedAt')
-    ? undefined
-    : 'synod: the keys have moved since this revision; list them, and watch again';
+  const { ranges } = footprintOf(operation.transaction);
+  checkOneUnit(sharding, [...ranges, ...reveals]);
+  if (!holdingsIn(sharding, ranges).every(isWritable)) throw elsewhere(sharding, ranges, false);
+  return ranges[0]?.key;
 }

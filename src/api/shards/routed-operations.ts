@@ -8,7 +8,6 @@ import { ownerOf } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import type { Caller } from '../caller.js';
 import type { MethodContext } from '../method.js';
-import type { Stub } from '../table.js';
 import { NotHere } from './placement.js';
 import type { Router } from './router.js';
 
@@ -41,7 +40,7 @@ export class RoutedOperations {
   #get(failure: NotHere, operation: GetOperation): Promise<Result> {
     const there = async (group: number): Promise<Result> => ({
       kind: 'get',
-      ...(await this.#call(group, service.get, operation)),
+      ...(await this.router.call(group, service.get, operation)),
     });
     return this.router.follow(
       failure,
@@ -54,9 +53,9 @@ export class RoutedOperations {
     if (request.kind === 'open-session')
       return {
         kind: 'session-opened',
-        clientId: clientId((await this.#call(rootGroup, service.openSession, {})).clientId),
+        clientId: clientId((await this.router.call(rootGroup, service.openSession, {})).clientId),
       };
-    await this.#call(rootGroup, service.closeSession, request);
+    await this.router.call(rootGroup, service.closeSession, request);
     return { kind: 'session-closed' };
   }
 
@@ -95,15 +94,5 @@ export class RoutedOperations {
       : bufferOf(fields);
     const response = await this.router.links.call(group, { path: writePaths[kind], request, requestId });
     return kind === 'put-hash' ? { kind, ...service.putHash.responseDeserialize(response) } : { kind };
-  }
-
-  async #call<Request, Response>(
-    group: number,
-    stub: Stub<Request, Response>,
-    request: Request,
-  ): Promise<Response> {
-    return stub.responseDeserialize(
-      await this.router.links.call(group, { path: stub.path, request: stub.requestSerialize(request) }),
-    );
   }
 }

@@ -5,13 +5,14 @@ import { CallError } from '../../rpc/call-error.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Login } from '../../state/administration.js';
 import { loginToWire } from '../../state/codec/administration-wire.js';
+import { rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { pauseAfterMs } from '../../state/shards/search.js';
-import { notSent } from './group-stream.js';
+import type { Stub } from '../table.js';
 import { GroupLinks, type ConnectToGroup } from './links.js';
-import { NotHere } from './placement.js';
+import { GroupUnavailable, NotHere } from './placement.js';
 
-const searchLimitMs = 2000;
+export const searchLimitMs = 2000;
 const broadcastLimitMs = 1000;
 
 export interface Attempts<Response> {
@@ -42,6 +43,7 @@ export class Router {
     const { local } = this;
     const { clock } = local.options.settings;
     const startMs = clock.now();
+    local.counts.passedOn += 1;
     let { owner } = failure;
     let problem = 'the keys are moving to another group';
     for (let hop = 0; !signal.aborted && clock.now() - startMs < searchLimitMs; hop += 1) {
@@ -62,12 +64,40 @@ export class Router {
         } else throw error;
       }
     }
-    throw notSent(problem);
+    throw new GroupUnavailable(problem);
+  }
+
+  /** Calls a method for which this replica has checked the rights. @throws CallError */
+  async call<Request, Response>(
+    group: number,
+    stub: Stub<Request, Response>,
+    request: Request,
+  ): Promise<Response> {
+    return stub.responseDeserialize(
+      await this.links.call(group, { path: stub.path, request: stub.requestSerialize(request) }),
+    );
+  }
+
+  /** Makes a call that is safe to repeat to group 1, and retries it during an election there. @throws CallError */
+  atRoot<Response>(call: () => Promise<Response>, signal: CancelSignal): Promise<Response> {
+    if (this.local.number === rootGroup) return call();
+    const failure = new NotHere(rootGroup, true);
+    return this.follow(failure, { here: () => Promise.reject(failure), there: call }, signal);
   }
 
   /** In group 1, after a change of the map or the users. A group that is not reached gets them later. */
   publish(): Promise<void> {
     return this.#toOthers((group) => this.#duties.copyTo(group));
+  }
+
+  /** In group 1, after a Compact. A group that is not reached gets it with the level. */
+  publishCompaction(): Promise<void> {
+    const value = {
+      revision: this.local.revision,
+      compacted: this.local.sharding?.compacted ?? 0,
+      wantsLoads: false,
+    };
+    return this.#toOthers((group) => this.links.send(group, { $case: 'level', value }));
   }
 
   /** Makes a token valid in the other groups. At one that is not reached, its client logs in again. */

@@ -34,8 +34,6 @@ export interface StoreLoadResult {
 
 interface Watcher {
   lastRevision: number;
-  /** The keys are in another group. */
-  isRefused?: boolean;
 }
 
 /** Runs transactions and watches on a running store, and checks what the clients see. */
@@ -147,7 +145,6 @@ export class StoreLoad {
     } catch (error) {
       // Then the watch does not receive the last change.
       if (!(error instanceof ClerkError)) throw error;
-      watcher.isRefused = error.reason === 'SEVERAL_GROUPS';
     }
   }
 
@@ -160,12 +157,7 @@ export class StoreLoad {
   async #haveReceived(revision: number): Promise<boolean> {
     const { clock, timeoutMs } = this.#options;
     const deadlineMs = clock.now() + timeoutMs;
-    // Only a watch shows whether a transaction without a response has run.
-    const needsWatches = this.#recorder.history.transactions.some(({ answer }) => answer === undefined);
-    const isMissing = () =>
-      this.#watchers.some(
-        ({ lastRevision, isRefused }) => lastRevision < revision && (needsWatches || !isRefused),
-      );
+    const isMissing = () => this.#watchers.some(({ lastRevision }) => lastRevision < revision);
     while (isMissing() && clock.now() < deadlineMs) await clock.sleep(10);
     return !isMissing();
   }

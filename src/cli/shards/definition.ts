@@ -29,9 +29,15 @@ export const groupDefinition = (): CommandGroup => ({
           withUsageError(parseEndpoint),
         ),
       ],
-      options: waitOptions(),
-      notes:
-        '\nFrom the first group on, revisions have gaps, and scheduled backups fail. See docs/shards.md for all limits.',
+      options: [
+        ...waitOptions(),
+        valueOption(
+          '--as <group>',
+          'let a salvaged or restored cluster take the place of this lost group',
+          integer(1, 1024),
+        ),
+      ],
+      notes: '\nFrom the first group on, revisions have gaps. See docs/shards.md for all limits.',
       example: 'synod group add 10.0.0.4:7101',
       load: async () => (await import('./groups.js')).addCommand,
     },
@@ -109,7 +115,7 @@ export const shardDefinition = (): CommandGroup => ({
   commands: [
     {
       name: 'list',
-      description: 'list the shards with their groups and moves',
+      description: 'list the shards with their groups, loads and moves',
       options: [
         ...clientOptions(),
         valueOption('--map-version <number>', 'list an earlier version of the map', integer(0)),
@@ -131,6 +137,14 @@ export const shardDefinition = (): CommandGroup => ({
       options: clientOptions(),
       example: 'synod shard where /tenants/acme/plan',
       load: async () => (await import('./shards.js')).whereCommand,
+    },
+    {
+      name: 'balance',
+      description: 'turn the balancer on or off, or print what it would do next',
+      arguments: [new Argument('<action>').choices(['on', 'off', 'plan'])],
+      options: clientOptions(),
+      example: 'synod shard balance plan',
+      load: async () => (await import('./balance.js')).balanceCommand,
     },
     ...changeDefinitions(),
   ],

@@ -5,15 +5,23 @@ import type { ExitCode } from '../errors.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { fetchAll, noReplicaReachable } from '../status/command.js';
 import { printResult, type Terminal } from '../terminal.js';
+import { balanceIfPermitted } from './balance.js';
 import { atRest, call, queryMap, refused, stayText, untilSpread, type WaitFlags } from './calls.js';
 
 // All commands throw `CommandFailure`.
 
 export async function listCommand(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   const map = await queryMap(flags, terminal);
+  const balance = await balanceIfPermitted(flags, terminal);
   const groups = map.groups.map(({ number, clusterId, clientAddresses, isDraining }) => {
     const shards = map.shards.filter(({ group }) => group === number).length;
-    const state = isDraining ? (shards > 0 ? 'draining' : 'drained') : 'active';
+    const state = balance?.silentGroups.includes(number)
+      ? 'down'
+      : isDraining
+        ? shards > 0
+          ? 'draining'
+          : 'drained'
+        : 'active';
     return { group: number, state, shards, clusterId, endpoints: clientAddresses };
   });
   const rows = groups.map(({ group, state, shards, endpoints }) => [
@@ -30,13 +38,16 @@ export async function listCommand(flags: ClientFlags, terminal: Terminal): Promi
   );
 }
 
-export async function addCommand(endpoint: string, flags: WaitFlags, terminal: Terminal): Promise<ExitCode> {
+export async function addCommand(
+  endpoint: string,
+  flags: WaitFlags & { readonly as?: number },
+  terminal: Terminal,
+): Promise<ExitCode> {
   const statuses = await fetchAll([endpoint], { ...flags, endpoints: [endpoint] }, terminal);
   const peerAddresses = statuses.flatMap((status) => (status.reachable ? status.peerAddress : []));
   if (peerAddresses.length === 0) throw noReplicaReachable(statuses.filter((status) => !status.reachable));
-  const [group = 0] = (await call(service.join, { peerAddresses }, flags, terminal)).groups;
-  if (group === 2)
-    terminal.note('scheduled backups fail from now on, and `synod snapshot save` needs all keys in group 1');
+  const [group = 0] = (await call(service.join, { peerAddresses, replaces: flags.as }, flags, terminal))
+    .groups;
   await untilSpread(flags, terminal);
   return printResult(terminal, flags, { group }, `${endpoint} is in group ${group}\n`);
 }

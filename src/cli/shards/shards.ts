@@ -2,8 +2,10 @@ import { ShardServiceService as service, type Shard } from '../../../gen/synod/s
 import { printable } from '../../runtime/printable.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
+import { formatSize } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';
+import { balanceIfPermitted } from './balance.js';
 import { atRest, call, keyText, queryMap, refused, stayText, untilSpread, type WaitFlags } from './calls.js';
 
 // All commands throw `CommandFailure`.
@@ -19,17 +21,31 @@ export async function listCommand(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const { version, shards } = await call(service.query, { version: flags.mapVersion }, flags, terminal);
-  const rows = shards.map((shard) => [keyText(shard.start), `${shard.group}`, stateText(shard)]);
+  const balance = flags.mapVersion === undefined ? await balanceIfPermitted(flags, terminal) : undefined;
+  const loads = new Map(balance?.loads.map(({ start, ...load }) => [start.toString('base64'), load]));
+  const rows = shards.map((shard) => {
+    const load = loads.get(shard.start.toString('base64'));
+    const figures = load
+      ? [`${load.keys}`, formatSize(load.bytes), load.requestsPerSecond.toFixed(0)]
+      : ['-', '-', '-'];
+    const progress =
+      shard.group !== shard.target && load?.copiedBytes ? `, ${formatSize(load.copiedBytes)} copied` : '';
+    return [keyText(shard.start), `${shard.group}`, ...figures, stateText(shard) + progress];
+  });
   const listed = shards.map(({ start, ...rest }) => ({
     start: start.toString(),
     startBase64: start.toString('base64'),
     ...rest,
+    ...loads.get(start.toString('base64')),
   }));
   return printResult(
     terminal,
     flags,
     { version, shards: listed },
-    joinLines([...alignColumns([['FROM', 'GROUP', 'STATE'], ...rows]), `map version ${version}`]),
+    joinLines([
+      ...alignColumns([['FROM', 'GROUP', 'KEYS', 'SIZE', 'REQUESTS/S', 'STATE'], ...rows]),
+      `map version ${version}`,
+    ]),
   );
 }
 

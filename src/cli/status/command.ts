@@ -7,6 +7,7 @@ import type { EndpointStatus, UnreachableStatus } from '../../status/report.js';
 import { summarize } from '../../status/summary.js';
 import { Surveyor, type Survey } from '../../status/survey.js';
 import { lineWidth, wrap } from '../layout.js';
+import { groupLines } from '../shards/balance.js';
 import { overviewLines } from './overview.js';
 import { problemsOf, statusTable } from './table.js';
 import { fetchViewStatus, viewLine, viewProblems, type ViewReport } from './view-client.js';
@@ -46,7 +47,15 @@ export async function statusCommand(flags: StatusFlags, terminal: Terminal): Pro
         json,
         terminal,
       );
-    else printOnce(await fetchCluster(), flags, terminal);
+    else {
+      const status = await fetchCluster();
+      printOnce(status, flags, terminal);
+      const endpoints = status.replicas
+        .flatMap((replica) => (replica.reachable ? replica.endpoint : []))
+        .slice(0, 1);
+      if (!json && viewService === undefined)
+        for (const line of await groupLines({ ...flags, endpoints }, terminal)) terminal.out(`${line}\n`);
+    }
     return exitCodes.done;
   } finally {
     surveyor.close();

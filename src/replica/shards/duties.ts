@@ -1,8 +1,6 @@
 import type { Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
-import { CallError } from '../../rpc/call-error.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import type { Timer } from '../../runtime/clock.js';
-import { errorMessage } from '../../runtime/errors.js';
 import { initialAdministration } from '../../state/administration.js';
 import { encodeAdministration } from '../../state/codec/administration-wire.js';
 import { copyStamp } from '../../state/shards/commands.js';
@@ -12,15 +10,18 @@ import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
 import { Mover } from './mover.js';
 
 const intervalMs = { moving: 100, idle: 500 } as const;
-const retryMs = 200;
+/** After a move, until the map can show it. */
+const settleMs = 200;
+/** Timers can fire slightly early. */
+const secondMs = 980;
 
-/** What a replica does for the shards in the background. Nothing runs in a cluster without shards, and an idle one sends nothing. */
+/** What a replica does for the shards in the background. Nothing runs in a cluster without shards. */
 export class ShardDuties {
   #movers = new Map<number, Mover>();
   /** The `copyStamp` that each group has confirmed, by its cluster id. */
   readonly #stamps = new Map<string, number>();
-  readonly #running = new Set<string>();
   #timer: Timer | undefined;
+  #secondMs = -Infinity;
 
   constructor(
     private readonly local: LocalGroup,
@@ -72,14 +73,20 @@ export class ShardDuties {
     );
     this.#schedule(moves.length > 0 ? intervalMs.moving : intervalMs.idle);
     for (const [number, mover] of this.#movers) {
-      void this.#unlessRunning(`cancel move ${number}`, () => mover.cancelIfStuck());
-      if (isLeader) void this.#unlessRunning(`run move ${number}`, () => mover.run(), retryMs);
+      local.tasks.start(`cancel move ${number}`, () => mover.cancelIfStuck());
+      if (isLeader) local.tasks.start(`run move ${number}`, () => mover.run(), settleMs);
+    }
+    for (const number of local.copiedBytes.keys())
+      if (!this.#movers.has(number)) local.copiedBytes.delete(number);
+    if (local.clock.now() - this.#secondMs >= secondMs) {
+      this.#secondMs = local.clock.now();
+      local.eachSecond.emit();
     }
     if (!isLeader) return;
-    void this.#unlessRunning('announce the addresses', () => this.#announce(map));
+    local.tasks.start('announce the addresses', () => this.#announce(map));
     for (const group of own === rootGroup ? map.groups : [])
       if (group.number !== own)
-        void this.#unlessRunning(`copy the map to group ${group.number}`, () => this.copyTo(group));
+        local.tasks.start(`copy the map to group ${group.number}`, () => this.copyTo(group));
   }
 
   /** A client address is unknown while its replica is down, which is no reason to remove it. */
@@ -90,26 +97,5 @@ export class ShardDuties {
       value.peerAddresses.join() === listed.peerAddresses.join() &&
       value.clientAddresses.every((address) => listed.clientAddresses.includes(address));
     if (!isListed) await this.applyIn(rootGroup, mapCommand({ $case: 'announce', value }));
-  }
-
-  /** @param pauseMs after a success, until the map can show it */
-  async #unlessRunning(task: string, run: () => Promise<void>, pauseMs = 0): Promise<void> {
-    if (this.#running.has(task)) return;
-    const {
-      settings: { clock, logger },
-      closing,
-    } = this.local.options;
-    this.#running.add(task);
-    try {
-      await run();
-      if (pauseMs > 0) await clock.sleep(pauseMs, closing);
-    } catch (error) {
-      const details = { task, error: errorMessage(error) };
-      if (error instanceof CallError || closing.aborted)
-        logger.debug('shard-task-delayed', 'a task for shards will be retried', details);
-      else logger.error('shard-task-failed', 'a task for shards failed', details);
-      await clock.sleep(retryMs, closing);
-    }
-    this.#running.delete(task);
   }
 }

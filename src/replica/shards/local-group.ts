@@ -4,6 +4,7 @@ import {
   type Group,
   type MapChange,
   type Move,
+  type Plan,
   type ShardCommand,
   type Sharding,
   type ShardResult,
@@ -15,8 +16,11 @@ import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { anySignal } from '../../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock } from '../../runtime/clock.js';
+import { Listeners } from '../../runtime/events.js';
 import { encodeCommand } from '../../state/codec/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
+import { lastRevision } from '../../state/mvcc/lanes.js';
 import type { Result } from '../../state/operation.js';
 import { shardCommandProblem } from '../../state/shards/command-check.js';
 import { notUpgraded } from '../../state/shards/commands.js';
@@ -25,9 +29,12 @@ import { rootGroup } from '../../state/shards/map.js';
 import { readPiece, type NextPiece } from '../../state/shards/pieces.js';
 import { invalidArgument, logCallError } from '../call-errors.js';
 import type { ReplicaSettings } from '../replica-options.js';
+import type { TransferChunk } from '../snapshots/transfer.js';
+import { RequestSampler } from './request-sampler.js';
+import { Tasks } from './tasks.js';
 
 export interface LocalGroupOptions {
-  readonly settings: Pick<ReplicaSettings, 'clock' | 'logger' | 'pieceBytes' | 'trace'>;
+  readonly settings: Pick<ReplicaSettings, 'clock' | 'random' | 'logger' | 'pieceBytes' | 'trace'>;
   readonly state: KeyValueStateMachine;
   readonly registry: PeerRegistry;
   readonly log: Pick<ReplicatedLog<Result>, 'propose'>;
@@ -39,24 +46,66 @@ export interface LocalGroupOptions {
 /** Applies a command in a group, which can be the local one. Rejects with `CallError`, also if the group rejects the command. */
 export type ApplyIn = (group: number, command: ShardCommand) => Promise<ShardResult>;
 
-export const mapCommand = (kind: MapChange['kind'], root?: Group): ShardCommand => ({
-  kind: { $case: 'change', value: { root, kind } },
+export const mapCommand = (kind: MapChange['kind'], root?: Group, byLoad?: Plan): ShardCommand => ({
+  kind: { $case: 'change', value: { root, kind, byLoad } },
 });
 
 export const shardsRefused = (message: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason: 'SHARDS_REFUSED', message });
 
+export const notAcrossGroups = (message: string): CallError =>
+  new CallError({ code: 'FAILED_PRECONDITION', reason: 'SEVERAL_GROUPS', message });
+
 function nameOf({ kind }: ShardCommand): string {
   if (kind?.$case === 'step')
     return kind.value.piece?.isLast ? 'last-import' : Step[kind.value.step].toLowerCase();
-  return (kind?.$case === 'change' ? kind.value.kind : kind)?.$case ?? '';
+  return (kind?.$case === 'change' || kind?.$case === 'lease' ? kind.value.kind : kind)?.$case ?? '';
 }
 
 const proposalTimeoutMs = 5000;
 
 /** What the code for shards uses of the replica in which it runs. */
 export class LocalGroup {
-  constructor(readonly options: LocalGroupOptions) {}
+  /** Emits only in a cluster with shards. */
+  readonly eachSecond = new Listeners<[]>();
+  readonly counts = { passedOn: 0, advances: 0, moved: 0, cancelled: 0, frozenMs: 0 };
+  /** By the number of each move that this replica drives. */
+  readonly copiedBytes = new Map<number, number>();
+  readonly sampler: RequestSampler;
+  readonly tasks: Tasks;
+  readonly clock: Clock;
+  /** Saves the keys of all groups. The API provides it, because it has the links to them. */
+  saveAll: ((signal: CancelSignal) => AsyncIterable<TransferChunk>) | undefined;
+  #advancing: Promise<unknown> | undefined;
+  #wantedRevision = 0;
+
+  constructor(readonly options: LocalGroupOptions) {
+    this.sampler = new RequestSampler(options.settings.random);
+    this.tasks = new Tasks(options.settings, options.closing);
+    this.clock = options.settings.clock;
+  }
+
+  /** Whether a group has ever been added. */
+  get hasLanes(): boolean {
+    return this.sharding?.map?.hasLanes === true;
+  }
+
+  get revision(): number {
+    return this.options.state.versions?.revision ?? 0;
+  }
+
+  /** Resolves when this replica has reached a revision (S2). Concurrent calls share a command. @throws CallError */
+  async close(revision: number): Promise<void> {
+    if (revision > lastRevision) throw invalidArgument('BAD_REQUEST', 'the revision is too high');
+    this.#wantedRevision = Math.max(this.#wantedRevision, revision);
+    while (this.revision < revision)
+      await (this.#advancing ??= this.apply({
+        kind: { $case: 'advance', value: this.#wantedRevision },
+      }).finally(() => {
+        this.counts.advances += 1;
+        this.#advancing = undefined;
+      }));
+  }
 
   get sharding(): Sharding | undefined {
     return this.options.state.administration.sharding;
@@ -112,11 +161,10 @@ export class LocalGroup {
     }
   }
 
-  /** @throws CallError */
-  checkSave(format: 'synod' | 'etcd'): void {
-    const problem = backupProblem(this.sharding, format);
-    if (problem !== undefined)
-      throw new CallError({ code: 'FAILED_PRECONDITION', reason: 'SEVERAL_GROUPS', message: problem });
+  /** @throws CallError unless the local state is that of the whole cluster */
+  checkWhole(): void {
+    const problem = backupProblem(this.sharding, 'etcd');
+    if (problem !== undefined) throw notAcrossGroups(problem);
   }
 
   piece(move: Move, cursor: Cursor): NextPiece | undefined {

@@ -74,6 +74,7 @@ export class Mover {
         next.isCaughtUp ? undefined : next.prefetchNext(),
       ]);
       this.#progressMs = this.#nowMs;
+      local.copiedBytes.set(move.number, (local.copiedBytes.get(move.number) ?? 0) + pieceBytes(next.piece));
       if (this.#holding?.phase !== Phase.COPYING) continue;
       if (next.isCaughtUp) await this.#freeze();
       else await local.options.settings.clock.sleep(Math.max(0, dueMs - this.#nowMs));
@@ -92,13 +93,16 @@ export class Mover {
     const frozenMs = Math.round(this.#nowMs - (this.#frozenMs ?? this.#nowMs));
     await this.#switch(floor);
     await this.#repeat(move.source, Step.DROP, Phase.RELEASED);
-    await this.#finish('');
+    await this.#finish('', frozenMs);
+    this.local.counts.moved += 1;
+    this.local.counts.frozenMs += frozenMs;
     this.local.options.settings.logger.info('shard-moved', 'moved a shard', { ...this.#details, frozenMs });
   }
 
   async #undo({ problem }: Holding): Promise<void> {
     await this.#repeat(this.move.target, Step.DISCARD, Phase.DISCARDING);
     await this.#finish(problem);
+    this.local.counts.cancelled += 1;
     this.local.options.settings.logger.warn('shard-move-cancelled', 'cancelled the move of a shard', {
       ...this.#details,
       problem,
@@ -114,10 +118,10 @@ export class Mover {
       );
   }
 
-  async #finish(problem: string): Promise<void> {
+  async #finish(problem: string, frozenMs?: number): Promise<void> {
     await this.applyIn(
       rootGroup,
-      mapCommand({ $case: 'finish', value: { move: this.move.number, floor: 0, problem } }),
+      mapCommand({ $case: 'finish', value: { move: this.move.number, floor: 0, problem, frozenMs } }),
     );
   }
 

@@ -65,7 +65,7 @@ export class Monitoring {
       ...sources,
       calls: this.calls,
       times: this.times,
-      backups: this.backups,
+      backups: this.backups?.isResponsible === true ? this.backups : undefined,
       disk: await this.#measureDisk(),
     });
   }

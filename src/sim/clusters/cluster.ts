@@ -3,6 +3,7 @@ import type { BaseClerk } from '../../client/base-clerk.js';
 import type { AnyEngineName } from '../../replica/engine.js';
 import type { Machine } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
+import type { StoreChanges } from '../monitors/store-changes.js';
 import type { Period } from '../periods.js';
 import type { ClientEnds } from './api-transport.js';
 
@@ -68,6 +69,8 @@ export interface SimulatedCluster {
   allEnds?(host: string, process: SimulatedProcess, first: number): readonly ClientEnds[];
   /** More than one after a restore. */
   readonly periods: readonly Period[];
+  /** Present if the keys with leases are in several groups. */
+  readonly leased?: Pick<StoreChanges, 'leasedChanges' | 'leasedKeys'>;
   /** Whether every server serves requests, so that faults may begin. */
   readonly isUp: boolean;
   /** Checks the invariants; called after each event on the machine. */

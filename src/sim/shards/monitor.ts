@@ -8,10 +8,11 @@ import { mapOf } from '../../state/shards/map-versions.js';
 import { servesKey } from '../../state/shards/ownership.js';
 import { partAt } from '../../state/shards/search.js';
 import type { Simulation } from '../core/simulation.js';
-import { changeOf } from '../monitors/store-changes.js';
+import { changeOf, leasedPrefix } from '../monitors/store-changes.js';
 
+export const movingPrefix = 'moving/';
 /** The keys of the transactions that move, which are one unit. */
-export const unitPrefix = 'moving/unit/';
+export const unitPrefix = `${movingPrefix}unit/`;
 
 interface KeyRecord {
   readonly writes: { readonly revision: number; readonly text: string }[];
@@ -27,18 +28,23 @@ const textOf = (version: Version | undefined): string =>
 /** Compares the groups with each other, and with every write that one of them has applied. */
 export class ShardMonitor {
   readonly unitChanges: { readonly at: number; readonly change: Change }[] = [];
+  readonly leasedChanges: { readonly at: number; readonly change: Change }[] = [];
+  /** The changes of all keys with `movingPrefix`, in the order in which they were applied. */
+  readonly movingChanges: Change[] = [];
+  /** The lease of each key that has one now. */
+  readonly #leases = new Map<string, string>();
   readonly #keys = new Map<string, KeyRecord>();
   /** The group that has written at each revision. */
   readonly #writers = new Map<number, number>();
   /** The most recent state of each group. */
   readonly #latest = new Map<number, { readonly slot: number; readonly sharding: Sharding }>();
-  #compactRevision = 0;
+  compactRevision = 0;
 
   constructor(private readonly simulation: Simulation) {}
 
   /** Must be called once for each change in a group. */
   onChange(group: number, event: StoreEvent): void {
-    const { key, modRevision: revision, origin } = event.change;
+    const { key, modRevision: revision, origin, lease } = event.change;
     if (origin !== undefined) return;
     const record = this.#keys.get(key) ?? { writes: [], closed: 0 };
     this.#keys.set(key, record);
@@ -51,8 +57,16 @@ export class ShardMonitor {
       );
     this.#writers.set(revision, group);
     record.writes.push({ revision, text: textOf(live(event.change)) });
-    if (key.startsWith(unitPrefix))
-      this.unitChanges.push({ at: this.simulation.time.nowMs, change: changeOf(event) });
+    const seen = { at: this.simulation.time.nowMs, change: changeOf(event) };
+    if (key.startsWith(movingPrefix)) this.movingChanges.push(seen.change);
+    if (key.startsWith(unitPrefix)) this.unitChanges.push(seen);
+    if (key.startsWith(leasedPrefix)) this.leasedChanges.push(seen);
+    if (lease === undefined) this.#leases.delete(key);
+    else this.#leases.set(key, lease);
+  }
+
+  get leasedKeys(): ReadonlySet<string> {
+    return new Set(this.#leases.keys());
   }
 
   /** Must be called with each replica when it starts. */
@@ -83,6 +97,12 @@ export class ShardMonitor {
     } of replicas) {
       if (sharding === undefined || sharding.group === 0) continue;
       if (mapOf(sharding).version !== map.version) return `group ${sharding.group} has an old map`;
+      const [root] = replicas;
+      if (sharding.compacted !== root?.group.sharding?.compacted)
+        return `group ${sharding.group} lacks the last compaction`;
+      if (versions?.revision !== root?.versions?.revision) return `group ${sharding.group} is not level`;
+      for (const { id } of versions?.leases.view().entries() ?? [])
+        if (root?.versions?.leases.get(id) === undefined) return `group ${sharding.group} keeps lease ${id}`;
       for (const key of this.#keys.keys()) {
         const isOwner = partAt(map.shards, key).group === sharding.group;
         if (isOwner !== servesKey(sharding, key))
@@ -95,7 +115,10 @@ export class ShardMonitor {
 
   #onLatest(group: number, slot: number, sharding: Sharding, store: VersionedStore): void {
     this.#latest.set(group, { slot, sharding });
-    this.#compactRevision = Math.max(this.#compactRevision, store.compactRevision);
+    this.compactRevision = Math.max(this.compactRevision, store.compactRevision);
+    for (const [key, lease] of group === 1 ? this.#leases : [])
+      if (store.leases.get(lease) === undefined)
+        this.#report('no key outlives its lease', `${key} still exists`);
     for (const [key, record] of this.#keys) {
       if (!servesKey(sharding, key)) continue;
       record.closed = Math.max(record.closed, store.revision);
@@ -109,7 +132,7 @@ export class ShardMonitor {
     for (const [key, { writes }] of this.#keys) {
       if (!servesKey(sharding, key)) continue;
       const oldest = Math.max(store.compactRevision, partAt(sharding.holdings, key).oldest);
-      if (oldest > this.#compactRevision)
+      if (oldest > this.compactRevision)
         this.#report('only a compaction loses history', `that of ${key} begins at ${oldest}`);
       for (const revision of [oldest, ...writes.map((write) => write.revision)]) {
         if (revision < oldest || revision > store.revision) continue;

@@ -3,15 +3,18 @@ import { Step, type ShardCommand } from '../../../gen/synod/shard/v1/state.js';
 import type { Stub } from '../../api/table.js';
 import { itemAt } from '../../check/linearizable/arrays.js';
 import type { Replica } from '../../replica/replica.js';
+import { mapCommand } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { Random } from '../../runtime/random.js';
+import { mapOf } from '../../state/shards/map-versions.js';
 import { ApiTransport } from '../clusters/api-transport.js';
 import { compaction } from '../clusters/etcd-connection.js';
 import type { VotingCluster } from '../clusters/voting-cluster.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import { logUniform } from '../faults/schedule.js';
-import { unitPrefix } from './monitor.js';
+import { leasedPrefix } from '../monitors/store-changes.js';
+import { movingPrefix, unitPrefix } from './monitor.js';
 
 const callOptions = { timeoutMs: 1500 };
 
@@ -67,8 +70,9 @@ export class ShardOperator {
     const { clock } = this.#process;
     const peerAddresses = (): string[] =>
       this.groups.slice(1).map(({ machines }) => this.#pick(machines).host);
-    while (!(await this.#call(service.allow, { prefix: Buffer.from('moving/'), depth: 1 }, 1)))
-      await clock.sleep(100);
+    for (const prefix of [movingPrefix, leasedPrefix])
+      while (!(await this.#call(service.allow, { prefix: Buffer.from(prefix), depth: 1 }, 1)))
+        await clock.sleep(100);
     while (!(await this.#call(service.join, { peerAddresses: peerAddresses() }, 1))) await clock.sleep(100);
     this.#hasJoined = true;
     while (!this.#isHealed) {
@@ -82,9 +86,16 @@ export class ShardOperator {
     const group = this.#anyGroup();
     // The first key gets the most calls.
     const prefix = Buffer.from(
-      this.#pick([this.#pick(this.keys), ...this.keys.slice(0, 1), unitPrefix, 'moving/k']),
+      this.#pick([
+        this.#pick(this.keys),
+        ...this.keys.slice(0, 1),
+        unitPrefix,
+        'moving/k',
+        leasedPrefix + this.#pick(['', 'lock/', 'one/']),
+      ]),
     );
     const draw = random.below(20);
+    if (random.below(8) === 0) this.#balance(prefix.toString(), group);
     if (draw < 12) void this.#call(service.move, { prefix, action: { $case: 'group', value: group } });
     else if (draw < 14)
       void this.#call(service.move, {
@@ -110,6 +121,22 @@ export class ShardOperator {
       this.withOldMap.add(group);
       this.#endLater('shards: old maps', () => this.withOldMap.delete(group));
     }
+  }
+
+  /** The simulated loads are too small for the planner, so these plans are random, and often outdated. */
+  #balance(border: string, group: number): void {
+    const { shards } = mapOf(this.#replicaOf(1)?.group.sharding);
+    const value = {
+      splits: [border],
+      merges: shards.map(({ start }) => start),
+      moves: [{ ...this.#pick(shards), group }],
+    };
+    this.#applyLater(
+      1,
+      mapCommand({ $case: 'balance', value }),
+      this.#random.between(0, 300),
+      'shards: plans',
+    );
   }
 
   async #drain(group: number): Promise<void> {

@@ -27,6 +27,7 @@ import type { Simulation } from '../core/simulation.js';
 import { ApplyOrder } from '../monitors/apply-order.js';
 import type { Period } from '../periods.js';
 import type { Plan } from '../plan.js';
+import { Informer } from './informer.js';
 import { ShardMonitor, unitPrefix } from './monitor.js';
 import { ShardOperator } from './operator.js';
 import { runUnitClient } from './unit-client.js';
@@ -35,7 +36,7 @@ const unitClients = 2;
 /** The gRPC status of a copy of the map that is withheld. */
 const withheld = { code: 14, message: 'withheld', details: [] };
 
-/** Several groups of real replicas. Watches, locks and leases use keys that stay in group 1. */
+/** Several groups of real replicas. */
 export class ShardedCluster implements SimulatedCluster, Activity {
   readonly machines: readonly Machine[];
   readonly auxiliaryHosts: readonly string[] = [];
@@ -43,6 +44,8 @@ export class ShardedCluster implements SimulatedCluster, Activity {
   readonly periods: readonly Period[];
   readonly #groups: readonly VotingCluster[];
   readonly #monitor: ShardMonitor;
+  readonly #informer: Informer;
+  readonly #informerProcess: SimulatedProcess;
   readonly #operator: ShardOperator;
   readonly #recorder: StoreRecorder;
   readonly #applyOrder = new ApplyOrder();
@@ -56,6 +59,8 @@ export class ShardedCluster implements SimulatedCluster, Activity {
     readonly engine: EngineName,
   ) {
     this.#monitor = new ShardMonitor(simulation);
+    this.#informerProcess = simulation.newProcess('informer');
+    this.#informer = new Informer(simulation, this.#informerProcess, this.#monitor, this.#healed);
     this.#recorder = new StoreRecorder({ now: () => simulation.time.nowMs });
     this.#groups = Array.from({ length: plan.groups }, (_, index) => this.#newGroup(index + 1));
     this.machines = this.#groups.flatMap(({ machines }) => machines);
@@ -64,6 +69,10 @@ export class ShardedCluster implements SimulatedCluster, Activity {
       applyOrder: this.#applyOrder,
     }));
     this.#operator = new ShardOperator(simulation, this.#groups, workloadKeys(plan.keyPrefix, plan.keyCount));
+  }
+
+  get leased(): ShardMonitor {
+    return this.#monitor;
   }
 
   get isUp(): boolean {
@@ -125,6 +134,7 @@ export class ShardedCluster implements SimulatedCluster, Activity {
       return 'a task for shards has thrown an unexpected error';
     if (!this.#operator.hasJoined) return 'the groups have not joined';
     if (this.#runningClients > 0) return 'a transaction has not completed';
+    if (!this.#informer.isUpToDate) return 'a watch over several groups has not received all changes';
     for (const group of this.#groups) {
       const reason = group.unconvergedReason(machines.filter((machine) => group.machines.includes(machine)));
       if (reason !== undefined) return reason;
@@ -140,6 +150,11 @@ export class ShardedCluster implements SimulatedCluster, Activity {
 
   start(): void {
     this.#operator.start();
+    const watching = this.#informerProcess;
+    watching.after(
+      0,
+      () => void this.#informer.run(this.allEnds(watching.name, watching, 0).map(clientConnection)),
+    );
     for (; this.#runningClients < unitClients; this.#runningClients += 1) {
       const process = this.simulation.newProcess(`unit-client-${this.#runningClients + 1}`);
       const connections = this.allEnds(process.name, process, this.#runningClients).map(clientConnection);
@@ -163,9 +178,9 @@ export class ShardedCluster implements SimulatedCluster, Activity {
       fromRevision: 1,
       changes: this.#monitor.unitChanges,
     };
-    return checkStore(
-      { ...this.#recorder.history, watches: [applied], compactions: [] },
-      new ReferenceStore(),
+    return (
+      this.#informer.check() ??
+      checkStore({ ...this.#recorder.history, watches: [applied], compactions: [] }, new ReferenceStore())
     );
   }
 

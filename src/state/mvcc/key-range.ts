@@ -6,6 +6,9 @@ export interface KeyRange {
 
 export const unlimited = '\0';
 
+/** No key is empty. */
+export const everyKey: KeyRange = { key: '\0', end: unlimited };
+
 export const oneKey = (key: string): KeyRange => ({ key, end: undefined });
 
 /** The first key behind a range; undefined if there is none. */

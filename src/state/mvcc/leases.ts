@@ -15,12 +15,31 @@ export interface Lease {
    * first in the log prevents it, and a late copy does not end another lease with the same id.
    */
   readonly renewal: number;
+  /** Absent if it was granted before the first group was added. It can then have any keys. */
+  readonly share?: LeaseShare | undefined;
 }
+
+/** Where a lease can have keys in a cluster of several groups; see `shards/leases.ts`. */
+export interface LeaseShare {
+  readonly grant: number;
+  readonly spans: { readonly start: string; readonly end: string }[];
+  readonly isEnding: boolean;
+  readonly isCopy: boolean;
+}
+
+/** Whether this group renews and expires the lease. */
+export const isTimed = ({ share }: Lease): boolean =>
+  share === undefined || !(share.isEnding || share.isCopy);
 
 const compareIds = (one: LeaseId, other: LeaseId): number => (one < other ? -1 : one > other ? 1 : 0);
 
-export const hashLease = ({ id, ttlSeconds, renewal }: Lease): Hash64 =>
-  new Hasher().text(id).number(ttlSeconds).number(renewal).finish();
+export function hashLease({ id, ttlSeconds, renewal, share }: Lease): Hash64 {
+  const hasher = new Hasher().text(id).number(ttlSeconds).number(renewal);
+  if (share === undefined) return hasher.finish();
+  hasher.number(share.grant).number(Number(share.isEnding)).number(Number(share.isCopy));
+  for (const { start, end } of share.spans) hasher.text(start).text(end);
+  return hasher.finish();
+}
 
 /** An immutable view of all leases. */
 export interface LeasesView {
@@ -48,6 +67,7 @@ export class Leases {
   #storedKeys: StoredKeys | undefined;
   /** During a draft: the keys that have joined or left each lease, and whether they belonged to it before. */
   #moved: Map<LeaseId, Map<string, boolean>> | undefined;
+  readonly #ending = new Set<LeaseId>();
   readonly #sum = new HashSum();
   #lastRenewal: number;
 
@@ -66,6 +86,17 @@ export class Leases {
 
   get(id: LeaseId): Lease | undefined {
     return this.#leases.get(id);
+  }
+
+  /** The leases whose keys are being deleted in other groups. */
+  get ending(): ReadonlySet<LeaseId> {
+    return this.#ending;
+  }
+
+  accepts(id: LeaseId, key: string): boolean {
+    const lease = this.#leases.get(id);
+    if (lease?.share === undefined) return lease !== undefined;
+    return !lease.share.isEnding && lease.share.spans.some(({ start, end }) => key >= start && key < end);
   }
 
   /** The keys of a lease, in no particular order. */
@@ -109,11 +140,11 @@ export class Leases {
   }
 
   /** Grants a lease, or renews the one with this id. */
-  renew(id: LeaseId, ttlSeconds: number): void {
+  renew(id: LeaseId, ttlSeconds: number, share?: LeaseShare): void {
     const before = this.#leases.get(id);
     if (before !== undefined) this.#sum.subtract(hashLease(before));
     this.#lastRenewal += 1;
-    const lease = { id, ttlSeconds, renewal: this.#lastRenewal };
+    const lease = { id, ttlSeconds, renewal: this.#lastRenewal, ...(share && { share }) };
     this.restore(lease);
     this.changed.emit(lease, 'renewed');
   }
@@ -122,11 +153,22 @@ export class Leases {
   restore(lease: Lease): void {
     this.#sum.add(hashLease(lease));
     this.#leases.set(lease.id, lease);
+    if (lease.share?.isEnding === true) this.#ending.add(lease.id);
+    else this.#ending.delete(lease.id);
+  }
+
+  /** Adds or changes a lease without renewing it. */
+  set(lease: Lease): void {
+    const before = this.#leases.get(lease.id);
+    if (before !== undefined) this.#sum.subtract(hashLease(before));
+    this.restore(lease);
+    if (lease.share?.isEnding === true) this.changed.emit(lease, 'ended');
   }
 
   remove(lease: Lease): void {
     this.#sum.subtract(hashLease(lease));
     this.#leases.delete(lease.id);
+    this.#ending.delete(lease.id);
     this.changed.emit(lease, 'ended');
   }
 

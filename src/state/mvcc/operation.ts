@@ -1,4 +1,5 @@
 import { oneKey } from './key-range.js';
+import { isTimed, type LeaseShare } from './leases.js';
 import type { VersionedStore } from './store.js';
 import {
   revisionRefusal,
@@ -39,14 +40,19 @@ export function run(
     case 'grant-lease':
       if (store.leases.get(operation.id) !== undefined) return 'lease-exists';
       if (admits?.(1, 0) === false) return 'no-space';
-      store.leases.renew(operation.id, operation.ttlSeconds);
+      store.leases.renew(operation.id, operation.ttlSeconds, firstShare(store));
       return unchanged(store);
     case 'revoke-lease':
       return revokeLease(store, operation.id);
   }
 }
 
-const unchanged = ({ revision }: VersionedStore): Outcome => ({ revision, changes: 0, succeeded: [] });
+const firstShare = ({ lane, leases }: VersionedStore): LeaseShare | undefined =>
+  lane === undefined
+    ? undefined
+    : { grant: leases.lastRenewal + 1, spans: [], isEnding: false, isCopy: false };
+
+export const unchanged = ({ revision }: VersionedStore): Outcome => ({ revision, changes: 0, succeeded: [] });
 
 function revokeLease(store: VersionedStore, id: LeaseId): Outcome | StoreRefusal {
   const lease = store.leases.get(id);
@@ -61,8 +67,9 @@ function revokeLease(store: VersionedStore, id: LeaseId): Outcome | StoreRefusal
 export function renewLeases(store: VersionedStore, ids: readonly LeaseId[]): LeaseId[] {
   return ids.filter((id) => {
     const lease = store.leases.get(id);
-    if (lease !== undefined) store.leases.renew(id, lease.ttlSeconds);
-    return lease !== undefined;
+    if (lease === undefined || !isTimed(lease)) return false;
+    store.leases.renew(id, lease.ttlSeconds, lease.share);
+    return true;
   });
 }
 

@@ -244,12 +244,13 @@ export class VersionedStore implements StoreCounters {
     key: HashedBytes,
     value: HashedBytes,
     { createRevision, modRevision, version }: Pick<Version, 'createRevision' | 'modRevision' | 'version'>,
+    lease?: LeaseId,
   ): void {
     const newest = this.#newestOf(key.text, false);
     const origin = { revision: modRevision, isFirst: live(newest) === undefined };
     if (origin.isFirst && version === 0) return;
     this.#keyCount += Number(origin.isFirst) - Number(version === 0);
-    this.#newest.set(key.text, this.#change(newest, key, value, createRevision, version, undefined, origin));
+    this.#newest.set(key.text, this.#change(newest, key, value, createRevision, version, lease, origin));
   }
 
   /** Keeps the changes from a revision on for `reader`, despite compactions and the limit. Infinity ends that. */

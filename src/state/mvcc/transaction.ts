@@ -167,7 +167,7 @@ function refusalOf(store: VersionedStore, operation: Taken): StoreRefusal | unde
       const { key, value, lease, keepsLease } = operation;
       const needsKey = value === undefined || keepsLease;
       if (needsKey && store.get(key) === undefined) return 'key-not-found';
-      return lease !== undefined && store.leases.get(lease) === undefined ? 'lease-not-found' : undefined;
+      return lease !== undefined && !store.leases.accepts(lease, key) ? 'lease-not-found' : undefined;
     }
     case 'read':
       return operation.revision === undefined ? undefined : revisionRefusal(store, operation.revision);

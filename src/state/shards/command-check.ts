@@ -17,9 +17,9 @@ import { requestIdProblem } from '../validate.js';
 import { groupOf, rootGroup } from './map.js';
 import { mapLimits } from './map-changes.js';
 import { requestsIn } from './pieces.js';
-import { borderLimitBytes, endless, includes, type Span } from './spans.js';
+import { allKeys, borderLimitBytes, endless, includes, type Span } from './spans.js';
 
-const isBorder = (key: string): boolean =>
+export const isBorder = (key: string): boolean =>
   key.length <= borderLimitBytes && key !== unlimited && /^[\0-\xff]*$/.test(key);
 
 const isSpan = ({ start, end }: Span): boolean =>
@@ -40,12 +40,16 @@ function changeProblem({ kind }: MapChange): string | undefined {
     case 'join':
       return unless(kind.value.groups.every(isGroup), 'a group has no address');
     case 'announce':
+    case 'replace':
       return unless(isGroup(kind.value), 'a group has no address');
     case 'leave':
       return unless(
         kind.value.numbers.length <= mapLimits.groups,
         `a cluster has at most ${mapLimits.groups} groups`,
       );
+    case 'balance':
+      return unless(kind.value.splits.every(isBorder), badBorder);
+    case 'manual':
     case 'remove':
     case 'disallow':
       return undefined;
@@ -82,13 +86,16 @@ function copyProblem({ group, map, administration, revision }: Copy): string | u
 
 const isVersionOf = (
   move: Move,
-  { key, value, createRevision, modRevision, version }: MovedVersion,
+  { key, value, createRevision, modRevision, version, lease }: MovedVersion,
 ): boolean =>
   includes(move, toBinaryString(key)) &&
   key.length > 0 &&
+  lease !== '0' &&
   Math.max(key.length, value.length) <= highestRequestLimits.bytes &&
   Math.max(modRevision, version) <= lastRevision &&
-  (version === 0 ? createRevision + value.length === 0 : createRevision <= modRevision);
+  (version === 0
+    ? createRevision + value.length === 0 && lease === undefined
+    : createRevision <= modRevision);
 
 function stepProblem({ step, move, piece, floor }: MoveStep): string | undefined {
   if (move === undefined || move.number === 0 || !isSpan(move) || step < Step.BEGIN || step > Step.DISCARD)
@@ -106,13 +113,25 @@ function stepProblem({ step, move, piece, floor }: MoveStep): string | undefined
 export function shardCommandProblem({ kind }: ShardCommand): string | undefined {
   switch (kind?.$case) {
     case 'advance':
+    case 'compact':
       return revisionProblem(kind.value);
     case 'change':
-      return changeProblem(kind.value);
+      return (
+        unless((kind.value.byLoad?.splits ?? []).every(isBorder), badBorder) ?? changeProblem(kind.value)
+      );
     case 'enrol':
       return unless(kind.value !== '', 'the cluster id is empty');
     case 'copy':
       return copyProblem(kind.value);
+    case 'lease': {
+      const { lease, span = allKeys, kind: step } = kind.value;
+      return (
+        unless((lease?.id ?? '0') !== '0' && isSpan(span), 'the lease is invalid') ??
+        revisionProblem(Number(step?.value))
+      );
+    }
+    case 'reclaim':
+      return unless(kind.value.spans.every(isSpan), badBorder) ?? revisionProblem(kind.value.revision);
     case 'step':
       return stepProblem(kind.value);
     case undefined:

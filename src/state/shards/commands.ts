@@ -9,12 +9,15 @@ import {
 } from '../../../gen/synod/shard/v1/state.js';
 import type { Administration } from '../administration.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
+import { untilCompacted } from '../mvcc/history.js';
 import { initialCounters, type VersionedStore } from '../mvcc/store.js';
-import { holdingOf, isLeaving, noKeys } from './holdings.js';
-import { emptyMap, firstMap, rootGroup } from './map.js';
+import { holdingOf, isLeaving, noKeys, unjoined } from './holdings.js';
+import { applyLeaseStep } from './leases.js';
+import { firstMap, rootGroup } from './map.js';
 import { changeMap } from './map-changes.js';
 import { mapOf, withNextMap } from './map-versions.js';
 import { applyMoveStep, type MoveContext } from './move-steps.js';
+import { isReclaimed, reclaim } from './reclaim.js';
 
 export const noResult: ShardResult = { holding: undefined, group: undefined };
 
@@ -23,11 +26,10 @@ export const notUpgraded =
 
 /** The state that a cluster without shards stands for. */
 export const onlyGroup = (root: Group): Sharding => ({
-  rootClusterId: root.clusterId,
+  ...unjoined(root.clusterId),
   group: rootGroup,
   map: firstMap(root),
   holdings: [{ ...noKeys, phase: Phase.SERVING }],
-  undos: [],
 });
 
 /** Rises with every change of the map or the users. */
@@ -42,7 +44,9 @@ export function enrolmentProblem(
 ): string | undefined {
   const remedy = 'start its replicas with empty data directories';
   if (sharding !== undefined)
-    return sharding.group === 0 && sharding.rootClusterId === rootClusterId
+    return sharding.group === 0 &&
+      sharding.rootClusterId === rootClusterId &&
+      sharding.holdings.every(({ phase }) => phase === Phase.UNSPECIFIED)
       ? undefined
       : `it has already been used as a group; ${remedy}`;
   return isImporting || store.keyCount + store.leases.size + auth.users.size + auth.roles.size > 0
@@ -53,7 +57,7 @@ export function enrolmentProblem(
 function enrol(before: Administration, store: VersionedStore, rootClusterId: string): Administration {
   // The keys that the cluster has deleted must not appear in the history of those that it receives.
   if (store.revision > initialCounters.revision) store.compact(store.revision);
-  return { ...before, sharding: { rootClusterId, group: 0, map: emptyMap, holdings: [noKeys], undos: [] } };
+  return { ...before, sharding: unjoined(rootClusterId) };
 }
 
 function withCopy(before: Administration, store: VersionedStore, copy: Copy): Administration | string {
@@ -64,18 +68,29 @@ function withCopy(before: Administration, store: VersionedStore, copy: Copy): Ad
   const next = { ...before, auth, fence, sharding: { ...sharding, group, map } };
   if (sharding.group !== 0) return copyStamp(next) > copyStamp(before) ? next : before;
   store.advance(copy.revision);
-  return next;
+  const holdings = sharding.holdings.map((holding) =>
+    holding.phase === Phase.COMPLETE ? { ...holding, phase: Phase.SERVING } : holding,
+  );
+  return { ...next, sharding: { ...next.sharding, holdings } };
+}
+
+/** Records a client's compaction, which the other groups repeat (S3). */
+export function withCompaction(before: Administration, revision: number): Administration {
+  const { sharding } = before;
+  return sharding && revision > (sharding.compacted ?? 0)
+    ? { ...before, sharding: { ...sharding, compacted: revision } }
+    : before;
 }
 
 function withChange(
   before: Administration,
   store: VersionedStore,
-  { root, kind }: MapChange,
+  { root, kind, byLoad }: MapChange,
 ): Administration | string {
   const { sharding = root && onlyGroup(root) } = before;
   if (sharding?.group !== rootGroup) return 'only group 1 changes the map';
   if (before.isImporting) return 'the cluster is closed until `synod migrate` completes';
-  const map = changeMap(mapOf(sharding), kind);
+  const map = changeMap(mapOf(sharding), kind, byLoad);
   if (typeof map === 'string') return map;
   // A new group begins at the revision of group 1, and can reuse the lane of a drained one (S1).
   if (kind?.$case === 'switch') store.advance(kind.value.floor);
@@ -83,10 +98,12 @@ function withChange(
   return next === undefined ? before : { ...before, sharding: next };
 }
 
+/** @param result receives what the proposer needs to know */
 function applied(
   before: Administration,
   context: MoveContext,
   { kind }: ShardCommand,
+  result: ShardResult,
 ): Administration | string {
   const { store } = context;
   switch (kind?.$case) {
@@ -102,7 +119,29 @@ function applied(
     case 'step': {
       const { move } = kind.value;
       if (before.sharding === undefined || move === undefined) return 'this cluster has no shards';
-      return { ...before, sharding: applyMoveStep(before.sharding, context, move, kind.value) };
+      const sharding = applyMoveStep(before.sharding, context, move, kind.value);
+      result.holding = holdingOf(sharding, move);
+      return { ...before, sharding };
+    }
+    case 'compact':
+      if (kind.value > store.revision) return 'the revision is not closed';
+      store.raiseHistoryLimit(untilCompacted);
+      store.compact(Math.max(kind.value, store.compactRevision));
+      return withCompaction(before, kind.value);
+    case 'lease': {
+      if (before.sharding === undefined) return 'this cluster has no shards';
+      const { sharding, ...outcome } = applyLeaseStep(before.sharding, store, kind.value);
+      Object.assign(result, outcome);
+      return sharding === before.sharding ? before : { ...before, sharding };
+    }
+    case 'reclaim': {
+      const isFree = before.sharding
+        ? before.sharding.group === 0 && before.sharding.rootClusterId === kind.value.rootClusterId
+        : !before.isImporting;
+      if (!isFree) return 'it is in use; restore the keys to a new cluster';
+      const sharding = reclaim(before.sharding, store, kind.value);
+      result.hasMore = !isReclaimed(sharding, store);
+      return { ...before, sharding };
     }
     case undefined:
       return 'the command is empty';
@@ -120,13 +159,9 @@ export function applyShardCommand(
   context: MoveContext,
   command: ShardCommand,
 ): { readonly administration: Administration; readonly result: ShardResult } {
-  const next = applied(before, context, command);
+  const result = { ...noResult };
+  const next = applied(before, context, command, result);
   if (typeof next === 'string') return { administration: before, result: { ...noResult, problem: next } };
-  const { sharding } = next;
-  configureStore(context.store, sharding);
-  const move = command.kind?.$case === 'step' ? command.kind.value.move : undefined;
-  return {
-    administration: next,
-    result: { ...noResult, holding: sharding && move && holdingOf(sharding, move) },
-  };
+  configureStore(context.store, next.sharding);
+  return { administration: next, result };
 }

@@ -1,9 +1,15 @@
-import { Phase, type Holding, type Move, type Sharding } from '../../../gen/synod/shard/v1/state.js';
+import {
+  Phase,
+  type Holding,
+  type Move,
+  type Place,
+  type Sharding,
+} from '../../../gen/synod/shard/v1/state.js';
 import type { KeyRange } from '../mvcc/key-range.js';
-import { rootGroup } from './map.js';
+import { emptyMap, rootGroup } from './map.js';
 import { mapOf } from './map-versions.js';
 import { partAt } from './search.js';
-import { allKeys, partsIn, spanOf } from './spans.js';
+import { allKeys, partsIn, spanOf, type Span } from './spans.js';
 
 export const noKeys: Holding = {
   ...allKeys,
@@ -18,6 +24,16 @@ export const noKeys: Holding = {
   cursor: undefined,
   problem: '',
 };
+
+/** The state of a cluster that waits for its first copy of the map. */
+export const unjoined = (rootClusterId: string): Sharding => ({
+  rootClusterId,
+  group: 0,
+  map: emptyMap,
+  holdings: [noKeys],
+  undos: [],
+  leaseFences: [],
+});
 
 export const isLeaving = ({ phase }: Holding): boolean => phase === Phase.COPYING || phase === Phase.FROZEN;
 
@@ -49,12 +65,31 @@ export function ownerOf(sharding: Sharding, key: string): number {
   return group === sharding.group ? holding.peer : group;
 }
 
+/** Divides a span by `ownerOf`, in the order of its keys. */
+export function placesOf(sharding: Sharding, span: Span): Place[] {
+  const borders = [...partsIn(sharding.holdings, span), ...partsIn(mapOf(sharding).shards, span)].map(
+    ({ start }) => start,
+  );
+  const places: Place[] = [];
+  for (const start of [span.start, ...borders.filter((border) => border > span.start).sort()]) {
+    const [last, group] = [places.at(-1), ownerOf(sharding, start)];
+    if (last?.group === group) continue;
+    if (last !== undefined) last.end = start;
+    places.push({ start, end: span.end, group });
+  }
+  return places;
+}
+
+/** Whether this group serves a range, and has itself made all of its changes from a revision on. */
+export const servesSince = (sharding: Sharding | undefined, range: KeyRange, revision: number): boolean =>
+  sharding === undefined ||
+  holdingsIn(sharding, [range]).every((holding) => isReadable(holding) && revision > holding.activatedAt);
+
 /** Describes why a snapshot of this group is no backup of the cluster. */
 export function backupProblem(sharding: Sharding | undefined, format: 'synod' | 'etcd'): string | undefined {
   if (sharding === undefined) return undefined;
-  if (sharding.group !== rootGroup || !sharding.holdings.every(isReadable))
-    return 'a snapshot would hold the keys of one group only; bring all keys to group 1 with `synod shard gather`, and save there';
-  return format === 'etcd' && mapOf(sharding).hasLanes
-    ? "the revisions of several groups do not fit etcd's format; use `synod snapshot save`"
-    : undefined;
+  const isWhole = sharding.group === rootGroup && sharding.holdings.every(isReadable);
+  return isWhole && (format === 'synod' || !mapOf(sharding).hasLanes)
+    ? undefined
+    : 'this snapshot would hold the keys of one group only; use `synod snapshot save` with the endpoints of the cluster';
 }

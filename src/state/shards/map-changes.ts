@@ -4,13 +4,15 @@ import type {
   MapChange,
   MapChange_Pin as Pin,
   MapChange_Progress as Progress,
+  Plan,
   ShardMap,
   UnitRule,
 } from '../../../gen/synod/shard/v1/state.js';
 import { compareKeys } from '../mvcc/key-range.js';
 import { laneCount } from '../mvcc/lanes.js';
 import { groupOf, rootGroup, spread, withMoves } from './map.js';
-import { cutAt, overlaps, partsIn, prefixSpan, quotedKey, updated, type Span } from './spans.js';
+import { withBorders, withPlan } from './map-plans.js';
+import { overlaps, partsIn, prefixSpan, quotedKey, updated, type Span } from './spans.js';
 import { isBetweenUnits, ruleOf, unitOf } from './units.js';
 
 /** Part of the state version. */
@@ -34,7 +36,7 @@ function join(map: ShardMap, joining: readonly Group[]): Changed {
       ? groups.with(groups.indexOf(known), { ...group, number: known.number, isDraining: false })
       : groups.toSpliced(index, 0, { ...group, number: index + 1, isDraining: false });
   }
-  return spread({ ...map, groups, hasLanes: map.hasLanes || groups.length > 1 });
+  return { ...map, groups, hasLanes: map.hasLanes || groups.length > 1 };
 }
 
 function leave(map: ShardMap, numbers: readonly number[]): Changed {
@@ -50,7 +52,7 @@ function leave(map: ShardMap, numbers: readonly number[]): Changed {
   const shards = map.shards.map((shard) =>
     numbers.includes(shard.target) ? { ...shard, isPinned: false, problem: '' } : shard,
   );
-  return spread({ ...map, groups, shards });
+  return { ...map, groups, shards };
 }
 
 function remove(map: ShardMap, number: number): Changed {
@@ -65,6 +67,24 @@ function remove(map: ShardMap, number: number): Changed {
   return { ...map, groups: map.groups.filter((group) => group !== removed) };
 }
 
+/** Describes why no other cluster can take the place of a group. */
+export function replacementProblem(map: ShardMap, number: number): string | undefined {
+  if (groupOf(map, number) === undefined) return unknownGroup(number);
+  if (number === rootGroup)
+    return 'group 1 holds the map, so it cannot be replaced; restore a backup of the cluster';
+  return map.moves.some(({ source, target }) => source === number || target === number)
+    ? `group ${number} has an unfinished move, so its keys are not known; restore a backup of the cluster`
+    : undefined;
+}
+
+const replace = (map: ShardMap, next: Group): Changed =>
+  replacementProblem(map, next.number) ?? {
+    ...map,
+    groups: map.groups.map((group) =>
+      group.number === next.number ? { ...next, isDraining: group.isDraining } : group,
+    ),
+  };
+
 const announce = (map: ShardMap, { clusterId, peerAddresses, clientAddresses }: Group): Changed => ({
   ...map,
   groups: map.groups.map((group) =>
@@ -77,7 +97,7 @@ function allow(map: ShardMap, rule: UnitRule): Changed {
     compareKeys(one.prefix, other.prefix),
   );
   const { start, end } = prefixSpan(rule.prefix);
-  return { ...map, rules, shards: cutAt(map.shards, [start, end]) };
+  return { ...map, rules, shards: withBorders(map.shards, [start, end]) };
 }
 
 /** Also removes the borders that only the rule has allowed. */
@@ -121,13 +141,17 @@ const withShards = (
 const givenUp = ({ group, target }: Assignment, problem: string): Partial<Assignment> =>
   group === target ? {} : { target: group, isPinned: false, problem };
 
-function advanceMove(map: ShardMap, step: 'switch' | 'finish', { move: number, problem }: Progress): Changed {
+function advanceMove(
+  map: ShardMap,
+  step: 'switch' | 'finish',
+  { move: number, problem, frozenMs }: Progress,
+): Changed {
   const move = map.moves.find((one) => one.number === number);
   if (move === undefined) return map;
   if (step === 'switch') return withShards(map, move, () => ({ group: move.target }));
   const rest = { ...map, moves: map.moves.filter((one) => one !== move) };
   return withShards(rest, move, (shard) =>
-    problem !== '' && shard.target === move.target ? givenUp(shard, problem) : {},
+    problem !== '' && shard.target === move.target ? givenUp(shard, problem) : { frozenMs },
   );
 }
 
@@ -146,13 +170,19 @@ function edited(map: ShardMap, change: MapChange['kind']): Changed {
     case 'disallow':
       return disallow(map, change.value);
     case 'split':
-      return spread({ ...map, shards: cutAt(map.shards, change.value.keys) });
+      return { ...map, shards: withBorders(map.shards, change.value.keys) };
     case 'pin':
       return pin(map, change.value);
     case 'unpin':
-      return spread(withShards(map, change.value, () => ({ isPinned: false, problem: '' })));
+      return withShards(map, change.value, () => ({ isPinned: false, problem: '' }));
     case 'cancel':
       return withShards(map, change.value, (shard) => givenUp(shard, 'cancelled by an operator'));
+    case 'replace':
+      return replace(map, change.value);
+    case 'manual':
+      return { ...map, isManual: change.value || undefined };
+    case 'balance':
+      return map.isManual ? map : withPlan(map, change.value);
     case 'switch':
     case 'finish':
       return advanceMove(map, change.$case, change.value);
@@ -181,8 +211,15 @@ function mapProblem(map: ShardMap): string | undefined {
   return undefined;
 }
 
-/** Keeps the version. */
-export function changeMap(map: ShardMap, change: MapChange['kind']): Changed {
-  const next = edited(map, change);
-  return typeof next === 'string' ? next : (mapProblem(next) ?? withMoves(next));
+/** Whether a change is followed by spreading the shards. */
+export const spreads = (change: MapChange['kind']): boolean =>
+  ['join', 'leave', 'split', 'unpin'].includes(change?.$case ?? '');
+
+/** Keeps the version. @param byLoad replaces the spreading by count */
+export function changeMap(map: ShardMap, change: MapChange['kind'], byLoad?: Plan): Changed {
+  let next = edited(map, change);
+  if (typeof next === 'string') return next;
+  if (spreads(change)) next = byLoad ? spread(withPlan(next, byLoad), false) : spread(next);
+  const keepsBorders = change?.$case === 'switch' || change?.$case === 'finish';
+  return (keepsBorders ? undefined : mapProblem(next)) ?? withMoves(next);
 }

@@ -54,7 +54,8 @@ export function withNextMap(sharding: Sharding, next: ShardMap): Sharding | unde
     shards: spliceBack(Assignment, map.shards, next.shards),
   };
   const hasSameMoves = map.lastMove === next.lastMove && map.moves.length === next.moves.length;
-  if (hasSameMoves && !undo.groups && !undo.rules && !undo.shards) return undefined;
+  if (hasSameMoves && map.isManual === next.isManual && !undo.groups && !undo.rules && !undo.shards)
+    return undefined;
   const undos = [...sharding.undos, undo].slice(-undoLimits.count);
   let bytes = 0;
   const excess = undos.findLastIndex(({ groups, rules, shards }) => {

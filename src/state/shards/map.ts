@@ -1,5 +1,5 @@
 import type { Assignment, Group, Move, ShardMap } from '../../../gen/synod/shard/v1/state.js';
-import { allKeys, overlaps } from './spans.js';
+import { allKeys, partsIn } from './spans.js';
 import { ruleOf } from './units.js';
 
 /** The group that holds the map, the users and the leases. */
@@ -24,7 +24,7 @@ export const groupOf = ({ groups }: Pick<ShardMap, 'groups'>, number: number): G
   groups.find((group) => group.number === number);
 
 /** Chooses the fewest new targets that empty the draining groups, and make the counts of the others differ by one at most. */
-export function spread(map: ShardMap): ShardMap {
+export function spread(map: ShardMap, evensCounts = true): ShardMap {
   const loads = map.groups
     .filter(({ isDraining }) => !isDraining)
     .map(({ number }) => ({ number, count: 0, free: new Array<Assignment>() }));
@@ -41,7 +41,7 @@ export function spread(map: ShardMap): ShardMap {
     const [lightest] = loads.sort((one, other) => one.count - other.count || one.number - other.number);
     if (lightest === undefined) break;
     const donor =
-      homeless.length > 0
+      homeless.length > 0 || !evensCounts
         ? undefined
         : loads.findLast(({ count, free }) => free.length > 0 && count > lightest.count + 1);
     const shard = (donor?.free ?? homeless).pop();
@@ -57,16 +57,20 @@ export function spread(map: ShardMap): ShardMap {
   return { ...map, shards: map.shards.map(retarget) };
 }
 
+export const movingShards = ({ shards, moves }: ShardMap): Set<Assignment> =>
+  new Set(moves.flatMap((move) => partsIn(shards, move)));
+
 /** Orders the moves that can begin: one at a time for a key (S10), and for a pair of groups, so that a dead group delays no other pair. */
 export function withMoves(map: ShardMap): ShardMap {
   const moves = [...map.moves];
+  const moving = movingShards(map);
+  const pairs = new Set(moves.map(({ source, target }) => `${source} ${target}`));
   let { lastMove } = map;
   for (const shard of map.shards) {
     const { start, end, group: source, target } = shard;
-    const blocks = (move: Move): boolean =>
-      overlaps(move, shard) || (move.source === source && move.target === target);
-    if (source !== target && !moves.some(blocks))
-      moves.push({ number: (lastMove += 1), start, end, source, target });
+    if (source === target || moving.has(shard) || pairs.has(`${source} ${target}`)) continue;
+    pairs.add(`${source} ${target}`);
+    moves.push({ number: (lastMove += 1), start, end, source, target });
   }
   return { ...map, moves, lastMove };
 }

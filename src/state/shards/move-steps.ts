@@ -11,8 +11,10 @@ import {
 import type { VersionedStore } from '../mvcc/store.js';
 import { hashBytes, noBytes } from '../mvcc/version.js';
 import { highest, holdingOf, isLeaving, isReadable } from './holdings.js';
+import { copyLease, pruneCopies, withRaisedFence } from './leases.js';
+import { rootGroup } from './map.js';
 import { importPiece, pieceBytes, type GroupData } from './pieces.js';
-import { includes, keyRangeOf, partsIn, updated, type Span } from './spans.js';
+import { keyRangeOf, partsIn, updated, type Span } from './spans.js';
 
 export interface MoveContext extends GroupData {
   /** Whether the quota has room for this many keys and bytes. */
@@ -26,12 +28,7 @@ type Change = Partial<Holding> | undefined;
 /** Part of the state version. */
 const keysPerDeletion = 512;
 
-const cursorAt = (key: string): Cursor => ({ pieces: 0, key, revision: 0, index: 0, request: 0 });
-
-function hasLeasedKeys({ leases }: VersionedStore, span: Span): boolean {
-  for (const key of leases.allKeys()) if (includes(span, key)) return true;
-  return false;
-}
+export const cursorAt = (key: string): Cursor => ({ pieces: 0, key, revision: 0, index: 0, request: 0 });
 
 /** Records a move at its first step. A cancellation can arrive first, and a step of an earlier move late (S6). */
 function opening({ holdings, group }: Sharding, store: VersionedStore, move: Move, step: Step): Change {
@@ -39,18 +36,8 @@ function opening({ holdings, group }: Sharding, store: VersionedStore, move: Mov
   if (parts.some((part) => part.move >= move.number)) return undefined;
   const fresh = { move: move.number, cursor: cursorAt(move.start), problem: '' };
   if ((step === Step.BEGIN || step === Step.CANCEL) && group === move.source && parts.every(isReadable)) {
-    const leaving = {
-      ...fresh,
-      peer: move.target,
-      base: Math.max(store.compactRevision, highest(parts, 'oldest')),
-    };
-    return hasLeasedKeys(store, move)
-      ? {
-          ...leaving,
-          phase: Phase.CANCELLED,
-          problem: 'keys with leases cannot leave group 1; revoke the leases, or move other keys',
-        }
-      : { ...leaving, phase: Phase.COPYING };
+    const base = Math.max(store.compactRevision, highest(parts, 'oldest'));
+    return { ...fresh, peer: move.target, base, phase: Phase.COPYING };
   }
   if ((step === Step.EXPECT || step === Step.DISCARD) && group === move.target && !parts.some(isReadable))
     return { ...fresh, peer: move.source, phase: Phase.INCOMING, expectedAt: store.revision };
@@ -58,7 +45,7 @@ function opening({ holdings, group }: Sharding, store: VersionedStore, move: Mov
 }
 
 /** Deletes the next keys of a range that this group does not serve. Returns undefined when none is left. */
-function deleteSome(store: VersionedStore, { end }: Span, { key: start }: Cursor): Change {
+export function deleteSome(store: VersionedStore, { end }: Span, { key: start }: Cursor): Change {
   const keys: string[] = [];
   for (const { key } of store.range(keyRangeOf({ start, end }))) if (keys.push(key) > keysPerDeletion) break;
   const [next] = keys.splice(keysPerDeletion);
@@ -74,6 +61,7 @@ function importing(context: MoveContext, { target }: Move, piece: Piece): Change
     return { problem: `the keys exceed the quota of group ${target}; raise it, or choose another group` };
   if (piece.hasLongHistory) context.lengthenHistory();
   importPiece(context, piece);
+  for (const lease of target === rootGroup ? [] : piece.leases) copyLease(context.store, lease);
   return { cursor: piece.next, oldest: piece.base, phase: piece.isLast ? Phase.COMPLETE : Phase.INCOMING };
 }
 
@@ -124,5 +112,10 @@ export function applyMoveStep(before: Sharding, context: MoveContext, move: Move
       : { ...sharding, holdings: updated(sharding.holdings, move, () => change) };
   const opened = changed(before, opening(before, context.store, move, step.step));
   const holding = holdingOf(opened, move);
-  return changed(opened, holding && changeOf(context, move, holding, step));
+  const change = holding && changeOf(context, move, holding, step);
+  const next = changed(opened, change);
+  const isOver = [Phase.SERVING, Phase.DROPPED, Phase.UNSPECIFIED].some((phase) => phase === change?.phase);
+  if (!isOver || next.group === rootGroup) return next;
+  pruneCopies(context.store, move);
+  return withRaisedFence(next);
 }

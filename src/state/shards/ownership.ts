@@ -1,8 +1,9 @@
 import type { Sharding } from '../../../gen/synod/shard/v1/state.js';
 import { oneKey, type KeyRange } from '../mvcc/key-range.js';
 import type { Transaction } from '../mvcc/transaction.js';
+import type { LeaseId } from '../mvcc/version.js';
 import type { SessionOperation, WriteResult } from '../operation.js';
-import { highest, holdingsIn, isLeaving, isReadable, isWritable } from './holdings.js';
+import { highest, holdingsIn, isReadable, isWritable } from './holdings.js';
 import { rootGroup } from './map.js';
 import { partAt } from './search.js';
 
@@ -16,21 +17,24 @@ export const notHere: WriteResult = {
 /** What a transaction uses in any of its branches. */
 export interface Footprint {
   readonly ranges: KeyRange[];
-  hasLease: boolean;
+  readonly leased: { readonly id: LeaseId; readonly key: string }[];
   oldestRevision: number;
+  newestRevision: number;
 }
 
 export function footprintOf(
   { compares, success, failure }: Transaction,
-  found: Footprint = { ranges: [], hasLease: false, oldestRevision: Infinity },
+  found: Footprint = { ranges: [], leased: [], oldestRevision: Infinity, newestRevision: 0 },
 ): Footprint {
   for (const { range } of compares) found.ranges.push(range);
   for (const operation of [...success, ...failure]) {
     if (operation.kind === 'transaction') footprintOf(operation.transaction, found);
     else found.ranges.push(operation.kind === 'put' ? oneKey(operation.key) : operation.range);
-    if (operation.kind === 'put') found.hasLease ||= operation.lease !== undefined;
-    if (operation.kind === 'read')
-      found.oldestRevision = Math.min(found.oldestRevision, operation.revision ?? Infinity);
+    if (operation.kind === 'put' && operation.lease !== undefined)
+      found.leased.push({ id: operation.lease, key: operation.key });
+    if (operation.kind !== 'read' || operation.revision === undefined) continue;
+    found.oldestRevision = Math.min(found.oldestRevision, operation.revision);
+    found.newestRevision = Math.max(found.newestRevision, operation.revision);
   }
   return found;
 }
@@ -41,13 +45,10 @@ export const servesKey = (sharding: Sharding, key: string): boolean =>
 export const acceptsKey = (sharding: Sharding, key: string): boolean =>
   isWritable(partAt(sharding.holdings, key));
 
-/** Whether a group may run an operation now (S4). Keys with leases cannot move, so a range that is leaving gets none. */
+/** Whether a group may run an operation now (S4). */
 export function acceptsOperation(sharding: Sharding, operation: SessionOperation): boolean {
-  if (operation.kind !== 'transaction') return operation.kind === 'compact' || sharding.group === rootGroup;
-  const { ranges, hasLease } = footprintOf(operation.transaction);
-  return holdingsIn(sharding, ranges).every(
-    (holding) => isWritable(holding) && !(hasLease && isLeaving(holding)),
-  );
+  if (operation.kind !== 'transaction') return sharding.group === rootGroup;
+  return holdingsIn(sharding, footprintOf(operation.transaction).ranges).every(isWritable);
 }
 
 /** Whether a transaction reads history that was compacted before its keys came to this group (S8). */

@@ -17,6 +17,7 @@ import { resultText } from '../session-entry.js';
 import type { RequestFragment } from '../snapshot/format.js';
 import { decodeChunk, encodeChunk } from '../snapshot/wire.js';
 import { holdingOf, isLeaving } from './holdings.js';
+import { nameOf } from './leases.js';
 import { partAt } from './search.js';
 import { includes, keyRangeOf } from './spans.js';
 
@@ -31,7 +32,7 @@ export const defaultPieceBytes = 512 * 1024;
 /** The work for an item, and for skipping one, as bytes. Reads from a cold disk count more. */
 const cost = { item: 512, skipped: 64, cold: 4096 } as const;
 
-/** Collects the keys at the base, then their changes, then their request ids (S9). Each method returns whether it has reached the end. */
+/** Collects the keys before the base, then their changes, then their request ids (S9). Each method returns whether it has reached the end. */
 class PieceReader {
   readonly versions: Version[] = [];
   readonly requests: RecordedRequest[] = [];
@@ -50,13 +51,14 @@ class PieceReader {
       move,
       data: { store },
     } = this;
-    const at = { revision: base };
+    // A watch can start at the base, so its changes move too.
+    const at = { revision: Math.max(0, base - 1) };
     if (cursor.key >= move.end) return true;
     for (const [key, newest] of store.reader.newest(keyRangeOf({ start: cursor.key, end: move.end }))) {
       cursor.key = key;
       if (!this.#take(newest ? live(store.reader.visibleAt(at, newest)) : store.get(key, at))) return false;
     }
-    [cursor.key, cursor.revision] = [move.end, base + 1];
+    [cursor.key, cursor.revision] = [move.end, at.revision + 1];
     return true;
   }
 
@@ -65,7 +67,7 @@ class PieceReader {
     for (const { change } of this.data.store.reader.changes(cursor.revision, cursor.index, Infinity)) {
       const { key, modRevision, index } = change;
       const isMoved =
-        includes(move, key) && revisionOf(change) > base && modRevision > partAt(holdings, key).expectedAt;
+        includes(move, key) && revisionOf(change) >= base && modRevision > partAt(holdings, key).expectedAt;
       if (!this.#take(isMoved ? change : undefined)) return false;
       [cursor.revision, cursor.index] = [modRevision, index + 1];
     }
@@ -94,12 +96,13 @@ class PieceReader {
   }
 }
 
-const movedVersion = (found: Version): MovedVersion => ({
+export const movedVersion = (found: Version, hasValue = true): MovedVersion => ({
   key: fromBinaryString(found.key),
-  value: fromBinaryString(found.value),
+  value: fromBinaryString(hasValue ? found.value : ''),
   createRevision: found.createRevision,
   modRevision: revisionOf(found),
   version: found.version,
+  lease: found.lease,
 });
 
 /** Loads the long values of a piece on another thread. A failure is left to the read that follows. */
@@ -138,12 +141,14 @@ export function readPiece(
   const isCaughtUp =
     reader.readKeys(base) && reader.readChanges(base, sharding.holdings) && reader.readRequests();
   const requests = bufferOf(encodeChunk({ kind: 'requests', requests: reader.requests }));
+  const ids = new Set(reader.versions.flatMap(({ lease }) => lease ?? []));
   const isLast = isCaughtUp && phase === Phase.FROZEN;
   return {
     piece: {
       next: reader.cursor,
       base,
-      versions: reader.versions.map(movedVersion),
+      versions: reader.versions.map((version) => movedVersion(version)),
+      leases: [...ids].flatMap((id) => data.store.leases.get(id) ?? []).map(nameOf),
       requests,
       isLast,
       hasLongHistory,
@@ -172,7 +177,12 @@ export const pieceBytes = ({ versions }: Piece): number =>
 export function importPiece({ store, requests }: GroupData, piece: Piece): void {
   for (const { modRevision } of piece.versions) store.advance(modRevision);
   for (const moved of piece.versions)
-    store.carry(hashBytes(toBinaryString(moved.key)), hashBytes(toBinaryString(moved.value)), moved);
+    store.carry(
+      hashBytes(toBinaryString(moved.key)),
+      hashBytes(toBinaryString(moved.value)),
+      moved,
+      moved.lease,
+    );
   store.commit();
   for (const { id, key, reply } of requestsIn(piece))
     requests.import(id, key, { ...reply, text: hashText(resultText(reply.result)) });

@@ -8,6 +8,7 @@ import { contentLimitBytes, pack, type Sized } from './packing.js';
 /** Upper bounds of the encoded size of a fragment without its texts. */
 const versionOverheadBytes = 64;
 const leaseBytes = 32;
+const spanOverheadBytes = 12;
 const originOverheadBytes = 16;
 /** Each fragment of a value repeats its key. */
 const keyRepetitionsLimit = 16;
@@ -66,13 +67,28 @@ const versionChunk = (
     : { kind, versions: items.filter((item) => typeof item !== 'string') };
 
 function* sizedLeases(leases: LeasesView): Generator<Sized<Lease>> {
-  for (const item of leases.entries()) yield { item, bytes: leaseBytes };
+  for (const item of leases.entries()) {
+    const shareBytes = item.share?.spans.reduce(
+      (sum, { start, end }) => sum + spanOverheadBytes + 2 * (start.length + end.length),
+      leaseBytes,
+    );
+    yield { item, bytes: leaseBytes + (shareBytes ?? 0) };
+  }
 }
 
 /** Divides the versioned store into chunks of at most `limit` fragments. */
 export function* storeChunks(store: StoreView, limit: number): Steps<ChunkContent> {
   for (const leases of pack(sizedLeases(store.leases), limit)) yield { kind: 'leases', leases };
   for (const kind of ['newest', 'superseded'] as const)
-    for (const items of pack(versionFragments(store.steps(kind)), limit, () => store.reader.isCold))
-      yield items.length === 0 ? undefined : versionChunk(kind, items);
+    yield* versionChunks(kind, store.steps(kind), limit, () => store.reader.isCold);
+}
+
+export function* versionChunks(
+  kind: VersionsContent['kind'],
+  versions: Steps<Version>,
+  limit: number,
+  isCold?: () => boolean,
+): Steps<ChunkContent> {
+  for (const items of pack(versionFragments(versions), limit, isCold))
+    yield items.length === 0 ? undefined : versionChunk(kind, items);
 }

@@ -24,6 +24,7 @@ import {
   type VersionsContent,
 } from './format.js';
 import { SnapshotReader, type SnapshotSink } from './reader.js';
+import { versionChunks } from './store-chunks.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 
 /** An immutable view of the whole state. */
@@ -135,22 +136,67 @@ class DigestRecomputation implements SnapshotSink {
 export const snapshotChecksum = (digest: Uint8Array, chunks: Hasher): Uint8Array =>
   Buffer.concat([digest, hash64Bytes(new Hasher(chunks).finish())]);
 
+/** Encodes chunks, and reads each one back. */
+class CheckedEncoder {
+  readonly #recomputation: DigestRecomputation;
+  readonly #reader: SnapshotReader;
+  readonly #hash = new Hasher();
+
+  constructor(header: SnapshotHeader) {
+    this.#recomputation = new DigestRecomputation(header);
+    this.#reader = new SnapshotReader(this.#recomputation);
+  }
+
+  encode(content: ChunkContent): Uint8Array {
+    const chunk = encodeChunk(content);
+    this.#reader.take(decodeChunk(chunk));
+    this.#hash.bytes(chunk);
+    return chunk;
+  }
+
+  footer(digest: Uint8Array): Uint8Array {
+    return this.encode({ kind: 'footer', checksum: snapshotChecksum(digest, this.#hash) });
+  }
+
+  /** Valid after the footer. */
+  get digest(): Uint8Array {
+    return this.#recomputation.digest(this.#reader.administration());
+  }
+}
+
+/** Encodes a state without versions, and adds keys that arrive in order and precede its history. */
+export async function* encodeWithKeys(
+  view: StateView,
+  entryCount: number,
+  pages: AsyncIterable<readonly Version[]>,
+): AsyncGenerator<Uint8Array> {
+  const header = { ...headerOf(view), entryCount };
+  const [encoder, sum] = [new CheckedEncoder(header), new HashSum()];
+  yield encoder.encode({ kind: 'header', header });
+  for (const content of resultsOf(contentChunks(view))) yield encoder.encode(content);
+  for await (const versions of pages) {
+    for (const version of versions) sum.add(version);
+    for (const content of resultsOf(versionChunks('newest', versions, versions.length)))
+      yield encoder.encode(content);
+  }
+  const { counters } = view.store;
+  yield encoder.footer(
+    digestOf({
+      ...view,
+      store: { ...revisionsOf(counters), leases: counters.leases, versionCount: entryCount, sum },
+    }),
+  );
+}
+
 /** Encodes the state. Yields the footer only if the digest recomputed from the encoded chunks is right (R13). */
 function* encodeState(view: StateView, digest: Uint8Array): Steps<Uint8Array> {
   const header = headerOf(view);
-  const recomputation = new DigestRecomputation(header);
-  const reader = new SnapshotReader(recomputation);
-  const hash = new Hasher();
-  const encode = (content: ChunkContent): Uint8Array => {
-    const chunk = encodeChunk(content);
-    reader.take(decodeChunk(chunk));
-    hash.bytes(chunk);
-    return chunk;
-  };
-  yield encode({ kind: 'header', header });
-  for (const content of contentChunks(view, view.chunkLimitFragments)) yield content && encode(content);
-  const footer = encode({ kind: 'footer', checksum: snapshotChecksum(digest, hash) });
-  const recomputed = recomputation.digest(reader.administration());
+  const encoder = new CheckedEncoder(header);
+  yield encoder.encode({ kind: 'header', header });
+  for (const content of contentChunks(view, view.chunkLimitFragments))
+    yield content && encoder.encode(content);
+  const footer = encoder.footer(digest);
+  const recomputed = encoder.digest;
   if (Buffer.compare(recomputed, digest) !== 0) {
     throw new Error(
       `the digest of the encoded state is ${toHex(recomputed)}, but the running digest is ${toHex(digest)}. ` +

@@ -31,6 +31,10 @@ export class WatchedStore {
     return new ReadView(this, this.clock);
   }
 
+  get routed() {
+    return this.#api.routed;
+  }
+
   get feed() {
     return this.#api.feed;
   }

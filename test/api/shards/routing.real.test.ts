@@ -1,15 +1,12 @@
 import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KVService, MaintenanceService } from '../../../gen/etcdserverpb/rpc.js';
-import { ClerkError } from '../../../src/index.js';
 import { Groups } from '../../support/groups.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';
-import { rejection } from '../../support/rejection.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import {
   compareNumber,
-  EtcdClient,
   failure,
   nested,
   put,
@@ -20,19 +17,7 @@ import {
   removes,
   txn,
 } from '../etcd/etcd-client.js';
-
-type EtcdAt = (group: number, metadata?: Record<string, string>) => EtcdClient;
-
-/** `t/a/` is in group 2. */
-const withGroups = (body: (groups: Groups, at: EtcdAt) => Promise<void>, options = {}) =>
-  Groups.with({ groups: 3, optionsOf: () => options }, async (groups) => {
-    await groups.allow('t/');
-    await groups.join(2, 3);
-    await groups.move('t/a/', 2);
-    await body(groups, (group, metadata) =>
-      groups.owned(new EtcdClient(groups.endpoints(group)[0]!, metadata)),
-    );
-  });
+import { withGroups } from './three-groups.js';
 
 describe('a cluster with shards', () => {
   it('serves any key at any replica, in the lane of its group and under one cluster id', () =>
@@ -112,7 +97,7 @@ describe('a cluster with shards', () => {
         expect(await failure(call())).to.include('has been compacted');
     }));
 
-  it('rejects what would need several groups, and ends the watch of keys that leave', () =>
+  it('rejects what would need several groups', () =>
     withGroups(async (groups, at) => {
       const { ID } = await at(1).leaseGrant({ TTL: 600n, ID: 0n });
       const refusals: [() => Promise<unknown>, string][] = [
@@ -122,10 +107,7 @@ describe('a cluster with shards', () => {
         ],
         [() => at(3).txn(txn([], [reads('plain'), reads('t/b/x')])), 'different units'],
         [() => at(1).deleteRange(remove('\0', '\0')), 'different units'],
-        [() => at(1).range(range('t/', 't0')), 'the keys are in several groups'],
-        [() => at(1).put(put('t/a/x', '', { lease: ID })), 'only keys in group 1 can have leases'],
-        [() => at(2).leaseGrant({ TTL: 5n, ID: 0n }), 'need a replica of group 1'],
-        [() => at(2).leaseKeepAlive([{ ID }]), 'need a replica of group 1'],
+        [() => at(3).txn(txn([], [puts('t/b/x', '', { lease: ID }), puts('t/a/x', '')])), 'different units'],
         [() => at(1).stream(MaintenanceService.snapshot, {}).next(), 'the keys of one group only'],
       ];
       for (const [call, text] of refusals)
@@ -133,14 +115,6 @@ describe('a cluster with shards', () => {
           .to.match(/^FAILED_PRECONDITION/)
           .and.include(text);
       await groups.expectKeyCounts([0, 0, 0]);
-      const clerk = groups.clerk(2);
-      const changes = await clerk.watch({ prefix: 't/a/' });
-      await clerk.put('t/a/1', 'seen');
-      expect((await changes.next()).value).to.have.nested.property('entry.value', 'seen');
-      await groups.move('t/a/', 3);
-      expect((await rejection(changes.next(), ClerkError)).message).to.include('the keys are in group 3');
-      const past = await groups.clerk(3).watch({ prefix: 't/a/' }, { fromRevision: 1 });
-      expect(await rejection(past.next(), ClerkError)).to.include({ reason: 'SEVERAL_GROUPS' });
     }));
 
   it('adds a cluster that has no leader at the first attempt', () =>

@@ -3,6 +3,7 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { withPrefix } from '../../../src/state/mvcc/key-range.js';
 import { ReadView } from '../../../src/state/read-view.js';
+import { middleOf } from '../../../src/state/shards/middle.js';
 import { everything, instantClock, PairedStates, textOf } from '../../replica/state-file/paired-states.js';
 import { DrivenState, putting, transaction } from '../driven-state.js';
 
@@ -57,13 +58,14 @@ describe('the size of a range', () => {
     await pair.keeper.commit();
     pair.run(transaction({ kind: 'delete', range: withPrefix('p5') }, putting('p6', 'x'.repeat(1000))));
     for (const state of [pair.state, pair.memory]) {
-      const sizeOf = (prefix: string) => new ReadView(state, instantClock).sizeOf(withPrefix(prefix));
-      expect(await sizeOf('p')).to.deep.equal({ keyCount: 5, bytes: 8030, middleKey: 'p3' });
+      const sizeOf = async (prefix: string, range = withPrefix(prefix)) => {
+        const { marks, ...size } = await new ReadView(state, instantClock).sizeOf(range);
+        return { ...size, middleKey: middleOf([{ prefix: '', depth: 0 }], marks) };
+      };
+      expect(await sizeOf('p')).to.deep.equal({ keyCount: 5, bytes: 8030, middleKey: 'p4' });
       expect(await sizeOf('p1')).to.deep.equal({ keyCount: 1, bytes: 4002, middleKey: undefined });
       expect(await sizeOf('z')).to.deep.equal({ keyCount: 0, bytes: 0, middleKey: undefined });
-      expect((await new ReadView(state, instantClock).sizeOf({ key: 'p6', end: 'z' })).middleKey).to.equal(
-        'q',
-      );
+      expect((await sizeOf('', { key: 'p6', end: 'z' })).middleKey).to.equal('q');
     }
   });
 });

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { Assignment } from '../../../gen/synod/shard/v1/state.js';
 import type { MapChange, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { onlyGroup } from '../../../src/state/shards/commands.js';
@@ -64,7 +65,10 @@ describe('the map', () => {
     }
     for (const age of [1, 2, 500, 1024]) {
       const { groups, shards } = versions[map.version - age]!;
-      expect(mapAt(sharding, map.version - age)).to.deep.include({ groups, shards });
+      const decoded = (all: Assignment[]) =>
+        all.map((shard) => Assignment.decode(Assignment.encode(shard).finish()));
+      const kept = mapAt(sharding, map.version - age)!;
+      expect([kept.groups, decoded(kept.shards)]).to.deep.equal([groups, decoded(shards)]);
     }
     expect(mapAt(sharding, map.version - 1025)).to.equal(undefined);
   });

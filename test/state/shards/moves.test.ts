@@ -26,11 +26,7 @@ import {
 const [first, back] = [moveNumber(1), moveNumber(2)];
 const viewOf = ({ state }: GroupState) => new ReadView(state, new FakeClock());
 const compact = (group: GroupState) =>
-  group.apply({
-    kind: 'store-write',
-    session: group.nextSession(),
-    operation: { kind: 'compact', revision: group.store.revision },
-  });
+  group.shard({ kind: { $case: 'compact', value: group.store.revision } });
 
 describe('a move between two groups', () => {
   let one: GroupState, two: GroupState;
@@ -174,16 +170,6 @@ describe('a move between two groups', () => {
     } as unknown as CalledReplica);
     const view = await caller.read([oneKey('a1')], false);
     expect(() => view.get('a1')).to.throw(NotHere, 'group 2');
-  });
-
-  it('attaches no lease to a key that is leaving', () => {
-    one.apply({
-      kind: 'store-write',
-      session: one.nextSession(),
-      operation: { kind: 'grant-lease', id: '7', ttlSeconds: 5 },
-    });
-    one.step(first, Step.BEGIN);
-    expect(one.apply(putCommand(one.nextSession(), 'a1', '', '7'))).to.deep.equal(notHere);
   });
 
   it('leaves a state that restores as a cluster without shards', () => {

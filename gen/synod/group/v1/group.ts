@@ -19,7 +19,7 @@ import {
 } from "@grpc/grpc-js";
 import { Status } from "../../../google/rpc/status.js";
 import { Login } from "../../admin/v1/admin.js";
-import { ShardCommand } from "../../shard/v1/state.js";
+import { LeaseName, MovedVersion, Place, Reclaim, ShardCommand, Span } from "../../shard/v1/state.js";
 
 export const protobufPackage = "synod.group.v1";
 
@@ -37,7 +37,7 @@ export interface GroupCall {
   tag: number;
   /**
    * The unary method that a client has called, whose rights the sender has checked.
-   * If it is empty, the request is a GroupRequest, and the response a ShardResult.
+   * If it is empty, the request is a GroupRequest, whose kind determines the response.
    */
   path: string;
   request: Buffer;
@@ -59,14 +59,41 @@ export interface GroupResult {
     | Status
     | undefined;
   /** The call was not executed, and belongs to this group. */
-  owner?: number | undefined;
+  owner?:
+    | number
+    | undefined;
+  /** The call was not executed, because its keys are in these places. */
+  elsewhere?: Places | undefined;
+}
+
+export interface Places {
+  places: Place[];
 }
 
 export interface GroupRequest {
-  kind: { $case: "command"; value: ShardCommand } | { $case: "login"; value: Login } | {
-    $case: "enrolment";
-    value: GroupRequest_Enrolment;
-  } | undefined;
+  kind:
+    | //
+    /** The next three return a ShardResult. */
+    { $case: "command"; value: ShardCommand }
+    | { $case: "login"; value: Login }
+    | { $case: "enrolment"; value: GroupRequest_Enrolment }
+    | //
+    /** Returns a RangeResponse of etcd for `range`, and otherwise a SpanResponse. */
+    { $case: "span"; value: SpanRequest }
+    | //
+    /** Returns a SpanResponse with the revision after a read barrier. */
+    { $case: "barrier"; value: boolean }
+    | //
+    /** Returns a LeaseKeepAliveResponse of etcd. */
+    { $case: "renewal"; value: string }
+    | //
+    /** Only a leader executes the next three. This one returns a Report. */
+    { $case: "level"; value: Level }
+    | { $case: "sample"; value: Sample }
+    | //
+    /** Returns the Report of all groups. */
+    { $case: "balance"; value: boolean }
+    | undefined;
 }
 
 export interface GroupRequest_Enrolment {
@@ -75,6 +102,92 @@ export interface GroupRequest_Enrolment {
   hasAccessFile: boolean;
   /** Only checks whether the cluster can be enrolled. */
   isTrial: boolean;
+  /** Present if the cluster takes the place of a lost group. */
+  reclaim?: Reclaim | undefined;
+}
+
+/** SpanRequest is executed only by the group that serves all keys of the span. */
+export interface SpanRequest {
+  span:
+    | Span
+    | undefined;
+  /** The group closes this revision first. Some group must have reached it. */
+  revision: number;
+  kind:
+    | //
+    /** Asks for the revisions; after a read barrier if true. */
+    { $case: "probe"; value: boolean }
+    | //
+    /** A RangeRequest of etcd. */
+    { $case: "range"; value: Buffer }
+    | { $case: "changes"; value: SpanRequest_Changes }
+    | //
+    /** Asks for the first keys at the revision; with their values if true. */
+    { $case: "page"; value: boolean }
+    | { $case: "keysOfLease"; value: string }
+    | { $case: "endLease"; value: LeaseName }
+    | undefined;
+}
+
+export interface SpanRequest_Changes {
+  fromRevision: number;
+  hasPrevious: boolean;
+  /** Without changes, the response comes after some seconds. */
+  waits: boolean;
+}
+
+export interface SpanResponse {
+  /** For changes: no further one has this revision or a lower one. */
+  revision: number;
+  /** For changes: present if the first ones are lost. */
+  compactRevision?: number | undefined;
+  events: SpanResponse_Event[];
+  /** The keys of a lease; for a page, the first key of the next one. */
+  keys: string[];
+}
+
+export interface SpanResponse_Event {
+  change: MovedVersion | undefined;
+  before: MovedVersion | undefined;
+}
+
+/** Level is what group 1 sends to each group once a second. */
+export interface Level {
+  revision: number;
+  compacted: number;
+  wantsLoads: boolean;
+}
+
+export interface Report {
+  revision: number;
+  loads: Load[];
+  /** Only in the report of all groups. */
+  silentGroups: number[];
+  isUneven?: boolean | undefined;
+}
+
+export interface Load {
+  start: string;
+  end: string;
+  keys: number;
+  bytes: number;
+  /** Absent while the group has served the shard only briefly. */
+  requestsPerSecond?:
+    | number
+    | undefined;
+  /** Borders near the middle; absent if all of the load is in one unit. */
+  middleByBytes?: string | undefined;
+  middleByRequests?:
+    | string
+    | undefined;
+  /** Of a move to another group. */
+  copiedBytes?: number | undefined;
+}
+
+/** Sample has the keys of some of the requests that a replica has received since its last one. */
+export interface Sample {
+  requests: number;
+  keys: string[];
 }
 
 function createBaseExchangeRequest(): ExchangeRequest {
@@ -293,7 +406,14 @@ export const ExchangeResponse: MessageFns<ExchangeResponse> = {
 };
 
 function createBaseGroupResult(): GroupResult {
-  return { tag: 0, response: Buffer.alloc(0), hasMore: undefined, error: undefined, owner: undefined };
+  return {
+    tag: 0,
+    response: Buffer.alloc(0),
+    hasMore: undefined,
+    error: undefined,
+    owner: undefined,
+    elsewhere: undefined,
+  };
 }
 
 export const GroupResult: MessageFns<GroupResult> = {
@@ -312,6 +432,9 @@ export const GroupResult: MessageFns<GroupResult> = {
     }
     if (message.owner !== undefined) {
       writer.uint32(40).uint32(message.owner);
+    }
+    if (message.elsewhere !== undefined) {
+      Places.encode(message.elsewhere, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -369,6 +492,60 @@ export const GroupResult: MessageFns<GroupResult> = {
             message.owner = reader.uint32();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.elsewhere = Places.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePlaces(): Places {
+  return { places: [] };
+}
+
+export const Places: MessageFns<Places> = {
+  encode(message: Places, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.places) {
+      Place.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Places {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePlaces();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.places.push(Place.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -397,6 +574,24 @@ export const GroupRequest: MessageFns<GroupRequest> = {
         break;
       case "enrolment":
         GroupRequest_Enrolment.encode(message.kind.value, writer.uint32(26).fork()).join();
+        break;
+      case "span":
+        SpanRequest.encode(message.kind.value, writer.uint32(34).fork()).join();
+        break;
+      case "barrier":
+        writer.uint32(40).bool(message.kind.value);
+        break;
+      case "renewal":
+        writer.uint32(48).int64(message.kind.value);
+        break;
+      case "level":
+        Level.encode(message.kind.value, writer.uint32(58).fork()).join();
+        break;
+      case "sample":
+        Sample.encode(message.kind.value, writer.uint32(66).fork()).join();
+        break;
+      case "balance":
+        writer.uint32(72).bool(message.kind.value);
         break;
     }
     return writer;
@@ -439,6 +634,54 @@ export const GroupRequest: MessageFns<GroupRequest> = {
             message.kind = { $case: "enrolment", value: GroupRequest_Enrolment.decode(reader, reader.uint32()) };
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kind = { $case: "span", value: SpanRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.kind = { $case: "barrier", value: reader.bool() };
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.kind = { $case: "renewal", value: reader.int64().toString() };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.kind = { $case: "level", value: Level.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.kind = { $case: "sample", value: Sample.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.kind = { $case: "balance", value: reader.bool() };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -453,7 +696,7 @@ export const GroupRequest: MessageFns<GroupRequest> = {
 };
 
 function createBaseGroupRequest_Enrolment(): GroupRequest_Enrolment {
-  return { groups: [], hasAccessFile: false, isTrial: false };
+  return { groups: [], hasAccessFile: false, isTrial: false, reclaim: undefined };
 }
 
 export const GroupRequest_Enrolment: MessageFns<GroupRequest_Enrolment> = {
@@ -466,6 +709,9 @@ export const GroupRequest_Enrolment: MessageFns<GroupRequest_Enrolment> = {
     }
     if (message.isTrial !== false) {
       writer.uint32(24).bool(message.isTrial);
+    }
+    if (message.reclaim !== undefined) {
+      Reclaim.encode(message.reclaim, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -505,6 +751,693 @@ export const GroupRequest_Enrolment: MessageFns<GroupRequest_Enrolment> = {
             }
 
             message.isTrial = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.reclaim = Reclaim.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpanRequest(): SpanRequest {
+  return { span: undefined, revision: 0, kind: undefined };
+}
+
+export const SpanRequest: MessageFns<SpanRequest> = {
+  encode(message: SpanRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.span !== undefined) {
+      Span.encode(message.span, writer.uint32(10).fork()).join();
+    }
+    if (message.revision !== 0) {
+      writer.uint32(16).uint64(message.revision);
+    }
+    switch (message.kind?.$case) {
+      case "probe":
+        writer.uint32(24).bool(message.kind.value);
+        break;
+      case "range":
+        writer.uint32(34).bytes(message.kind.value);
+        break;
+      case "changes":
+        SpanRequest_Changes.encode(message.kind.value, writer.uint32(42).fork()).join();
+        break;
+      case "page":
+        writer.uint32(48).bool(message.kind.value);
+        break;
+      case "keysOfLease":
+        writer.uint32(56).int64(message.kind.value);
+        break;
+      case "endLease":
+        LeaseName.encode(message.kind.value, writer.uint32(66).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpanRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpanRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.span = Span.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.kind = { $case: "probe", value: reader.bool() };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kind = { $case: "range", value: Buffer.from(reader.bytes()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.kind = { $case: "changes", value: SpanRequest_Changes.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.kind = { $case: "page", value: reader.bool() };
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.kind = { $case: "keysOfLease", value: reader.int64().toString() };
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.kind = { $case: "endLease", value: LeaseName.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpanRequest_Changes(): SpanRequest_Changes {
+  return { fromRevision: 0, hasPrevious: false, waits: false };
+}
+
+export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
+  encode(message: SpanRequest_Changes, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.fromRevision !== 0) {
+      writer.uint32(8).uint64(message.fromRevision);
+    }
+    if (message.hasPrevious !== false) {
+      writer.uint32(16).bool(message.hasPrevious);
+    }
+    if (message.waits !== false) {
+      writer.uint32(24).bool(message.waits);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpanRequest_Changes {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpanRequest_Changes();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.fromRevision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.hasPrevious = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.waits = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpanResponse(): SpanResponse {
+  return { revision: 0, compactRevision: undefined, events: [], keys: [] };
+}
+
+export const SpanResponse: MessageFns<SpanResponse> = {
+  encode(message: SpanResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    if (message.compactRevision !== undefined) {
+      writer.uint32(16).uint64(message.compactRevision);
+    }
+    for (const v of message.events) {
+      SpanResponse_Event.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.keys) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpanResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpanResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.compactRevision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.events.push(SpanResponse_Event.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.keys.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpanResponse_Event(): SpanResponse_Event {
+  return { change: undefined, before: undefined };
+}
+
+export const SpanResponse_Event: MessageFns<SpanResponse_Event> = {
+  encode(message: SpanResponse_Event, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.change !== undefined) {
+      MovedVersion.encode(message.change, writer.uint32(10).fork()).join();
+    }
+    if (message.before !== undefined) {
+      MovedVersion.encode(message.before, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpanResponse_Event {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpanResponse_Event();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.change = MovedVersion.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.before = MovedVersion.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLevel(): Level {
+  return { revision: 0, compacted: 0, wantsLoads: false };
+}
+
+export const Level: MessageFns<Level> = {
+  encode(message: Level, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    if (message.compacted !== 0) {
+      writer.uint32(16).uint64(message.compacted);
+    }
+    if (message.wantsLoads !== false) {
+      writer.uint32(24).bool(message.wantsLoads);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Level {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLevel();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.compacted = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.wantsLoads = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReport(): Report {
+  return { revision: 0, loads: [], silentGroups: [], isUneven: undefined };
+}
+
+export const Report: MessageFns<Report> = {
+  encode(message: Report, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    for (const v of message.loads) {
+      Load.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.silentGroups.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.silentGroups) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.isUneven !== undefined) {
+      writer.uint32(32).bool(message.isUneven);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Report {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.loads.push(Load.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.silentGroups.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.silentGroups.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isUneven = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLoad(): Load {
+  return {
+    start: "",
+    end: "",
+    keys: 0,
+    bytes: 0,
+    requestsPerSecond: undefined,
+    middleByBytes: undefined,
+    middleByRequests: undefined,
+    copiedBytes: undefined,
+  };
+}
+
+export const Load: MessageFns<Load> = {
+  encode(message: Load, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.start !== "") {
+      writer.uint32(10).string(message.start);
+    }
+    if (message.end !== "") {
+      writer.uint32(18).string(message.end);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(24).uint64(message.keys);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(32).uint64(message.bytes);
+    }
+    if (message.requestsPerSecond !== undefined) {
+      writer.uint32(41).double(message.requestsPerSecond);
+    }
+    if (message.middleByBytes !== undefined) {
+      writer.uint32(50).string(message.middleByBytes);
+    }
+    if (message.middleByRequests !== undefined) {
+      writer.uint32(58).string(message.middleByRequests);
+    }
+    if (message.copiedBytes !== undefined) {
+      writer.uint32(64).uint64(message.copiedBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Load {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoad();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.start = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.end = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.keys = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.requestsPerSecond = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.middleByBytes = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.middleByRequests = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.copiedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSample(): Sample {
+  return { requests: 0, keys: [] };
+}
+
+export const Sample: MessageFns<Sample> = {
+  encode(message: Sample, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.requests !== 0) {
+      writer.uint32(8).uint64(message.requests);
+    }
+    for (const v of message.keys) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Sample {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSample();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.requests = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.keys.push(reader.string());
             continue;
           }
         }

@@ -27,6 +27,8 @@ export const protobufFileName = "synod/shard/v1/shard.proto";
 export interface JoinRequest {
   /** The peer address of one replica of each cluster. */
   peerAddresses: string[];
+  /** The lost group whose place the only cluster takes, with the keys that it has. */
+  replaces?: number | undefined;
 }
 
 export interface JoinResponse {
@@ -82,6 +84,38 @@ export interface MoveRequest {
 export interface MoveResponse {
 }
 
+export interface BalanceRequest {
+  /** Turns the balancer on or off. */
+  isOn?: boolean | undefined;
+}
+
+export interface BalanceResponse {
+  isOn: boolean;
+  /** Only of the shards that have been measured. */
+  loads: BalanceResponse_Load[];
+  /** The groups that have not reported for some seconds. */
+  silentGroups: number[];
+  splits: Buffer[];
+  merges: Buffer[];
+  moves: BalanceResponse_Move[];
+}
+
+export interface BalanceResponse_Load {
+  start: Buffer;
+  keys: number;
+  bytes: number;
+  requestsPerSecond: number;
+  /** Of a move in progress. */
+  copiedBytes: number;
+  /** The shard exceeds a group's share, and cannot be divided. */
+  isHot: boolean;
+}
+
+export interface BalanceResponse_Move {
+  start: Buffer;
+  target: number;
+}
+
 export interface QueryRequest {
   /** Absent for the latest. The 1,024 versions before it are kept. */
   version?: number | undefined;
@@ -111,6 +145,8 @@ export interface Shard {
   problem: string;
   /** A move is copying the keys, or deleting the other copy. Only in the latest version. */
   isMoving: boolean;
+  /** How long writes waited for the last move. */
+  frozenMs?: number | undefined;
 }
 
 export interface LocateRequest {
@@ -129,13 +165,16 @@ export interface LocateResponse {
 }
 
 function createBaseJoinRequest(): JoinRequest {
-  return { peerAddresses: [] };
+  return { peerAddresses: [], replaces: undefined };
 }
 
 export const JoinRequest: MessageFns<JoinRequest> = {
   encode(message: JoinRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.peerAddresses) {
       writer.uint32(10).string(v!);
+    }
+    if (message.replaces !== undefined) {
+      writer.uint32(16).uint32(message.replaces);
     }
     return writer;
   },
@@ -159,6 +198,14 @@ export const JoinRequest: MessageFns<JoinRequest> = {
             }
 
             message.peerAddresses.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.replaces = reader.uint32();
             continue;
           }
         }
@@ -780,6 +827,325 @@ export const MoveResponse: MessageFns<MoveResponse> = {
   },
 };
 
+function createBaseBalanceRequest(): BalanceRequest {
+  return { isOn: undefined };
+}
+
+export const BalanceRequest: MessageFns<BalanceRequest> = {
+  encode(message: BalanceRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isOn !== undefined) {
+      writer.uint32(8).bool(message.isOn);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BalanceRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBalanceRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isOn = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseBalanceResponse(): BalanceResponse {
+  return { isOn: false, loads: [], silentGroups: [], splits: [], merges: [], moves: [] };
+}
+
+export const BalanceResponse: MessageFns<BalanceResponse> = {
+  encode(message: BalanceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isOn !== false) {
+      writer.uint32(8).bool(message.isOn);
+    }
+    for (const v of message.loads) {
+      BalanceResponse_Load.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.silentGroups.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.silentGroups) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    for (const v of message.splits) {
+      writer.uint32(34).bytes(v!);
+    }
+    for (const v of message.merges) {
+      writer.uint32(42).bytes(v!);
+    }
+    for (const v of message.moves) {
+      BalanceResponse_Move.encode(v!, writer.uint32(50).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BalanceResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBalanceResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isOn = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.loads.push(BalanceResponse_Load.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.silentGroups.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.silentGroups.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.splits.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.merges.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.moves.push(BalanceResponse_Move.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseBalanceResponse_Load(): BalanceResponse_Load {
+  return { start: Buffer.alloc(0), keys: 0, bytes: 0, requestsPerSecond: 0, copiedBytes: 0, isHot: false };
+}
+
+export const BalanceResponse_Load: MessageFns<BalanceResponse_Load> = {
+  encode(message: BalanceResponse_Load, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.start.length !== 0) {
+      writer.uint32(10).bytes(message.start);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(16).uint64(message.keys);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(24).uint64(message.bytes);
+    }
+    if (message.requestsPerSecond !== 0) {
+      writer.uint32(33).double(message.requestsPerSecond);
+    }
+    if (message.copiedBytes !== 0) {
+      writer.uint32(40).uint64(message.copiedBytes);
+    }
+    if (message.isHot !== false) {
+      writer.uint32(48).bool(message.isHot);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BalanceResponse_Load {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBalanceResponse_Load();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.start = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.keys = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.requestsPerSecond = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.copiedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isHot = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseBalanceResponse_Move(): BalanceResponse_Move {
+  return { start: Buffer.alloc(0), target: 0 };
+}
+
+export const BalanceResponse_Move: MessageFns<BalanceResponse_Move> = {
+  encode(message: BalanceResponse_Move, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.start.length !== 0) {
+      writer.uint32(10).bytes(message.start);
+    }
+    if (message.target !== 0) {
+      writer.uint32(16).uint32(message.target);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BalanceResponse_Move {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBalanceResponse_Move();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.start = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.target = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseQueryRequest(): QueryRequest {
   return { version: undefined };
 }
@@ -963,7 +1329,15 @@ export const Rule: MessageFns<Rule> = {
 };
 
 function createBaseShard(): Shard {
-  return { start: Buffer.alloc(0), group: 0, target: 0, isPinned: false, problem: "", isMoving: false };
+  return {
+    start: Buffer.alloc(0),
+    group: 0,
+    target: 0,
+    isPinned: false,
+    problem: "",
+    isMoving: false,
+    frozenMs: undefined,
+  };
 }
 
 export const Shard: MessageFns<Shard> = {
@@ -985,6 +1359,9 @@ export const Shard: MessageFns<Shard> = {
     }
     if (message.isMoving !== false) {
       writer.uint32(48).bool(message.isMoving);
+    }
+    if (message.frozenMs !== undefined) {
+      writer.uint32(56).uint64(message.frozenMs);
     }
     return writer;
   },
@@ -1048,6 +1425,14 @@ export const Shard: MessageFns<Shard> = {
             }
 
             message.isMoving = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.frozenMs = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -1264,6 +1649,16 @@ export const ShardServiceService = {
     responseSerialize: (value: MoveResponse): Buffer => Buffer.from(MoveResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): MoveResponse => MoveResponse.decode(value),
   },
+  /** Balance returns the loads of the shards, and what the balancer would do next. */
+  balance: {
+    path: "/synod.shard.v1.ShardService/Balance" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: BalanceRequest): Buffer => Buffer.from(BalanceRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): BalanceRequest => BalanceRequest.decode(value),
+    responseSerialize: (value: BalanceResponse): Buffer => Buffer.from(BalanceResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): BalanceResponse => BalanceResponse.decode(value),
+  },
   /** Query returns the map of group 1. It is linearizable. */
   query: {
     path: "/synod.shard.v1.ShardService/Query" as const,
@@ -1301,6 +1696,8 @@ export interface ShardServiceServer extends UntypedServiceImplementation {
   split: handleUnaryCall<SplitRequest, SplitResponse>;
   /** Move pins the keys with a prefix to a group. */
   move: handleUnaryCall<MoveRequest, MoveResponse>;
+  /** Balance returns the loads of the shards, and what the balancer would do next. */
+  balance: handleUnaryCall<BalanceRequest, BalanceResponse>;
   /** Query returns the map of group 1. It is linearizable. */
   query: handleUnaryCall<QueryRequest, QueryResponse>;
   /** Locate returns what this replica knows, even if it can reach no other one. */
@@ -1413,6 +1810,22 @@ export interface ShardServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: MoveResponse) => void,
+  ): ClientUnaryCall;
+  /** Balance returns the loads of the shards, and what the balancer would do next. */
+  balance(
+    request: BalanceRequest,
+    callback: (error: ServiceError | null, response: BalanceResponse) => void,
+  ): ClientUnaryCall;
+  balance(
+    request: BalanceRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: BalanceResponse) => void,
+  ): ClientUnaryCall;
+  balance(
+    request: BalanceRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: BalanceResponse) => void,
   ): ClientUnaryCall;
   /** Query returns the map of group 1. It is linearizable. */
   query(

@@ -55,6 +55,12 @@ export interface Sharding {
   holdings: Holding[];
   /** The latest changes of the map, oldest first. Only in group 1. */
   undos: Undo[];
+  /** The revision of the last Compact of a client. */
+  compacted?:
+    | number
+    | undefined;
+  /** Counters that rise when leases can have ended, by the hash of their ids. */
+  leaseFences: number[];
 }
 
 export interface ShardMap {
@@ -67,6 +73,8 @@ export interface ShardMap {
   lastMove: number;
   /** A second group has been added, now or earlier. */
   hasLanes: boolean;
+  /** The balancer is off. */
+  isManual?: boolean | undefined;
 }
 
 /** Group is a set of replicas with one log. */
@@ -94,6 +102,74 @@ export interface Assignment {
   isPinned: boolean;
   /** Why the last move was given up. */
   problem: string;
+  /** The balancer has chosen the start, and may remove that border. */
+  isAutomatic?:
+    | boolean
+    | undefined;
+  /** How long writes waited for the last move. */
+  frozenMs?: number | undefined;
+}
+
+export interface Span {
+  start: string;
+  end: string;
+}
+
+export interface Place {
+  start: string;
+  end: string;
+  group: number;
+}
+
+/** LeaseShare says where a lease can have keys. */
+export interface LeaseShare {
+  /** Distinguishes leases with the same id. */
+  grant: number;
+  spans: Span[];
+  isEnding: boolean;
+  /** The record is outside group 1, and does not expire. */
+  isCopy: boolean;
+}
+
+export interface LeaseName {
+  id: string;
+  grant: number;
+  ttlSeconds: number;
+}
+
+export interface LeaseStep {
+  lease: LeaseName | undefined;
+  span: Span | undefined;
+  kind:
+    | //
+    /** In group 1: records the span. */
+    { $case: "share"; value: boolean }
+    | //
+    /** At the owner: accepts keys in the span, if the lease's fence still has this value. */
+    { $case: "adopt"; value: number }
+    | //
+    /** At the owner: deletes keys in the span. */
+    { $case: "end"; value: boolean }
+    | //
+    /** In group 1: frees the id, and advances to this revision. */
+    { $case: "forget"; value: number }
+    | undefined;
+}
+
+/** Plan is a decision of the balancer. The parts that no longer fit the map are ignored. */
+export interface Plan {
+  /** Borders to add, and to remove. */
+  splits: string[];
+  merges: string[];
+  moves: Place[];
+}
+
+/** Reclaim prepares a restored cluster to take the place of a lost group. */
+export interface Reclaim {
+  rootClusterId: string;
+  spans: Span[];
+  revision: number;
+  lastMove: number;
 }
 
 export interface Move {
@@ -164,6 +240,7 @@ export interface Piece {
   requests: Buffer;
   isLast: boolean;
   hasLongHistory: boolean;
+  leases: LeaseName[];
 }
 
 export interface MovedVersion {
@@ -173,6 +250,7 @@ export interface MovedVersion {
   modRevision: number;
   /** 0 for a deletion. */
   version: number;
+  lease?: string | undefined;
 }
 
 /** ShardCommand is a log entry. Each one is safe to repeat. */
@@ -187,6 +265,11 @@ export interface ShardCommand {
     { $case: "enrol"; value: string }
     | { $case: "copy"; value: Copy }
     | { $case: "step"; value: MoveStep }
+    | //
+    /** Repeats a Compact of group 1. */
+    { $case: "compact"; value: number }
+    | { $case: "lease"; value: LeaseStep }
+    | { $case: "reclaim"; value: Reclaim }
     | undefined;
 }
 
@@ -206,7 +289,12 @@ export interface MapChange {
     | { $case: "cancel"; value: MapChange_Pin }
     | { $case: "switch"; value: MapChange_Progress }
     | { $case: "finish"; value: MapChange_Progress }
+    | { $case: "balance"; value: Plan }
+    | { $case: "manual"; value: boolean }
+    | { $case: "replace"; value: Group }
     | undefined;
+  /** Takes the place of spreading the shards by count. */
+  byLoad?: Plan | undefined;
 }
 
 export interface MapChange_Groups {
@@ -231,6 +319,7 @@ export interface MapChange_Progress {
   move: number;
   floor: number;
   problem: string;
+  frozenMs?: number | undefined;
 }
 
 /** Copy brings the map and the users from group 1 to another group. */
@@ -263,11 +352,27 @@ export interface ShardResult {
     | Holding
     | undefined;
   /** The group that was enrolled. */
-  group: Group | undefined;
+  group:
+    | Group
+    | undefined;
+  /** The lease that was shared; absent if it has ended. */
+  lease?:
+    | LeaseName
+    | undefined;
+  /** The command must be repeated. */
+  hasMore?: boolean | undefined;
 }
 
 function createBaseSharding(): Sharding {
-  return { rootClusterId: "", group: 0, map: undefined, holdings: [], undos: [] };
+  return {
+    rootClusterId: "",
+    group: 0,
+    map: undefined,
+    holdings: [],
+    undos: [],
+    compacted: undefined,
+    leaseFences: [],
+  };
 }
 
 export const Sharding: MessageFns<Sharding> = {
@@ -286,6 +391,16 @@ export const Sharding: MessageFns<Sharding> = {
     }
     for (const v of message.undos) {
       Undo.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.compacted !== undefined) {
+      writer.uint32(48).uint64(message.compacted);
+    }
+    if (message.leaseFences.length !== 0) {
+      writer.uint32(58).fork();
+      for (const v of message.leaseFences) {
+        writer.uint64(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -343,6 +458,32 @@ export const Sharding: MessageFns<Sharding> = {
             message.undos.push(Undo.decode(reader, reader.uint32()));
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.compacted = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag === 56) {
+              message.leaseFences.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 58) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.leaseFences.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -357,7 +498,16 @@ export const Sharding: MessageFns<Sharding> = {
 };
 
 function createBaseShardMap(): ShardMap {
-  return { version: 0, groups: [], rules: [], shards: [], moves: [], lastMove: 0, hasLanes: false };
+  return {
+    version: 0,
+    groups: [],
+    rules: [],
+    shards: [],
+    moves: [],
+    lastMove: 0,
+    hasLanes: false,
+    isManual: undefined,
+  };
 }
 
 export const ShardMap: MessageFns<ShardMap> = {
@@ -382,6 +532,9 @@ export const ShardMap: MessageFns<ShardMap> = {
     }
     if (message.hasLanes !== false) {
       writer.uint32(56).bool(message.hasLanes);
+    }
+    if (message.isManual !== undefined) {
+      writer.uint32(64).bool(message.isManual);
     }
     return writer;
   },
@@ -453,6 +606,14 @@ export const ShardMap: MessageFns<ShardMap> = {
             }
 
             message.hasLanes = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isManual = reader.bool();
             continue;
           }
         }
@@ -616,7 +777,16 @@ export const UnitRule: MessageFns<UnitRule> = {
 };
 
 function createBaseAssignment(): Assignment {
-  return { start: "", end: "", group: 0, target: 0, isPinned: false, problem: "" };
+  return {
+    start: "",
+    end: "",
+    group: 0,
+    target: 0,
+    isPinned: false,
+    problem: "",
+    isAutomatic: undefined,
+    frozenMs: undefined,
+  };
 }
 
 export const Assignment: MessageFns<Assignment> = {
@@ -638,6 +808,12 @@ export const Assignment: MessageFns<Assignment> = {
     }
     if (message.problem !== "") {
       writer.uint32(50).string(message.problem);
+    }
+    if (message.isAutomatic !== undefined) {
+      writer.uint32(56).bool(message.isAutomatic);
+    }
+    if (message.frozenMs !== undefined) {
+      writer.uint32(64).uint64(message.frozenMs);
     }
     return writer;
   },
@@ -701,6 +877,544 @@ export const Assignment: MessageFns<Assignment> = {
             }
 
             message.problem = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.isAutomatic = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.frozenMs = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpan(): Span {
+  return { start: "", end: "" };
+}
+
+export const Span: MessageFns<Span> = {
+  encode(message: Span, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.start !== "") {
+      writer.uint32(10).string(message.start);
+    }
+    if (message.end !== "") {
+      writer.uint32(18).string(message.end);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Span {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpan();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.start = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.end = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePlace(): Place {
+  return { start: "", end: "", group: 0 };
+}
+
+export const Place: MessageFns<Place> = {
+  encode(message: Place, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.start !== "") {
+      writer.uint32(10).string(message.start);
+    }
+    if (message.end !== "") {
+      writer.uint32(18).string(message.end);
+    }
+    if (message.group !== 0) {
+      writer.uint32(24).uint32(message.group);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Place {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePlace();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.start = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.end = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.group = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLeaseShare(): LeaseShare {
+  return { grant: 0, spans: [], isEnding: false, isCopy: false };
+}
+
+export const LeaseShare: MessageFns<LeaseShare> = {
+  encode(message: LeaseShare, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.grant !== 0) {
+      writer.uint32(8).uint64(message.grant);
+    }
+    for (const v of message.spans) {
+      Span.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.isEnding !== false) {
+      writer.uint32(24).bool(message.isEnding);
+    }
+    if (message.isCopy !== false) {
+      writer.uint32(32).bool(message.isCopy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaseShare {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaseShare();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.grant = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.spans.push(Span.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isEnding = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isCopy = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLeaseName(): LeaseName {
+  return { id: "0", grant: 0, ttlSeconds: 0 };
+}
+
+export const LeaseName: MessageFns<LeaseName> = {
+  encode(message: LeaseName, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "0") {
+      writer.uint32(8).int64(message.id);
+    }
+    if (message.grant !== 0) {
+      writer.uint32(16).uint64(message.grant);
+    }
+    if (message.ttlSeconds !== 0) {
+      writer.uint32(24).uint64(message.ttlSeconds);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaseName {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaseName();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.int64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.grant = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.ttlSeconds = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLeaseStep(): LeaseStep {
+  return { lease: undefined, span: undefined, kind: undefined };
+}
+
+export const LeaseStep: MessageFns<LeaseStep> = {
+  encode(message: LeaseStep, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.lease !== undefined) {
+      LeaseName.encode(message.lease, writer.uint32(10).fork()).join();
+    }
+    if (message.span !== undefined) {
+      Span.encode(message.span, writer.uint32(18).fork()).join();
+    }
+    switch (message.kind?.$case) {
+      case "share":
+        writer.uint32(24).bool(message.kind.value);
+        break;
+      case "adopt":
+        writer.uint32(32).uint64(message.kind.value);
+        break;
+      case "end":
+        writer.uint32(40).bool(message.kind.value);
+        break;
+      case "forget":
+        writer.uint32(48).uint64(message.kind.value);
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaseStep {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaseStep();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.lease = LeaseName.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.span = Span.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.kind = { $case: "share", value: reader.bool() };
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.kind = { $case: "adopt", value: longToNumber(reader.uint64()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.kind = { $case: "end", value: reader.bool() };
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.kind = { $case: "forget", value: longToNumber(reader.uint64()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePlan(): Plan {
+  return { splits: [], merges: [], moves: [] };
+}
+
+export const Plan: MessageFns<Plan> = {
+  encode(message: Plan, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.splits) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.merges) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.moves) {
+      Place.encode(v!, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Plan {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePlan();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.splits.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.merges.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.moves.push(Place.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReclaim(): Reclaim {
+  return { rootClusterId: "", spans: [], revision: 0, lastMove: 0 };
+}
+
+export const Reclaim: MessageFns<Reclaim> = {
+  encode(message: Reclaim, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.rootClusterId !== "") {
+      writer.uint32(10).string(message.rootClusterId);
+    }
+    for (const v of message.spans) {
+      Span.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.revision !== 0) {
+      writer.uint32(24).uint64(message.revision);
+    }
+    if (message.lastMove !== 0) {
+      writer.uint32(32).uint64(message.lastMove);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Reclaim {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReclaim();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.rootClusterId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.spans.push(Span.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lastMove = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -1213,7 +1927,15 @@ export const Cursor: MessageFns<Cursor> = {
 };
 
 function createBasePiece(): Piece {
-  return { next: undefined, base: 0, versions: [], requests: Buffer.alloc(0), isLast: false, hasLongHistory: false };
+  return {
+    next: undefined,
+    base: 0,
+    versions: [],
+    requests: Buffer.alloc(0),
+    isLast: false,
+    hasLongHistory: false,
+    leases: [],
+  };
 }
 
 export const Piece: MessageFns<Piece> = {
@@ -1235,6 +1957,9 @@ export const Piece: MessageFns<Piece> = {
     }
     if (message.hasLongHistory !== false) {
       writer.uint32(48).bool(message.hasLongHistory);
+    }
+    for (const v of message.leases) {
+      LeaseName.encode(v!, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -1300,6 +2025,14 @@ export const Piece: MessageFns<Piece> = {
             message.hasLongHistory = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.leases.push(LeaseName.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1314,7 +2047,14 @@ export const Piece: MessageFns<Piece> = {
 };
 
 function createBaseMovedVersion(): MovedVersion {
-  return { key: Buffer.alloc(0), value: Buffer.alloc(0), createRevision: 0, modRevision: 0, version: 0 };
+  return {
+    key: Buffer.alloc(0),
+    value: Buffer.alloc(0),
+    createRevision: 0,
+    modRevision: 0,
+    version: 0,
+    lease: undefined,
+  };
 }
 
 export const MovedVersion: MessageFns<MovedVersion> = {
@@ -1333,6 +2073,9 @@ export const MovedVersion: MessageFns<MovedVersion> = {
     }
     if (message.version !== 0) {
       writer.uint32(40).uint64(message.version);
+    }
+    if (message.lease !== undefined) {
+      writer.uint32(48).int64(message.lease);
     }
     return writer;
   },
@@ -1390,6 +2133,14 @@ export const MovedVersion: MessageFns<MovedVersion> = {
             message.version = longToNumber(reader.uint64());
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.lease = reader.int64().toString();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1424,6 +2175,15 @@ export const ShardCommand: MessageFns<ShardCommand> = {
         break;
       case "step":
         MoveStep.encode(message.kind.value, writer.uint32(42).fork()).join();
+        break;
+      case "compact":
+        writer.uint32(48).uint64(message.kind.value);
+        break;
+      case "lease":
+        LeaseStep.encode(message.kind.value, writer.uint32(58).fork()).join();
+        break;
+      case "reclaim":
+        Reclaim.encode(message.kind.value, writer.uint32(66).fork()).join();
         break;
     }
     return writer;
@@ -1482,6 +2242,30 @@ export const ShardCommand: MessageFns<ShardCommand> = {
             message.kind = { $case: "step", value: MoveStep.decode(reader, reader.uint32()) };
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.kind = { $case: "compact", value: longToNumber(reader.uint64()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.kind = { $case: "lease", value: LeaseStep.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.kind = { $case: "reclaim", value: Reclaim.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1496,7 +2280,7 @@ export const ShardCommand: MessageFns<ShardCommand> = {
 };
 
 function createBaseMapChange(): MapChange {
-  return { root: undefined, kind: undefined };
+  return { root: undefined, kind: undefined, byLoad: undefined };
 }
 
 export const MapChange: MessageFns<MapChange> = {
@@ -1541,6 +2325,18 @@ export const MapChange: MessageFns<MapChange> = {
       case "finish":
         MapChange_Progress.encode(message.kind.value, writer.uint32(106).fork()).join();
         break;
+      case "balance":
+        Plan.encode(message.kind.value, writer.uint32(114).fork()).join();
+        break;
+      case "manual":
+        writer.uint32(120).bool(message.kind.value);
+        break;
+      case "replace":
+        Group.encode(message.kind.value, writer.uint32(130).fork()).join();
+        break;
+    }
+    if (message.byLoad !== undefined) {
+      Plan.encode(message.byLoad, writer.uint32(138).fork()).join();
     }
     return writer;
   },
@@ -1660,6 +2456,38 @@ export const MapChange: MessageFns<MapChange> = {
             }
 
             message.kind = { $case: "finish", value: MapChange_Progress.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.kind = { $case: "balance", value: Plan.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.kind = { $case: "manual", value: reader.bool() };
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.kind = { $case: "replace", value: Group.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.byLoad = Plan.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -1896,7 +2724,7 @@ export const MapChange_Pin: MessageFns<MapChange_Pin> = {
 };
 
 function createBaseMapChange_Progress(): MapChange_Progress {
-  return { move: 0, floor: 0, problem: "" };
+  return { move: 0, floor: 0, problem: "", frozenMs: undefined };
 }
 
 export const MapChange_Progress: MessageFns<MapChange_Progress> = {
@@ -1909,6 +2737,9 @@ export const MapChange_Progress: MessageFns<MapChange_Progress> = {
     }
     if (message.problem !== "") {
       writer.uint32(26).string(message.problem);
+    }
+    if (message.frozenMs !== undefined) {
+      writer.uint32(32).uint64(message.frozenMs);
     }
     return writer;
   },
@@ -1948,6 +2779,14 @@ export const MapChange_Progress: MessageFns<MapChange_Progress> = {
             }
 
             message.problem = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.frozenMs = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -2133,7 +2972,7 @@ export const MoveStep: MessageFns<MoveStep> = {
 };
 
 function createBaseShardResult(): ShardResult {
-  return { problem: undefined, holding: undefined, group: undefined };
+  return { problem: undefined, holding: undefined, group: undefined, lease: undefined, hasMore: undefined };
 }
 
 export const ShardResult: MessageFns<ShardResult> = {
@@ -2146,6 +2985,12 @@ export const ShardResult: MessageFns<ShardResult> = {
     }
     if (message.group !== undefined) {
       Group.encode(message.group, writer.uint32(26).fork()).join();
+    }
+    if (message.lease !== undefined) {
+      LeaseName.encode(message.lease, writer.uint32(34).fork()).join();
+    }
+    if (message.hasMore !== undefined) {
+      writer.uint32(40).bool(message.hasMore);
     }
     return writer;
   },
@@ -2185,6 +3030,22 @@ export const ShardResult: MessageFns<ShardResult> = {
             }
 
             message.group = Group.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.lease = LeaseName.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.hasMore = reader.bool();
             continue;
           }
         }

@@ -19,6 +19,7 @@ import {
 } from "@grpc/grpc-js";
 import { AppendResponse, PutHashResponse, PutResponse } from "../../kv/v1/kv.js";
 import { Member, RequestLimits, SessionParameters, SnapshotChunk } from "../../peer/v1/peer.js";
+import { LeaseShare } from "../../shard/v1/state.js";
 
 export const protobufPackage = "synod.snapshot.v1";
 
@@ -297,6 +298,8 @@ export interface Lease {
   ttlSeconds: number;
   /** Number of the last grant or renewal of this lease. */
   renewal: number;
+  /** Only in a cluster of several groups. */
+  share?: LeaseShare | undefined;
 }
 
 /**
@@ -2111,7 +2114,7 @@ export const Leases: MessageFns<Leases> = {
 };
 
 function createBaseLease(): Lease {
-  return { id: "0", ttlSeconds: 0, renewal: 0 };
+  return { id: "0", ttlSeconds: 0, renewal: 0, share: undefined };
 }
 
 export const Lease: MessageFns<Lease> = {
@@ -2124,6 +2127,9 @@ export const Lease: MessageFns<Lease> = {
     }
     if (message.renewal !== 0) {
       writer.uint32(24).uint64(message.renewal);
+    }
+    if (message.share !== undefined) {
+      LeaseShare.encode(message.share, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -2163,6 +2169,14 @@ export const Lease: MessageFns<Lease> = {
             }
 
             message.renewal = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.share = LeaseShare.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -1,0 +1,58 @@
+import { Report, type Load } from '../../../gen/synod/group/v1/group.js';
+import type { BalanceResponse } from '../../../gen/synod/shard/v1/shard.js';
+import type { Assignment, MapChange, Plan } from '../../../gen/synod/shard/v1/state.js';
+import { fromBinaryString } from '../../runtime/bytes.js';
+import { rootGroup } from '../../state/shards/map.js';
+import { spreads } from '../../state/shards/map-changes.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { Planner } from '../../state/shards/planner.js';
+import type { GroupQueries } from './queries.js';
+
+/** Only the leader of group 1 knows the loads. @throws CallError */
+async function survey(queries: GroupQueries): Promise<Report & { readonly planner: Planner }> {
+  const { local } = queries;
+  const report = Report.decode(
+    local.sharding ? await queries.ask(rootGroup, { $case: 'balance', value: true }) : new Uint8Array(),
+  );
+  const loads = new Map(report.loads.map((load) => [load.start, load]));
+  const loadOf = ({ start, end }: Assignment): Load | undefined =>
+    loads.get(start)?.end === end ? loads.get(start) : undefined;
+  return {
+    ...report,
+    planner: new Planner(mapOf(local.sharding), { loadOf, silent: new Set(report.silentGroups) }),
+  };
+}
+
+/** Spreading by count would undo the work of the balancer. Returns undefined if that has none. @throws CallError */
+export async function planByLoad(
+  queries: GroupQueries,
+  change: MapChange['kind'],
+): Promise<Plan | undefined> {
+  const { isManual, shards } = mapOf(queries.local.sharding);
+  if (isManual || !spreads(change)) return undefined;
+  const { planner } = await survey(queries);
+  const isAtWork = planner.hasLoad || shards.some(({ isAutomatic }) => isAutomatic);
+  return isAtWork ? planner.drain(change?.$case === 'leave' ? change.value.numbers : []) : undefined;
+}
+
+/** @throws CallError */
+export async function describeBalance(queries: GroupQueries): Promise<BalanceResponse> {
+  const { planner, loads, silentGroups, isUneven = false } = await survey(queries);
+  const { splits, merges, moves } = planner.plan(isUneven);
+  const hot = new Set(planner.hot.map(({ start }) => start));
+  return {
+    isOn: !mapOf(queries.local.sharding).isManual,
+    loads: loads.map(({ start, keys, bytes, requestsPerSecond = 0, copiedBytes = 0 }) => ({
+      start: fromBinaryString(start),
+      keys,
+      bytes,
+      requestsPerSecond,
+      copiedBytes,
+      isHot: hot.has(start),
+    })),
+    silentGroups,
+    splits: splits.map(fromBinaryString),
+    merges: merges.map(fromBinaryString),
+    moves: moves.map(({ start, group }) => ({ start: fromBinaryString(start), target: group })),
+  };
+}

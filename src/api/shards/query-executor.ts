@@ -1,0 +1,75 @@
+import { LeaseKeepAliveResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { Report, SpanResponse, type Level } from '../../../gen/synod/group/v1/group.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import { Coordinator } from '../../replica/shards/coordinator.js';
+import { LoadMeter } from '../../replica/shards/load-meter.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { Planner } from '../../state/shards/planner.js';
+import { Caller } from '../caller.js';
+import { toEtcdError } from '../etcd/errors.js';
+import type { EtcdApi } from '../etcd/methods.js';
+import { notSent } from './group-stream.js';
+import { needsLeader, noResponse, type ExecuteQuery, type GroupQueries } from './queries.js';
+import { SpanRequests } from './span-requests.js';
+
+/** Starts the measuring and balancing of a replica, and returns what executes the queries that it receives. */
+export function queryExecutor(
+  replica: ServiceBackend,
+  queries: GroupQueries,
+  { keyValues, watches, leases }: EtcdApi,
+): ExecuteQuery {
+  const { local } = queries;
+  const spans = new SpanRequests(replica, local, keyValues, watches.feed);
+  local.eachSecond.add(() => {
+    const value = local.sampler.take();
+    if (value.requests > 0)
+      local.tasks.start('report requests', () => queries.ask(local.number, { $case: 'sample', value }));
+  });
+  const meter = new LoadMeter(local, () => replica.view());
+  const coordinator = new Coordinator(local, async (group, value) =>
+    Report.decode(await queries.ask(group, { $case: 'level', value })),
+  );
+
+  async function level({ revision, compacted, wantsLoads }: Level): Promise<Report> {
+    await local.close(revision);
+    if (compacted > (local.sharding?.compacted ?? 0))
+      await local.apply({ kind: { $case: 'compact', value: compacted } });
+    return { revision: local.revision, loads: wantsLoads ? meter.loads() : [], silentGroups: [] };
+  }
+
+  function reportOfAll(): Report {
+    const [map, { measurements }] = [mapOf(local.sharding), coordinator];
+    return {
+      revision: local.revision,
+      loads: map.shards.flatMap((shard) => measurements.loadOf(shard) ?? []),
+      silentGroups: [...measurements.silent],
+      isUneven: coordinator.isUneven(new Planner(map, measurements)),
+    };
+  }
+
+  return async (query, signal) => {
+    if (needsLeader(query) && !local.isLeader) throw notSent('this replica does not lead');
+    switch (query.$case) {
+      case 'span':
+        return spans.execute(query.value, signal).catch((error: unknown) => {
+          throw toEtcdError(error);
+        });
+      case 'barrier':
+        return SpanResponse.encode({
+          ...noResponse,
+          revision: (await replica.frontend.read(false, { signal })).revision,
+        }).finish();
+      case 'renewal':
+        return LeaseKeepAliveResponse.encode(
+          await leases.keepAlive({ ID: BigInt(query.value) }, Caller.internal(replica)),
+        ).finish();
+      case 'level':
+        return Report.encode(await level(query.value)).finish();
+      case 'sample':
+        meter.add(query.value);
+        return new Uint8Array();
+      case 'balance':
+        return Report.encode(reportOfAll()).finish();
+    }
+  };
+}

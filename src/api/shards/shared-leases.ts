@@ -1,0 +1,168 @@
+import { LeaseKeepAliveResponse, LeaseService as service } from '../../../gen/etcdserverpb/rpc.js';
+import type { LeaseStep, ShardCommand } from '../../../gen/synod/shard/v1/state.js';
+import type { LocalGroup } from '../../replica/shards/local-group.js';
+import { toBinaryString } from '../../runtime/bytes.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Lease, Leases } from '../../state/mvcc/leases.js';
+import type { Transaction } from '../../state/mvcc/transaction.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
+import type { Result } from '../../state/operation.js';
+import { fenceOf, nameOf, shareOf } from '../../state/shards/leases.js';
+import { rootGroup } from '../../state/shards/map.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { acceptsKey, footprintOf } from '../../state/shards/ownership.js';
+import { partAt, pauseAfterMs } from '../../state/shards/search.js';
+import { isOutage } from './group-stream.js';
+import { GroupUnavailable, notHereFor } from './placement.js';
+import { highestRevision, type GroupQueries } from './queries.js';
+
+const command = (value: LeaseStep): ShardCommand => ({ kind: { $case: 'lease', value } });
+
+const writeAttempts = 8;
+const endsAtOnce = 256;
+const retryMs = 500;
+const endLimitMs = 7000;
+
+/** The calls between groups for leases (S13 to S15). All methods reject with `CallError`. */
+export class SharedLeases {
+  readonly local: LocalGroup;
+  /** The leases that this replica is ending, or has recently failed to end. */
+  readonly #begun = new Set<LeaseId>();
+  #running = 0;
+
+  constructor(readonly queries: GroupQueries) {
+    this.local = queries.local;
+    this.local.options.state.changed.add(() => this.endMarked());
+    this.local.eachSecond.add(() => this.endMarked());
+  }
+
+  /** Runs a transaction after this group has adopted its leases. Only group 1 can tell that a lease does not exist. */
+  async withLeases(
+    transaction: Transaction,
+    write: () => Promise<Result>,
+    signal: CancelSignal,
+  ): Promise<Result> {
+    const { leased } = footprintOf(transaction);
+    for (let attempt = 0; attempt < writeAttempts; attempt += 1) {
+      let areKnown = true;
+      for (const { id, key } of leased) if (!(await this.#adopt(id, key, signal))) areKnown = false;
+      const result = await write();
+      if (!areKnown || result.kind !== 'stored' || result.outcome !== 'lease-not-found') return result;
+    }
+    throw new GroupUnavailable('too many leases are ending');
+  }
+
+  /** The keys of a lease in all groups. In group 1, a read barrier must precede it. */
+  async keysOf(id: LeaseId, signal: CancelSignal): Promise<string[]> {
+    const {
+      queries,
+      queries: { router },
+    } = this;
+    if (this.local.number !== rootGroup) {
+      const { keys } = await router.atRoot(
+        () => router.call(rootGroup, service.leaseTimeToLive, { ID: BigInt(id), keys: true }),
+        signal,
+      );
+      return keys.map(toBinaryString);
+    }
+    const lease = this.#leases?.get(id);
+    const found = await queries.askAll(
+      lease ? shareOf(lease).spans : [],
+      0,
+      { $case: 'keysOfLease', value: id },
+      signal,
+    );
+    return found.flatMap(({ keys }) => keys);
+  }
+
+  async renewAtRoot(id: LeaseId, signal: CancelSignal): Promise<LeaseKeepAliveResponse> {
+    const { queries } = this;
+    return LeaseKeepAliveResponse.decode(
+      await queries.router.atRoot(() => queries.ask(rootGroup, { $case: 'renewal', value: id }), signal),
+    );
+  }
+
+  /** Waits for some seconds while a lease is ending. Returns whether its keys are gone. */
+  async hasEnded(id: LeaseId, signal: CancelSignal): Promise<boolean> {
+    const { clock } = this.local;
+    for (
+      const startMs = clock.now();
+      this.#leases?.ending.has(id) === true;
+      await clock.sleep(pauseAfterMs(clock.now() - startMs), signal)
+    )
+      if (signal.aborted || clock.now() - startMs >= endLimitMs) return false;
+    return true;
+  }
+
+  endMarked(): void {
+    const leases = this.#leases;
+    if (
+      leases === undefined ||
+      leases.ending.size === 0 ||
+      !this.local.isLeader ||
+      this.local.options.closing.aborted
+    )
+      return;
+    for (const id of leases.ending) {
+      if (this.#running >= endsAtOnce) return;
+      const lease = this.#begun.has(id) ? undefined : leases.get(id);
+      if (lease !== undefined) void this.#end(lease);
+    }
+  }
+
+  async #end(ending: Lease): Promise<void> {
+    const { local } = this;
+    const [lease, { closing }] = [nameOf(ending), local.options];
+    this.#begun.add(lease.id);
+    this.#running += 1;
+    const hasEnded = await local.tasks.attempt('end a lease', async () => {
+      const ends = await this.queries.askAll(
+        shareOf(ending).spans,
+        0,
+        { $case: 'endLease', value: lease },
+        closing,
+      );
+      await local.apply(
+        command({ lease, span: undefined, kind: { $case: 'forget', value: highestRevision(ends) } }),
+      );
+    });
+    this.#running -= 1;
+    // The pause grows with their number, so that the leases of a dead group leave room for the others.
+    if (!hasEnded) await local.clock.sleep(retryMs + 16 * this.#begun.size, closing);
+    this.#begun.delete(lease.id);
+    this.endMarked();
+  }
+
+  /** Returns false if the lease does not exist. */
+  async #adopt(id: LeaseId, key: string, signal: CancelSignal): Promise<boolean> {
+    const {
+      local,
+      queries: { router },
+    } = this;
+    const { sharding } = local;
+    if (sharding === undefined || !acceptsKey(sharding, key)) throw notHereFor(sharding, key);
+    if (this.#leases?.accepts(id, key) === true) return true;
+    const [holding, shard] = [partAt(sharding.holdings, key), partAt(mapOf(sharding).shards, key)];
+    const span = {
+      start: holding.start > shard.start ? holding.start : shard.start,
+      end: holding.end < shard.end ? holding.end : shard.end,
+    };
+    const share = command({
+      lease: { id, grant: 0, ttlSeconds: 0 },
+      span,
+      kind: { $case: 'share', value: true },
+    });
+    try {
+      const { lease } = await router.atRoot(() => router.links.applyIn(rootGroup, share), signal);
+      if (lease !== undefined && local.number !== rootGroup)
+        await local.apply(command({ lease, span, kind: { $case: 'adopt', value: fenceOf(sharding, id) } }));
+      return lease !== undefined;
+    } catch (error) {
+      throw isOutage(error) ? new GroupUnavailable('the lease cannot be confirmed') : error;
+    }
+  }
+
+  get #leases(): Leases | undefined {
+    return this.local.options.state.versions?.leases;
+  }
+}

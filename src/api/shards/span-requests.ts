@@ -1,0 +1,187 @@
+import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
+import {
+  SpanResponse,
+  type SpanRequest,
+  type SpanRequest_Changes as ChangesRequest,
+} from '../../../gen/synod/group/v1/group.js';
+import type { LeaseName } from '../../../gen/synod/shard/v1/state.js';
+import type { MessageInParts } from '../../grpc-server/call.js';
+import { invalidArgument } from '../../replica/call-errors.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { LocalGroup } from '../../replica/shards/local-group.js';
+import { parseField } from '../../rpc/decoding.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
+import { contains } from '../../state/mvcc/key-range.js';
+import { liveBytesOf, type Version } from '../../state/mvcc/version.js';
+import type { ReadView } from '../../state/read-view.js';
+import { isWritable, servesSince } from '../../state/shards/holdings.js';
+import { movedChanges, type Changes } from '../../state/shards/moved-changes.js';
+import { movedVersion } from '../../state/shards/pieces.js';
+import { includes, keyRangeOf, partsIn, type Span } from '../../state/shards/spans.js';
+import { Caller } from '../caller.js';
+import type { KeyValueApi } from '../etcd/kv.js';
+import { encodeRange } from '../etcd/range-encoding.js';
+import { rangeOf } from '../etcd/range.js';
+import type { Watcher, WatchFeed } from '../etcd/watch-feed.js';
+import { checkServed } from './placement.js';
+import { noResponse } from './queries.js';
+
+/** Half of the time after which a stream between groups gives up a call. */
+const pollLimitMs = 5000;
+const pageBytes = 1024 * 1024;
+const versionOverheadBytes = 512;
+
+type Polled = Changes & { readonly compactRevision?: number };
+
+/** Executes this group's part of a request over several groups. */
+export class SpanRequests {
+  constructor(
+    private readonly replica: ServiceBackend,
+    private readonly local: LocalGroup,
+    private readonly keyValues: KeyValueApi,
+    private readonly feed: WatchFeed,
+  ) {}
+
+  /** @throws CallError, StoreRefused */
+  async execute(
+    { span, revision, kind }: SpanRequest,
+    signal: CancelSignal,
+  ): Promise<Uint8Array | MessageInParts> {
+    if (span === undefined || span.start >= span.end || kind === undefined)
+      throw invalidArgument('BAD_REQUEST', 'the request has no keys');
+    checkServed(this.local.sharding, span);
+    if (kind.$case === 'keysOfLease' || (kind.$case === 'probe' && kind.value))
+      await this.replica.frontend.read(false, { signal });
+    // Later requests read the past, and only a transaction lengthens the history.
+    if (this.replica.view().hasShortHistory)
+      await Caller.internal(this.replica).run({
+        kind: 'transaction',
+        transaction: { compares: [], success: [], failure: [] },
+      });
+    // A replica that serves the keys after this has all of their changes through the revision, so it needs no barrier (S7).
+    await this.local.close(revision);
+    const view = this.replica.view();
+    const oldest = checkServed(this.local.sharding, span);
+    view.checkOwnership = (): number => oldest;
+    const respond = (fields: Partial<SpanResponse>): Uint8Array =>
+      SpanResponse.encode({ ...noResponse, ...fields }).finish();
+    switch (kind.$case) {
+      case 'probe':
+        return respond({ revision: view.revision, compactRevision: view.compactRevision });
+      case 'range': {
+        const request = parseField(() => RangeRequest.decode(kind.value));
+        const { key, end } = rangeOf(request);
+        // A range that ends before its start has the span of one key, but contains none.
+        const range = contains({ key, end }, key) ? keyRangeOf(span) : { key, end };
+        return encodeRange(
+          await this.keyValues.select(request, range, view),
+          new TimeSlices(this.local.clock),
+        );
+      }
+      case 'changes': {
+        const { events, through, compactRevision } = await this.#changes(
+          view,
+          span,
+          oldest,
+          kind.value,
+          signal,
+        );
+        const { hasPrevious } = kind.value;
+        return respond({
+          revision: through,
+          compactRevision,
+          events: events.map(({ change, before }) => ({
+            change: movedVersion(change),
+            before: hasPrevious ? before && movedVersion(before) : undefined,
+          })),
+        });
+      }
+      case 'page':
+        return respond(await pageOf(view, span, revision, kind.value));
+      case 'keysOfLease':
+        return respond({ keys: [...view.leases.keys(kind.value)].filter((key) => includes(span, key)) });
+      case 'endLease':
+        return respond({ revision: await this.#endLease(kind.value, span) });
+    }
+  }
+
+  async #endLease(lease: LeaseName, span: Span): Promise<number> {
+    do checkServed(this.local.sharding, span, isWritable);
+    while (
+      (
+        await this.local.apply({
+          kind: { $case: 'lease', value: { lease, span, kind: { $case: 'end', value: true } } },
+        })
+      ).hasMore
+    );
+    return this.local.revision;
+  }
+
+  async #changes(
+    view: ReadView,
+    span: Span,
+    oldest: number,
+    request: ChangesRequest,
+    signal: CancelSignal,
+  ): Promise<Polled> {
+    const [{ sharding, clock }, { fromRevision }] = [this.local, request];
+    if (sharding === undefined || servesSince(sharding, keyRangeOf(span), fromRevision))
+      return this.#poll(span, request, signal);
+    if (fromRevision < Math.max(oldest, view.historyRevision))
+      return { events: [], through: 0, compactRevision: view.compactRevision };
+    return movedChanges(
+      view.frozen(),
+      partsIn(sharding.holdings, span),
+      span,
+      fromRevision,
+      new TimeSlices(clock),
+    );
+  }
+
+  #poll(span: Span, { fromRevision, waits }: ChangesRequest, signal: CancelSignal): Promise<Polled> {
+    const { feed, local } = this;
+    return new Promise((resolve) => {
+      const settle = (polled: Polled): true => {
+        feed.delete(watcher);
+        timer.cancel();
+        signal.removeEventListener('abort', stop);
+        resolve(polled);
+        return true;
+      };
+      const stop = (): void => {
+        const next = feed.positionOf(watcher);
+        settle({ events: [], through: next > fromRevision ? next - 1 : 0 });
+      };
+      const watcher: Watcher = {
+        range: span.end === `${span.start}\0` ? { key: span.start, end: undefined } : keyRangeOf(span),
+        next: fromRevision,
+        accepts: () => true,
+        receive: (events, through) => settle({ events, through }),
+        onCompacted: (compactRevision) => settle({ events: [], through: 0, compactRevision }),
+        onMoved: stop,
+        onCaughtUp: (through) => waits || settle({ events: [], through }),
+      };
+      const timer = local.clock.timer(pollLimitMs, stop);
+      signal.addEventListener('abort', stop);
+      feed.add(watcher);
+    });
+  }
+}
+
+async function pageOf(
+  view: ReadView,
+  span: Span,
+  revision: number,
+  hasValues: boolean,
+): Promise<SpanResponse> {
+  const page: SpanResponse = { revision, events: [], keys: [] };
+  let bytes = 0;
+  const visit = (version: Version): void => {
+    if (bytes >= pageBytes) page.keys.push(version.key);
+    else page.events.push({ change: movedVersion(version, hasValues), before: undefined });
+    bytes += versionOverheadBytes + (hasValues ? liveBytesOf(version) : version.key.length);
+  };
+  await view.scan(keyRangeOf(span), visit, revision, () => page.keys.length > 0, hasValues);
+  return page;
+}

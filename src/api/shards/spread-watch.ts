@@ -1,0 +1,161 @@
+import type { SpanResponse } from '../../../gen/synod/group/v1/group.js';
+import type { Place } from '../../../gen/synod/shard/v1/state.js';
+import { countBefore } from '../../runtime/binary-search.js';
+import { Cancellation } from '../../runtime/cancellation.js';
+import type { StoreEvent } from '../../state/mvcc/chunk.js';
+import { pauseAfterMs } from '../../state/shards/search.js';
+import { spanOf } from '../../state/shards/spans.js';
+import { batchLimitBytes, type Watcher } from '../etcd/watch-feed.js';
+import { eventBytes } from '../etcd/watch-wire.js';
+import { versionFromWire, type GroupQueries } from './queries.js';
+
+/** The part of a watch that one group serves. */
+interface Source {
+  readonly place: Place;
+  /** The group has closed this revision, and all changes through it have arrived. */
+  through: number;
+  /** It must report its revision for a request for progress. */
+  isAsked: boolean;
+  readonly polls: Set<'waiting' | 'urgent'>;
+  failedMs: number | undefined;
+}
+
+/** Each urgent poll can cost a log entry. A watch over more places than this waits 1 ms for each. */
+const urgentIntervalMs = 10;
+const heldLimitBytes = 4 * 1024 * 1024;
+
+const revisionOf = ({ change }: StoreEvent): number => change.modRevision;
+
+/**
+ * Feeds a watcher whose keys are not all in this group. It polls each owner, and passes an event on when all of them have closed its
+ * revision (S17).
+ */
+export class SpreadWatch {
+  readonly #sources = new Set<Source>();
+  readonly #closed = new Cancellation();
+  /** In the order of their revisions. */
+  #held: StoreEvent[] = [];
+  #heldBytes = 0;
+  #isPaused = false;
+  #onProgress: ((revision: number) => void) | undefined;
+  /** Since when events have waited for a group without any being passed on. */
+  heldSinceMs: number | undefined;
+
+  constructor(
+    private readonly queries: GroupQueries,
+    private readonly watcher: Watcher,
+  ) {
+    for (const place of queries.placesOf(spanOf(watcher.range)))
+      this.#sources.add({ place, through: 0, isAsked: false, polls: new Set(), failedMs: undefined });
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#proceed();
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.#sources.clear();
+  }
+
+  /** Calls back with a revision through which the watcher has received everything, once each group has reported. */
+  requestProgress(onProgress: (revision: number) => void): void {
+    if (this.#onProgress === undefined) for (const source of this.#sources) source.isAsked = true;
+    this.#onProgress = onProgress;
+    this.#proceed();
+  }
+
+  #proceed(): void {
+    const { clock, options } = this.queries.local;
+    if (this.#closed.aborted || options.closing.aborted) return;
+    const sources = [...this.#sources];
+    const through = Math.min(...sources.map((source) => source.through));
+    this.#deliver(through);
+    const wanted = this.#held.at(-1)?.change.modRevision ?? 0;
+    this.heldSinceMs = wanted > through && !this.#isPaused ? (this.heldSinceMs ?? clock.now()) : undefined;
+    if (this.#isPaused || this.#sources.size === 0) return;
+    if (!sources.some(({ isAsked }) => isAsked)) {
+      // A replica that lags can report less than the watcher has already seen.
+      if (through >= this.watcher.next - 1) this.#onProgress?.(through);
+      this.#onProgress = undefined;
+    }
+    for (const source of sources) {
+      if (this.#heldBytes >= heldLimitBytes && source.through > through) continue;
+      if (source.isAsked || source.through < wanted) void this.#poll(source, 'urgent', wanted);
+      else void this.#poll(source, 'waiting', 0);
+    }
+  }
+
+  #deliver(through: number): void {
+    const held = this.#held;
+    while (!this.#isPaused && !this.#closed.aborted && (held[0]?.change.modRevision ?? Infinity) <= through) {
+      let bytes = 0;
+      const last = Math.min(
+        through,
+        held.find((event) => (bytes += eventBytes(event)) >= batchLimitBytes)?.change.modRevision ?? through,
+      );
+      const count = countBefore(held, (event) => revisionOf(event) <= last);
+      const batch = held.splice(0, count);
+      this.#isPaused = !this.watcher.receive(batch, last);
+      this.heldSinceMs = undefined;
+      if (this.#isPaused) this.#held = batch.concat(held);
+      else for (const event of batch) this.#heldBytes -= eventBytes(event);
+    }
+  }
+
+  async #poll(source: Source, kind: 'waiting' | 'urgent', closed: number): Promise<void> {
+    if (source.polls.has(kind)) return;
+    source.polls.add(kind);
+    const { queries, watcher } = this;
+    const { clock } = queries.local;
+    const [{ isAsked }, nextMs] = [source, clock.now() + Math.max(urgentIntervalMs, this.#sources.size)];
+    const value = {
+      fromRevision: Math.max(watcher.next, source.through + 1),
+      hasPrevious: watcher.hasPrevious === true,
+      waits: kind === 'waiting',
+    };
+    const response = await queries
+      .askAt(source.place, closed, { $case: 'changes', value }, this.#closed)
+      .catch((error: unknown) => this.#replace(source, error));
+    if (response !== undefined && this.#sources.has(source)) {
+      if (isAsked) source.isAsked = false;
+      this.#take(source, response, value.fromRevision);
+      if (kind === 'urgent' && clock.now() < nextMs) {
+        this.#proceed();
+        await clock.sleep(Math.max(0, nextMs - clock.now()), this.#closed);
+      }
+    }
+    source.polls.delete(kind);
+    this.#proceed();
+  }
+
+  #take(source: Source, { events, revision, compactRevision }: SpanResponse, fromRevision: number): void {
+    if (compactRevision !== undefined && fromRevision > source.through) {
+      this.close();
+      this.watcher.onCompacted(compactRevision);
+      return;
+    }
+    for (const { change, before } of events) {
+      // The two polls of a source overlap.
+      if (change === undefined || change.modRevision <= source.through) continue;
+      const event = { change: versionFromWire(change), before: before && versionFromWire(before) };
+      if (!this.watcher.accepts(event)) continue;
+      this.#held.push(event);
+      this.#heldBytes += eventBytes(event);
+    }
+    if (events.length > 0) this.#held.sort((one, other) => revisionOf(one) - revisionOf(other));
+    source.through = Math.max(source.through, revision);
+    source.failedMs = undefined;
+  }
+
+  async #replace(source: Source, error: unknown): Promise<undefined> {
+    const { clock } = this.queries.local;
+    source.failedMs ??= clock.now();
+    await clock.sleep(pauseAfterMs(clock.now() - source.failedMs), this.#closed);
+    if (this.#sources.delete(source))
+      for (const place of this.queries.placesAfter(error, source.place))
+        this.#sources.add({ ...source, place, polls: new Set() });
+    return undefined;
+  }
+}

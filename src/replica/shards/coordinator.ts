@@ -1,0 +1,105 @@
+import type { Level, Load, Report } from '../../../gen/synod/group/v1/group.js';
+import type { Assignment } from '../../../gen/synod/shard/v1/state.js';
+import { rootGroup } from '../../state/shards/map.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { margins, Planner, type Measurements } from '../../state/shards/planner.js';
+import { partAt } from '../../state/shards/search.js';
+import { windowMs } from './load-meter.js';
+import { mapCommand, type LocalGroup } from './local-group.js';
+
+const silentAfterMs = 3000;
+/** Each round costs more with more groups. */
+const secondsPerRound = (groups: number): number => (groups <= 32 ? 2 : 10);
+
+/** Runs at the leader of group 1: keeps the groups level (S3), collects their loads, and balances them. It is not part of the log. */
+export class Coordinator {
+  /** By the starts of the shards. */
+  readonly #loads = new Map<string, Load>();
+  readonly #heardMs = new Map<number, number>();
+  #level = 0;
+  #seconds = 0;
+  #unevenSinceMs: number | undefined;
+  #evensOut = false;
+
+  constructor(
+    private readonly local: LocalGroup,
+    private readonly ask: (group: number, level: Level) => Promise<Report>,
+  ) {
+    local.eachSecond.add(() => this.#tick());
+  }
+
+  get measurements(): Measurements {
+    const nowMs = this.local.clock.now();
+    const numbers = mapOf(this.local.sharding).groups.map(({ number }) => number);
+    const loadOf = ({ start, end }: Assignment): Load | undefined => {
+      const load = this.#loads.get(start);
+      return load?.end === end ? load : undefined;
+    };
+    return {
+      loadOf,
+      silent: new Set(
+        numbers.filter((number) => nowMs - (this.#heardMs.get(number) ?? nowMs) > silentAfterMs),
+      ),
+    };
+  }
+
+  /** Whether the planner would move shards, at the latest after its wait. */
+  isUneven(planner: Planner): boolean {
+    return planner.deviation > (this.#evensOut ? margins.end : margins.begin);
+  }
+
+  #tick(): void {
+    const { local } = this;
+    if (local.number !== rootGroup || !local.isLeader) {
+      this.#loads.clear();
+      this.#heardMs.clear();
+      this.#unevenSinceMs = undefined;
+      return;
+    }
+    const { groups } = mapOf(local.sharding);
+    const period = secondsPerRound(groups.length);
+    this.#seconds += 1;
+    for (const { number } of groups)
+      local.tasks.start(`level group ${number}`, () =>
+        this.#poll(number, (this.#seconds + number) % period === 0),
+      );
+    if (this.#seconds % period === 0) local.tasks.start('balance the shards', () => this.#balance());
+  }
+
+  async #poll(group: number, wantsLoads: boolean): Promise<void> {
+    const { local } = this;
+    if (!this.#heardMs.has(group)) this.#heardMs.set(group, local.clock.now());
+    const level = {
+      revision: Math.max(this.#level, local.revision),
+      compacted: local.sharding?.compacted ?? 0,
+      wantsLoads,
+    };
+    const { revision, loads } = await this.ask(group, level);
+    this.#level = Math.max(this.#level, revision);
+    this.#heardMs.set(group, local.clock.now());
+    for (const load of loads) {
+      const before = this.#loads.get(load.start);
+      // A new owner or leader needs some seconds to know the rate.
+      const { requestsPerSecond, middleByRequests } =
+        load.requestsPerSecond === undefined && before?.end === load.end ? before : load;
+      this.#loads.set(load.start, { ...load, requestsPerSecond, middleByRequests });
+    }
+  }
+
+  async #balance(): Promise<void> {
+    const { local } = this;
+    const [map, nowMs] = [mapOf(local.sharding), local.clock.now()];
+    for (const start of this.#loads.keys())
+      if (partAt(map.shards, start).start !== start) this.#loads.delete(start);
+    const planner = new Planner(map, this.measurements);
+    if (!planner.isMeasured) return;
+    this.#unevenSinceMs = this.isUneven(planner) ? (this.#unevenSinceMs ?? nowMs) : undefined;
+    // A burst leaves the window before it moves anything.
+    this.#evensOut = nowMs - (this.#unevenSinceMs ?? nowMs) > windowMs.longest;
+    const value = planner.plan(this.#evensOut);
+    const counts = { splits: value.splits.length, merges: value.merges.length, moves: value.moves.length };
+    if (map.isManual || counts.splits + counts.merges + counts.moves === 0) return;
+    await local.apply(mapCommand({ $case: 'balance', value }));
+    local.options.settings.logger.info('shards-balanced', 'changed the map to balance the groups', counts);
+  }
+}

@@ -1,0 +1,105 @@
+import { expect } from 'chai';
+import { Step, type LeaseName, type LeaseStep } from '../../../gen/synod/shard/v1/state.js';
+import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
+import { hashBytes } from '../../../src/state/mvcc/version.js';
+import { fenceOf } from '../../../src/state/shards/leases.js';
+import { named, putCommand } from '../../support/commands.js';
+import { copyAll, handOver, moveAll, moveNumber, twoGroups, type GroupState } from './two-groups.js';
+
+const id = '7';
+const notFound = { kind: 'stored', outcome: 'lease-not-found' };
+
+describe('a lease with keys in another group', () => {
+  let one: GroupState, two: GroupState, lease: LeaseName;
+  const run = (operation: StoreOperation) =>
+    one.apply({ kind: 'store-write', session: one.nextSession(), operation });
+  const step = (group: GroupState, kind: LeaseStep['kind'], name = lease, span = { start: 'a', end: 'b' }) =>
+    group.shard({ kind: { $case: 'lease', value: { lease: name, span, kind } } });
+  const share = (span?: { start: string; end: string }) =>
+    step(one, { $case: 'share', value: true }, { id, grant: 0, ttlSeconds: 0 }, span).lease;
+  const fence = () => fenceOf(two.state.administration.sharding!, id);
+  const adopt = (value = fence()) => step(two, { $case: 'adopt', value });
+  const end = (group: GroupState, name = lease) => step(group, { $case: 'end', value: true }, name).hasMore;
+  const attach = (group: GroupState, key = 'a1') => group.apply(putCommand(group.nextSession(), key, '', id));
+  const revoke = () => run({ kind: 'revoke-lease', id });
+  const grant = () => {
+    run({ kind: 'grant-lease', id, ttlSeconds: 5 });
+    lease = share()!;
+  };
+  beforeEach(() => {
+    [one, two] = twoGroups();
+    moveAll(one, two, moveNumber(1));
+    grant();
+  });
+
+  it('gets keys only where group 1 has recorded it, and no longer once it is ending', () => {
+    const write = () => two.apply(named(putCommand(two.nextSession(), 'a1', '', id), 'request'));
+    expect([attach(one, 'z'), write()]).to.deep.equal([notFound, notFound]);
+    adopt();
+    expect(write()).to.have.nested.property('outcome.changes', 1);
+    revoke();
+    expect(share({ start: 'y', end: 'z' })).to.equal(undefined);
+    expect(run({ kind: 'grant-lease', id, ttlSeconds: 5 })).to.include({ outcome: 'lease-exists' });
+  });
+
+  it('is not adopted after its end', () => {
+    const before = fence();
+    revoke();
+    end(two);
+    adopt(before);
+    expect(attach(two)).to.deep.equal(notFound);
+  });
+
+  it('is neither adopted nor kept after it has ended while the keys were away', () => {
+    const before = fence();
+    adopt();
+    moveAll(two, one, moveNumber(2));
+    revoke();
+    moveAll(one, two, moveNumber(3));
+    adopt(before);
+    expect(attach(two)).to.deep.equal(notFound);
+    expect(two.store.leases.size).to.equal(0);
+  });
+
+  it('ends after a freeze, at the new owner', () => {
+    moveAll(two, one, moveNumber(2));
+    attach(one);
+    copyAll(one, two, moveNumber(3));
+    revoke();
+    expect([end(one), end(two), one.store.keyCount]).to.deep.equal([true, true, 1]);
+    handOver(one, two, moveNumber(3));
+    expect([end(two), two.store.keyCount, two.store.leases.size]).to.deep.equal([false, 0, 0]);
+  });
+
+  it('leaves no copy after a cancelled move', () => {
+    moveAll(two, one, moveNumber(2));
+    attach(one);
+    copyAll(one, two, moveNumber(3));
+    for (const size of [1, 0]) {
+      two.step(moveNumber(3), Step.DISCARD);
+      expect(two.store.leases.size).to.equal(size);
+    }
+  });
+
+  it('survives the late end of an earlier lease with its id', () => {
+    const earlier = lease;
+    revoke();
+    step(one, { $case: 'forget', value: 0 });
+    grant();
+    adopt();
+    attach(two);
+    end(two, earlier);
+    expect(two.store.keyCount).to.equal(1);
+  });
+
+  it('ends in several commands if it has many keys, and covers any number of spans', () => {
+    adopt();
+    for (let index = 0; index < 5000; index += 1) two.store.put(hashBytes(`a${index}`), hashBytes(''), id);
+    two.store.commit();
+    expect([end(two), end(two), two.store.keyCount]).to.deep.equal([true, false, 0]);
+    const starts = Array.from({ length: 40 }, (_, index) => `k${index}/`);
+    for (const start of starts) share({ start, end: `${start}z` });
+    expect(one.store.leases.get(id)!.share!.spans).to.have.length.below(33);
+    expect(['a', ...starts].filter((key) => !one.store.leases.accepts(id, key))).to.be.empty;
+  });
+});
