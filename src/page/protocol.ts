@@ -144,6 +144,8 @@ export interface LeaseView {
 
 export interface StoreView {
   readonly replica: number;
+  /** Undefined unless other groups can have keys too. */
+  readonly group?: number | undefined;
   readonly revision: number;
   readonly keyCount: number;
   /** Why this user cannot write now; empty if writes are possible. */
@@ -177,10 +179,51 @@ export type DevAction =
   | { readonly kind: 'load'; readonly writesPerSecond: number }
   | { readonly kind: 'restore' | 'start-demo' | 'stop-demo' };
 
+export interface ShardView {
+  readonly start: Binary;
+  readonly group: number;
+  readonly target: number;
+  readonly isMoving: boolean;
+  readonly isPinned: boolean;
+  readonly problem: string;
+  /** How long writes waited for its last move. */
+  readonly frozenMs?: number | undefined;
+  /** Undefined until it is measured, and for users without the role `root`. */
+  readonly load:
+    | {
+        readonly keys: number;
+        readonly bytes: number;
+        readonly requestsPerSecond: number;
+        readonly copiedBytes: number;
+      }
+    | undefined;
+}
+
+export interface GroupView {
+  readonly number: number;
+  readonly state: 'active' | 'draining' | 'drained' | 'down';
+  /** A client address; empty if none is known. */
+  readonly address: string;
+}
+
+export interface ShardsView {
+  /** The group that the rest of the page shows. */
+  readonly own: number;
+  readonly groups: readonly GroupView[];
+  readonly shards: readonly ShardView[];
+}
+
+export type GroupAction =
+  | { readonly kind: 'add' }
+  | { readonly kind: 'drain' | 'refill' | 'kill' | 'start'; readonly group: number }
+  | { readonly kind: 'move'; readonly group: number; readonly start: Binary };
+
 /** Request and reply of `POST /page/NAME`. */
 export interface Calls {
   readonly read: [StoreQuery, StoreView];
   readonly write: [KeyWrite, Written];
   readonly login: [{ readonly name: string; readonly password: string }, { readonly token: string }];
+  readonly shards: [object, ShardsView];
   readonly dev: [DevAction, object];
+  readonly group: [GroupAction, object];
 }

@@ -7,7 +7,8 @@ import { oneKey, withPrefix } from '../state/mvcc/key-range.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
 import { CallError, toCallError } from '../rpc/call-error.js';
-import type { KeyWrite, StoreView, Written } from './protocol.js';
+import type { KeyWrite, ShardsView, StoreView, Written } from './protocol.js';
+import { shardsView } from './shards-view.js';
 import { PageError, parseBody } from './site.js';
 import { StoreReader, type Rights } from './store-view.js';
 import {
@@ -38,6 +39,7 @@ const login = z.object({ name: z.string().max(4096), password: z.string().max(40
 
 const allKeys = new KeySet([withPrefix('')]);
 const writeLimitMs = 5000;
+const loadsLimitMs = 1000;
 
 function transactionOf(write: KeyWrite): TxnRequest {
   const { ifRevision } = write;
@@ -112,9 +114,13 @@ export class StoreCalls {
         replica.leaseRemainingMs(id),
       ),
       replica: replica.identity.replica,
+      group: replica.group?.hasLanes ? replica.group.number : undefined,
       writeObstacle: this.#writeObstacle(rights, request)?.message ?? '',
     };
   };
+
+  readonly shards = (_: unknown, request: IncomingMessage): Promise<ShardsView> =>
+    shardsView(this.table, { ...credentialsOf(request), signal: AbortSignal.timeout(loadsLimitMs) });
 
   readonly write = async (body: unknown, request: IncomingMessage): Promise<Written> => {
     const write = parseBody(keyWrite, body);

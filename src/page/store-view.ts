@@ -1,5 +1,7 @@
 import type { User } from '../api/access/policy.js';
 import { endOf, oneKey, unlimited, withPrefix, type KeyRange } from '../state/mvcc/key-range.js';
+import { laneCount } from '../state/mvcc/lanes.js';
+import { isTimed } from '../state/mvcc/leases.js';
 import type { ReadView } from '../state/read-view.js';
 import { revisionOf, isTombstone, type LeaseId, type Version } from '../state/mvcc/version.js';
 import type { KeyChange, KeyDetail, KeyRow, LeaseView, StoreQuery, StoreView } from './protocol.js';
@@ -133,7 +135,9 @@ export class StoreReader {
     const from = Math.max(
       query.changesAfter + 1,
       store.compactRevision,
-      store.revision - limits.scannedChanges + 1,
+      store.revision -
+        limits.scannedChanges * (store.administration.sharding?.map?.hasLanes ? laneCount : 1) +
+        1,
     );
     const groups = new Map<string, Version[]>();
     for (const { change } of take(store.changes(from), limits.scannedChanges)) {
@@ -160,7 +164,7 @@ export class StoreReader {
   *#leases(remainingMs: (id: LeaseId) => number | undefined): Generator<LeaseView> {
     const { leases } = this.store;
     const readsAll = this.rights.read.covers(withPrefix(''));
-    for (const { id, ttlSeconds } of take(leases.view().entries(), limits.scannedLeases)) {
+    for (const { id, ttlSeconds } of take(leases.view().entries(), limits.scannedLeases).filter(isTimed)) {
       const keys = take(leases.keys(id), limits.keysOfLease + 1);
       if (!readsAll && (keys.length === 0 || !keys.every((key) => this.#mayRead(key)))) continue;
       const lockKey = keys.find((key) => key.endsWith(`/${hexadecimal(id)}`));

@@ -22,6 +22,7 @@ import { ownerOf } from '../../state/shards/holdings.js';
 import { movingShards, rootGroup } from '../../state/shards/map.js';
 import { mapLimits, replacementProblem } from '../../state/shards/map-changes.js';
 import { mapAt, mapOf } from '../../state/shards/map-versions.js';
+import { partAt } from '../../state/shards/search.js';
 import { prefixSpan } from '../../state/shards/spans.js';
 import { closedForImport } from '../caller.js';
 import { unary, type Method, type MethodContext, type Traits } from '../method.js';
@@ -48,13 +49,15 @@ function mapToWire(map: ShardMap): QueryResponse {
   };
 }
 
-function changeOfMove({ prefix, action }: MoveRequest): MapChange['kind'] {
+function changeOfMove({ prefix, action, isShard }: MoveRequest, { shards }: ShardMap): MapChange['kind'] {
   if (action === undefined || action.value === false)
     throw invalidArgument('BAD_REQUEST', 'a move needs a group, unpin or cancel');
-  const span = prefixSpan(toBinaryString(prefix));
+  const { start, end } = isShard
+    ? partAt(shards, toBinaryString(prefix))
+    : prefixSpan(toBinaryString(prefix));
   return action.$case === 'group'
-    ? { $case: 'pin', value: { ...span, group: action.value } }
-    : { $case: action.$case, value: { ...span, group: 0 } };
+    ? { $case: 'pin', value: { start, end, group: action.value } }
+    : { $case: action.$case, value: { start, end, group: 0 } };
 }
 
 /** The service `synod.shard.v1.ShardService`, without its transport. */
@@ -214,7 +217,7 @@ export function shardMethods(group: CalledGroup, queries: GroupQueries): Method[
     unary(service.split, admin, ({ keys }) =>
       api.change({ $case: 'split', value: { keys: keys.map(toBinaryString) } }),
     ),
-    unary(service.move, admin, (request) => api.change(changeOfMove(request))),
+    unary(service.move, admin, (request) => api.change(changeOfMove(request, mapOf(group.local.sharding)))),
     unary(service.balance, admin, (request, context) => api.balance(request, context)),
     unary(service.query, user, (request, context) => api.query(request, context)),
     unary(service.locate, user, (request, context) => api.locate(request, context)),

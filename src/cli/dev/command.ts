@@ -2,7 +2,6 @@ import type { Command } from 'commander';
 import { randomBytes } from 'node:crypto';
 import type { AnyEngineName, EngineName } from '../../replica/engine.js';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
-import { errorMessage } from '../../runtime/errors.js';
 import { peerPortOffset } from '../../server/addresses.js';
 import { defaultEngine } from '../../server/defaults.js';
 import { checkEngineFlags, givenFlags } from '../engine-flags.js';
@@ -14,7 +13,7 @@ import { readyLine, replicaLine, viewServiceLine } from '../serve/startup-lines.
 import { whenAborted, type Terminal } from '../terminal.js';
 import { DevCluster, StartInterrupted } from './cluster.js';
 import { certificateDirectory, existingSpares, openDevDirectory, type DevDirectory } from './directory.js';
-import { existingGroups, furtherGroups, joinGroups } from './groups.js';
+import { DevGroups, existingGroups, furtherGroups, groupPortLimit } from './groups.js';
 import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
 import { serveDevPage } from './page/serve.js';
 import { issueDevCertificates, primaryBackupPlan, votingPlan, type DevPlan, type DevTls } from './plan.js';
@@ -83,8 +82,8 @@ async function runVotingCluster(
         `all groups together can have ${groupPortLimit} replicas; lower --groups or --replicas`,
       );
     const options = { ...flags, addresses, spares, clusterId, engine, dataDirectory, rebuild, tls };
-    const further = furtherGroups(options, replicaAddresses({ ...flags, replicas: groups * replicas }));
-    return await runCluster(votingPlan(options), terminal, further);
+    replicaAddresses({ ...flags, replicas: groups * replicas });
+    return await runCluster(votingPlan(options), terminal, furtherGroups(options, flags.port), groups);
   } finally {
     await data.close();
   }
@@ -92,9 +91,6 @@ async function runVotingCluster(
 
 const tlsOf = async ({ tls, dataDir }: Pick<DevFlags, 'tls' | 'dataDir'>): Promise<DevTls | undefined> =>
   tls ? issueDevCertificates(certificateDirectory(dataDir)) : undefined;
-
-/** The ports of the page and the peers follow. */
-const groupPortLimit = 45;
 
 const newClusterId = (): string => randomBytes(16).toString('hex');
 const inMemory = (engine = defaultEngine): DevDirectory => ({
@@ -108,12 +104,9 @@ async function runCluster(
   plan: DevPlan,
   terminal: Terminal,
   furtherPlans: readonly DevPlan[] = [],
+  groupCount = 1,
 ): Promise<ExitCode> {
-  terminal.note(
-    furtherPlans.length > 0
-      ? `${furtherPlans.length + 1} groups, each of ${plan.startupNotice}`
-      : plan.startupNotice,
-  );
+  terminal.note(groupCount > 1 ? `${groupCount} groups, each of ${plan.startupNotice}` : plan.startupNotice);
   let announced = false;
   const supervised = (ownPlan: DevPlan, label = ''): DevCluster => {
     const own: DevCluster = new DevCluster({
@@ -128,32 +121,18 @@ async function runCluster(
     });
     return own;
   };
-  const labelOf = (index: number): string => `group ${index + 2} `;
   const cluster = supervised(plan);
-  const further = furtherPlans.map((one, index) => supervised(one, labelOf(index)));
-  const startGroups = async (): Promise<void> => {
-    for (const [index, group] of further.entries()) {
-      await group.start();
-      for (const { id, process } of group.replicas)
-        if (process.running) terminal.out(labelOf(index) + replicaLine(id, process.pid, process.address));
-      if (!(await group.waitUntilReady(terminal.interrupted))) throw new StartInterrupted();
-    }
-    if (further.length === 0) return;
-    // With authentication enabled, the groups of an earlier run must still start.
-    await joinGroups(plan, furtherPlans, terminal).catch((error: unknown) =>
-      terminal.note(`no group was added: ${errorMessage(error)}`),
-    );
-  };
+  const groups = new DevGroups(plan, furtherPlans, supervised, terminal);
   try {
     return await Promise.race([
       whenAborted(terminal.interrupted).then(() => exitCodes.done),
-      startAndWait(cluster, plan, terminal, () => (announced = true), startGroups),
+      startAndWait(cluster, plan, terminal, () => (announced = true), groups, groupCount),
     ]);
   } catch (error) {
     if (error instanceof StartInterrupted) return exitCodes.done;
     throw error;
   } finally {
-    await Promise.all([cluster, ...further].map((group) => group.stop()));
+    await Promise.all([cluster, ...groups.clusters].map((group) => group.stop()));
   }
 }
 
@@ -173,7 +152,8 @@ async function startAndWait(
   plan: DevPlan,
   terminal: Terminal,
   announce: () => void,
-  startGroups: () => Promise<void>,
+  groups: DevGroups,
+  groupCount: number,
 ): Promise<never> {
   await cluster.start();
   announce();
@@ -185,7 +165,7 @@ async function startAndWait(
   }
   const stopped = new AbortController();
   const allStopped = cluster.waitUntilStopped().then(() => stopped.abort());
-  const pageLine = await serveDevPage(cluster, plan, stopped.signal);
+  const pageLine = await serveDevPage(cluster, groups, plan, stopped.signal);
   if (await cluster.waitUntilReady(AbortSignal.any([stopped.signal, terminal.interrupted]))) {
     for await (const { id, process } of cluster.joinSpares()) {
       terminal.out(replicaLine(id, process.pid, process.address));
@@ -196,7 +176,7 @@ async function startAndWait(
         plan.credentials,
         terminal,
       );
-    await startGroups();
+    await groups.start(groupCount - 1);
     terminal.out(readyLine(plan.addresses));
     terminal.note(pageLine);
     terminal.note(plan.nextSteps);

@@ -1,8 +1,14 @@
+import type { MethodDefinition } from '@grpc/grpc-js';
 import { join } from 'node:path';
 import { ShardServiceService as service } from '../../../gen/synod/shard/v1/shard.js';
-import { peerAddressOf } from '../../server/addresses.js';
-import { call, queryMap, untilSpread } from '../shards/calls.js';
+import { errorMessage } from '../../runtime/errors.js';
+import { peerAddressOf, peerPortOffset } from '../../server/addresses.js';
+import type { ClientFlags } from '../client.js';
+import { loopbackAddresses } from '../flags.js';
+import { replicaLine } from '../serve/startup-lines.js';
+import { call, refused, untilSpread } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
+import { StartInterrupted, type DevCluster } from './cluster.js';
 import { listDirectory } from './directory.js';
 import { votingPlan, type DevPlan, type VotingPlanOptions } from './plan.js';
 
@@ -15,17 +21,24 @@ export async function existingGroups(directory: string | undefined): Promise<num
   return Math.max(1, ...names.map((name) => Number(/^group-([2-9])$/.exec(name)?.[1] ?? 1)));
 }
 
-/** The plans of group 2 and those after it. @param addresses of all groups */
-export function furtherGroups(first: VotingPlanOptions, addresses: readonly string[]): DevPlan[] {
+/** The ports of the page and the peers follow. */
+export const groupPortLimit = 45;
+const groupLimit = 9;
+
+/** The plans of all groups that can follow the first one. Spares would use the same ports. */
+export function furtherGroups(first: VotingPlanOptions, port: number): DevPlan[] {
   const {
     clusterId,
     dataDirectory,
+    spares = [],
     addresses: { length },
   } = first;
-  return Array.from({ length: addresses.length / length - 1 }, (_, index) => {
+  const ports = Math.min(groupPortLimit, 65_536 - peerPortOffset - port);
+  const count = spares.length > 0 ? 1 : Math.min(groupLimit, Math.floor(ports / length));
+  return Array.from({ length: count - 1 }, (_, index) => {
     const group = index + 2;
     const own = {
-      addresses: addresses.slice((group - 1) * length, group * length),
+      addresses: loopbackAddresses(port + (group - 1) * length, length),
       clusterId: `${clusterId}-${group}`,
       dataDirectory: dataDirectory && join(dataDirectory, `group-${group}`),
     };
@@ -33,33 +46,90 @@ export function furtherGroups(first: VotingPlanOptions, addresses: readonly stri
   });
 }
 
-/** Adds the groups that are new. A cluster without a map first gets units and shards. @throws CommandFailure */
-export async function joinGroups(
-  first: DevPlan,
-  further: readonly DevPlan[],
-  terminal: Terminal,
-): Promise<void> {
-  const flags = {
-    ...first.credentials.tls,
-    endpoints: first.addresses,
-    timeout: 20_000,
-    logLevel: 'silent',
-  } as const;
-  if ((await queryMap(flags, terminal)).version === 0) {
-    await call(service.allow, { prefix: Buffer.alloc(0), depth: 1 }, flags, terminal);
-    await call(service.split, { keys: borders.map((key) => Buffer.from(key)) }, flags, terminal);
+/** The groups of `dev` after the first one. All methods throw `CommandFailure`. */
+export class DevGroups {
+  readonly clusters: DevCluster[] = [];
+  readonly #flags: ClientFlags;
+  #isAdding = false;
+
+  constructor(
+    first: DevPlan,
+    private readonly plans: readonly DevPlan[],
+    private readonly supervised: (plan: DevPlan, label: string) => DevCluster,
+    private readonly terminal: Terminal,
+  ) {
+    this.#flags = {
+      ...first.credentials.tls,
+      endpoints: first.addresses,
+      timeout: 20_000,
+      logLevel: 'silent',
+    };
   }
-  const peerAddresses: string[] = [];
-  for (const { addresses } of further) {
-    const { group } = await call(
-      service.locate,
-      { key: Buffer.alloc(0) },
-      { ...flags, endpoints: addresses },
-      terminal,
-    );
-    if (group <= 1) peerAddresses.push(...addresses.slice(0, 1).map(peerAddressOf));
+
+  /** Starts the groups that were asked for, and waits until they have their shards. @throws StartInterrupted */
+  async start(count: number): Promise<void> {
+    while (this.clusters.length < count) await this.#startNext();
+    if (count === 0) return;
+    try {
+      if (await this.#join(this.plans.slice(0, count))) await untilSpread(this.#flags, this.terminal);
+    } catch (error) {
+      // With authentication enabled, the groups of an earlier run must still start.
+      this.terminal.note(`no group was added: ${errorMessage(error)}`);
+    }
   }
-  if (peerAddresses.length === 0) return;
-  await call(service.join, { peerAddresses }, flags, terminal);
-  await untilSpread(flags, terminal);
+
+  async add(): Promise<void> {
+    if (this.#isAdding) throw refused('another group is starting');
+    this.#isAdding = true;
+    try {
+      await this.#join([await this.#startNext()]);
+    } finally {
+      this.#isAdding = false;
+    }
+  }
+
+  call<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: NoInfer<Request>,
+  ): Promise<Response> {
+    return call(method, request, this.#flags, this.terminal);
+  }
+
+  async #startNext(): Promise<DevPlan> {
+    const { clusters, terminal } = this;
+    const [plan, label] = [this.plans[clusters.length], `group ${clusters.length + 2} `];
+    if (plan === undefined) throw refused('no ports are left for another group');
+    if (terminal.interrupted.aborted) throw new StartInterrupted();
+    const group = this.supervised(plan, label);
+    clusters.push(group);
+    await group.start().catch(async (error: unknown) => {
+      await group.stop();
+      clusters.pop();
+      throw error;
+    });
+    for (const { id, process } of group.replicas)
+      if (process.running) terminal.out(label + replicaLine(id, process.pid, process.address));
+    if (!(await group.waitUntilReady(terminal.interrupted))) throw new StartInterrupted();
+    return plan;
+  }
+
+  /** Adds the groups that are new, and returns whether there were any. A cluster without a map first gets units and shards. */
+  async #join(plans: readonly DevPlan[]): Promise<boolean> {
+    if ((await this.call(service.query, {})).version === 0) {
+      await this.call(service.allow, { prefix: Buffer.alloc(0), depth: 1 });
+      await this.call(service.split, { keys: borders.map((key) => Buffer.from(key)) });
+    }
+    const peerAddresses: string[] = [];
+    for (const { addresses } of plans) {
+      const { group } = await call(
+        service.locate,
+        { key: Buffer.alloc(0) },
+        { ...this.#flags, endpoints: addresses },
+        this.terminal,
+      );
+      if (group <= 1) peerAddresses.push(...addresses.slice(0, 1).map(peerAddressOf));
+    }
+    if (peerAddresses.length > 0) await this.call(service.join, { peerAddresses });
+    return peerAddresses.length > 0;
+  }
 }

@@ -34,3 +34,6 @@ export const toText = (binary: Binary): string =>
 
 /** Whether a text field preserves these bytes. */
 export const isText = (binary: Binary): boolean => toBinary(toText(binary)) === binary;
+
+export const size = (bytes: number): string =>
+  bytes < 1000 ? `${number(bytes)} B` : bytes < 1e7 ? `${number(bytes / 1000)} kB` : megabytes(bytes);

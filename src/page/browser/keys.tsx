@@ -55,7 +55,7 @@ function KeyList({ store, selection, select }: Selecting & { store: LoadedStore 
   const { prefix } = store.selection;
   const absence =
     store.keyCount === 0
-      ? 'No keys yet. Click “New key” to create one.'
+      ? `No keys ${store.group === undefined ? 'yet' : 'in this group'}. Click “New key” to create one.`
       : prefix === ''
         ? 'You do not have permission to read any of the keys.'
         : `No keys have the prefix “${toText(prefix)}”.`;
@@ -132,6 +132,7 @@ export function Keys({
         {store && (
           <p class="aside">
             {counted(store.keyCount, 'key')} at revision {number(store.revision)}, on replica {store.replica}
+            {store.group !== undefined && `; only those of group ${store.group} are shown`}
           </p>
         )}
         <p>{error || store?.writeObstacle}</p>

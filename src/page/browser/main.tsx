@@ -1,4 +1,4 @@
-import { render } from 'preact';
+import { render, type ComponentProps, type JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Frame } from '../protocol.js';
 import { Activity } from './activity.js';
@@ -6,6 +6,7 @@ import { messageOf } from './format.js';
 import { HeadlineView, type Act } from './headline.js';
 import { Keys } from './keys.js';
 import { Replicas } from './replicas.js';
+import { Shards, useShards } from './shards.js';
 import { Leases, Members } from './tables.js';
 import { useTheme } from './theme.js';
 import { useCluster, type Connection } from './use-cluster.js';
@@ -65,6 +66,21 @@ function Store({ frame }: { frame: Frame }) {
         {store && <Leases store={store} nowMs={frameAtMs} />}
         <Members frame={frame} />
       </div>
+    </>
+  );
+}
+
+function Sections(props: ComponentProps<typeof Replicas>): JSX.Element {
+  const { frame, theme, isLive } = props;
+  const view = useShards(isLive);
+  const [isDev, groupCount] = [frame.host.kind === 'dev', view?.groups.length ?? 0];
+  return (
+    <>
+      {view && groupCount > 1 && <Shards view={view} isDev={isDev} />}
+      <Replicas {...props} />
+      <Activity frame={frame} theme={theme} />
+      <Store frame={frame} />
+      {view && groupCount === 1 && isDev && <Shards view={view} isDev />}
     </>
   );
 }
@@ -130,9 +146,7 @@ function Page() {
         )}
         {frame && (
           <div inert={connection.kind === 'lost'}>
-            <Replicas frame={frame} theme={theme} isLive={connection.kind === 'live' && !isHeld} act={act} />
-            <Activity frame={frame} theme={theme} />
-            <Store frame={frame} />
+            <Sections frame={frame} theme={theme} isLive={connection.kind === 'live' && !isHeld} act={act} />
           </div>
         )}
       </main>

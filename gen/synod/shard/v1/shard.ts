@@ -74,11 +74,17 @@ export interface SplitResponse {
 
 export interface MoveRequest {
   prefix: Buffer;
-  action: { $case: "group"; value: number } | //
-  /** Lets the shards take part in spreading again. */
-  { $case: "unpin"; value: boolean } | //
-  /** Keeps the shards where they are. */
-  { $case: "cancel"; value: boolean } | undefined;
+  action:
+    | { $case: "group"; value: number }
+    | //
+    /** Lets the shards take part in spreading again. */
+    { $case: "unpin"; value: boolean }
+    | //
+    /** Keeps the shards where they are. */
+    { $case: "cancel"; value: boolean }
+    | undefined;
+  /** The prefix is a key, and stands for its whole shard. */
+  isShard?: boolean | undefined;
 }
 
 export interface MoveResponse {
@@ -712,7 +718,7 @@ export const SplitResponse: MessageFns<SplitResponse> = {
 };
 
 function createBaseMoveRequest(): MoveRequest {
-  return { prefix: Buffer.alloc(0), action: undefined };
+  return { prefix: Buffer.alloc(0), action: undefined, isShard: undefined };
 }
 
 export const MoveRequest: MessageFns<MoveRequest> = {
@@ -730,6 +736,9 @@ export const MoveRequest: MessageFns<MoveRequest> = {
       case "cancel":
         writer.uint32(32).bool(message.action.value);
         break;
+    }
+    if (message.isShard !== undefined) {
+      writer.uint32(40).bool(message.isShard);
     }
     return writer;
   },
@@ -777,6 +786,14 @@ export const MoveRequest: MessageFns<MoveRequest> = {
             }
 
             message.action = { $case: "cancel", value: reader.bool() };
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isShard = reader.bool();
             continue;
           }
         }

@@ -5,6 +5,7 @@ import { pagePortOffset } from '../../../server/addresses.js';
 import { clientListenerTls } from '../../../server/tls.js';
 import { whenAborted } from '../../terminal.js';
 import type { DevCluster } from '../cluster.js';
+import type { DevGroups } from '../groups.js';
 import type { DevPlan } from '../plan.js';
 import type { DevSite } from './site.js';
 
@@ -12,13 +13,18 @@ import type { DevSite } from './site.js';
  * Serves the page of the cluster until `signal` aborts. A cluster also runs without its page.
  * @returns a line with the URL, or with the reason why there is none
  */
-export async function serveDevPage(cluster: DevCluster, plan: DevPlan, signal: AbortSignal): Promise<string> {
+export async function serveDevPage(
+  cluster: DevCluster,
+  groups: DevGroups,
+  plan: DevPlan,
+  signal: AbortSignal,
+): Promise<string> {
   const first = parseAddress(plan.addresses[0] ?? '');
   if (first.kind !== 'tcp') throw new Error('the replicas of dev listen on TCP');
   const server = new Server();
   let site: Promise<DevSite> | undefined;
   server.serveHttp((request, response) => {
-    site ??= import('./site.js').then((loaded) => new loaded.DevSite(cluster, plan));
+    site ??= import('./site.js').then((loaded) => new loaded.DevSite(cluster, groups, plan));
     site.then(
       ({ answer }) => answer(request, response),
       () => response.destroy(),

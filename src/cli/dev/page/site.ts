@@ -13,9 +13,11 @@ import { PageError, pageSite, parseBody } from '../../../page/site.js';
 import { parseAddress } from '../../../rpc/address.js';
 import { openClientChannel, type ClientTls } from '../../../rpc/client-channel.js';
 import type { DevCluster } from '../cluster.js';
+import type { DevGroups } from '../groups.js';
 import type { DevPlan } from '../plan.js';
 import { Demo, demoObstacle } from './demo.js';
 import { Faults } from './faults.js';
+import { actOnGroup } from './group-actions.js';
 import { Load } from './load.js';
 
 const devAction = z.discriminatedUnion('kind', [
@@ -67,6 +69,7 @@ export class DevSite {
 
   constructor(
     cluster: DevCluster,
+    groups: DevGroups,
     private readonly plan: DevPlan,
   ) {
     const { credentials } = plan;
@@ -98,6 +101,8 @@ export class DevSite {
       calls: {
         read: (body) => forward('read', body, this.#bestReplica(), credentials.tls),
         write: (body) => forward('write', body, this.#bestReplica(), credentials.tls),
+        shards: (body) => forward('shards', body, this.#bestReplica(), credentials.tls),
+        group: (body) => actOnGroup(groups, body),
         dev: (body) => this.#act(parseBody(devAction, body)),
       },
     });
@@ -183,11 +188,11 @@ export class DevSite {
   }
 }
 
-const limitsMs = { read: 2000, write: 10_000 };
+const limitsMs = { read: 2000, shards: 3000, write: 10_000 };
 
 /** Passes a call to the page of a replica, and returns its reply. @throws PageError */
 export async function forward(
-  name: 'read' | 'write',
+  name: keyof typeof limitsMs,
   body: unknown,
   address: string,
   tls: ClientTls | undefined,
