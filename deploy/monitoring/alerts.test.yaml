@@ -144,6 +144,21 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="SynodBackupTooOld"}', value: 1 }
+  - name: a target that fails during a move
+    interval: 1m
+    input_series:
+      - series: 'synod_shards_leaving{job="synod"}'
+        values: '1x20'
+      - series: 'synod_shards_unserved{job="synod"}'
+        values: '1x20'
+      - series: 'synod_shard_map_version{job="synod"}'
+        values: '7x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodMoveStuck"}', value: 1 }
+          - { labels: '{alertname="SynodShardUnserved"}', value: 1 }
   - name: different states
     interval: 1m
     input_series:

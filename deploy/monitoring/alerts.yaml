@@ -115,6 +115,22 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has saved no backup for two intervals.'
           description: The log event backup-failed has the cause. Check the space and the permissions of --backup-dir.
+      - alert: SynodMoveStuck
+        expr: >-
+          increase(synod_shard_moves_total{outcome="cancelled"}[10m]) > 5
+          or (synod_shards_leaving > 0 and changes(synod_shard_map_version[10m]) == 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A move from the group of {{ $labels.instance }} makes no progress.'
+          description: Run synod shard list, and synod status at its target. The move continues when both groups serve.
+      - alert: SynodShardUnserved
+        expr: synod_shards_unserved > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The group of {{ $labels.instance }} has released a shard that no other group has confirmed.'
+          description: Bring back the target that synod shard list names, and group 1.
       - alert: SynodHeapAlmostFull
         expr: nodejs_heap_size_used_bytes / nodejs_heap_size_limit_bytes{job=~"synod.*"} > 0.85
         for: 10m

@@ -12,7 +12,7 @@ import type { LogTimes } from './log-times.js';
 import type { PeerCounters } from './peer-counters.js';
 
 export interface EtcdMetricSources {
-  readonly replica: Pick<ServiceBackend, 'status' | 'view' | 'space'>;
+  readonly replica: Pick<ServiceBackend, 'status' | 'view' | 'space' | 'group'>;
   readonly calls: CallCounters;
   readonly times: LogTimes;
   readonly watches: number | undefined;

@@ -10,10 +10,12 @@ import type { CallCounters, MethodCounters } from './call-counters.js';
 import { etcdMetrics, type EtcdMetricSources } from './etcd-metrics.js';
 import { counter, gauge, histogram, type Family } from './families.js';
 import type { LogTimes } from './log-times.js';
+import { shardMetrics } from './shard-metrics.js';
 import { hasAlarm, usedBytes } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
 
 export interface MetricSources extends EtcdMetricSources {
+  readonly watchHeldMs?: number | undefined;
   readonly backups: Backups | undefined;
   readonly tls: Pick<ReplicaTls, 'clients' | 'peers'>;
   readonly disk: { readonly freeBytes: number; readonly sizeBytes: number } | undefined;
@@ -34,6 +36,7 @@ export async function metricsPage(
     ...diskMetrics(status, sources),
     certificateMetric(sources),
     ...backupMetrics(sources),
+    ...shardMetrics(sources.replica.group, sources.watchHeldMs),
     ...processMetrics(status),
     ...etcdMetrics(status, sources),
   ];

@@ -59,7 +59,9 @@ export class Monitoring {
     return (request === 'single' ? this.#tracing?.observe(path, counters) : undefined) ?? counters;
   };
 
-  async metricsPage(sources: Pick<MetricSources, 'replica' | 'watches' | 'tls' | 'peers' | 'bytes'>) {
+  async metricsPage(
+    sources: Pick<MetricSources, 'replica' | 'watches' | 'watchHeldMs' | 'tls' | 'peers' | 'bytes'>,
+  ) {
     const { metricsPage } = await import('./metrics.js');
     return metricsPage({
       ...sources,

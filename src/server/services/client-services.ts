@@ -123,7 +123,15 @@ export async function serveClientServices(
     server,
     replica,
     page,
-    () => monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count }),
+    () =>
+      monitoring.metricsPage({
+        replica,
+        tls,
+        peers,
+        bytes,
+        watches: watches?.count,
+        watchHeldMs: watches?.routed.heldMs,
+      }),
     gateway,
   );
   pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);
