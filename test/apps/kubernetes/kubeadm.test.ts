@@ -48,5 +48,8 @@ describe("kubeadm's command line for etcd", () => {
       expect(await runProgram(kubectl('apply --validate=strict -f deploy/kubernetes'))).to.include(
         'statefulset.apps/synod created',
       );
+      for (const group of [1, 2, 3]) await runProgram(kubectl(`create namespace synod-${group}`));
+      const applied = await runProgram(kubectl('apply --validate=strict -k deploy/groups'));
+      expect(applied.match(/statefulset.apps\/synod created/g)).to.have.length(3);
     });
 });

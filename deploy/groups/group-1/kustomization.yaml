@@ -1,0 +1,2 @@
+namespace: synod-1
+resources: [../../kubernetes]

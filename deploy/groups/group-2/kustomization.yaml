@@ -1,0 +1,2 @@
+namespace: synod-2
+resources: [../../kubernetes]

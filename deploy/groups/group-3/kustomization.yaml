@@ -1,0 +1,2 @@
+namespace: synod-3
+resources: [../../kubernetes]
