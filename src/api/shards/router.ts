@@ -87,7 +87,7 @@ export class Router {
 
   /** In group 1, after a change of the map or the users. A group that is not reached gets them later. */
   publish(): Promise<void> {
-    return this.#toOthers((group) => this.#duties.copyTo(group));
+    return this.#toOthers((group) => this.#duties.copies.send(group));
   }
 
   /** In group 1, after a Compact. A group that is not reached gets it with the level. */

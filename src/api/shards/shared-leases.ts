@@ -1,5 +1,5 @@
 import { LeaseKeepAliveResponse, LeaseService as service } from '../../../gen/etcdserverpb/rpc.js';
-import type { LeaseStep, ShardCommand } from '../../../gen/synod/shard/v1/state.js';
+import type { LeaseStep, Place, ShardCommand } from '../../../gen/synod/shard/v1/state.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -14,19 +14,19 @@ import { acceptsKey, footprintOf } from '../../state/shards/ownership.js';
 import { partAt, pauseAfterMs } from '../../state/shards/search.js';
 import { isOutage } from './group-stream.js';
 import { GroupUnavailable, notHereFor } from './placement.js';
-import { highestRevision, type GroupQueries } from './queries.js';
+import type { GroupQueries } from './queries.js';
 
 const command = (value: LeaseStep): ShardCommand => ({ kind: { $case: 'lease', value } });
 
 const writeAttempts = 8;
 const endsAtOnce = 256;
-const retryMs = 500;
+const retryMsPerLease = 0.5;
 const endLimitMs = 7000;
 
 /** The calls between groups for leases (S13 to S15). All methods reject with `CallError`. */
 export class SharedLeases {
   readonly local: LocalGroup;
-  /** The leases that this replica is ending, or has recently failed to end. */
+  /** The leases that this replica is ending. */
   readonly #begun = new Set<LeaseId>();
   #running = 0;
 
@@ -110,27 +110,34 @@ export class SharedLeases {
     }
   }
 
+  /** Only the first attempt counts towards `endsAtOnce`, so that the leases of a dead group delay no others. */
   async #end(ending: Lease): Promise<void> {
-    const { local } = this;
-    const [lease, { closing }] = [nameOf(ending), local.options];
+    const { local, queries } = this;
+    const [lease, { closing }, startMs] = [nameOf(ending), local.options, local.clock.now()];
+    const rest = shareOf(ending).spans.flatMap((span) => queries.placesOf(span));
+    let revision = 0;
+    const endAt = (place: Place): Promise<unknown> =>
+      queries.askAt(place, 0, { $case: 'endLease', value: lease }, closing).then(
+        (response) => (revision = Math.max(revision, response.revision)),
+        (error: unknown) => rest.push(...queries.placesAfter(error, place)),
+      );
+    const attempt = (): Promise<boolean> =>
+      local.tasks.attempt('end a lease', async () => {
+        await Promise.all(rest.splice(0).map(endAt));
+        if (rest.length > 0) throw new GroupUnavailable('some keys are left');
+        await local.apply(command({ lease, span: undefined, kind: { $case: 'forget', value: revision } }));
+      });
     this.#begun.add(lease.id);
     this.#running += 1;
-    const hasEnded = await local.tasks.attempt('end a lease', async () => {
-      const ends = await this.queries.askAll(
-        shareOf(ending).spans,
-        0,
-        { $case: 'endLease', value: lease },
+    let hasEnded = await attempt();
+    this.#running -= 1;
+    this.endMarked();
+    for (; !hasEnded && local.isLeader && !closing.aborted; hasEnded = await attempt())
+      await local.clock.sleep(
+        pauseAfterMs(local.clock.now() - startMs) + retryMsPerLease * this.#begun.size,
         closing,
       );
-      await local.apply(
-        command({ lease, span: undefined, kind: { $case: 'forget', value: highestRevision(ends) } }),
-      );
-    });
-    this.#running -= 1;
-    // The pause grows with their number, so that the leases of a dead group leave room for the others.
-    if (!hasEnded) await local.clock.sleep(retryMs + 16 * this.#begun.size, closing);
     this.#begun.delete(lease.id);
-    this.endMarked();
   }
 
   /** Returns false if the lease does not exist. */

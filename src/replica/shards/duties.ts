@@ -1,12 +1,10 @@
-import type { Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
-import { bufferOf } from '../../runtime/bytes.js';
+import type { ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import type { Timer } from '../../runtime/clock.js';
-import { initialAdministration } from '../../state/administration.js';
-import { encodeAdministration } from '../../state/codec/administration-wire.js';
 import { copyStamp } from '../../state/shards/commands.js';
 import { groupOf, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
+import { MapCopies } from './map-copies.js';
 import { Mover } from './mover.js';
 
 const intervalMs = { moving: 100, idle: 500 } as const;
@@ -18,8 +16,7 @@ const secondMs = 980;
 /** What a replica does for the shards in the background. Nothing runs in a cluster without shards. */
 export class ShardDuties {
   #movers = new Map<number, Mover>();
-  /** The `copyStamp` that each group has confirmed, by its cluster id. */
-  readonly #stamps = new Map<string, number>();
+  readonly copies: MapCopies;
   #timer: Timer | undefined;
   #secondMs = -Infinity;
 
@@ -28,6 +25,7 @@ export class ShardDuties {
     private readonly applyIn: ApplyIn,
   ) {
     const { state, closing } = local.options;
+    this.copies = new MapCopies(local, applyIn);
     let stamp = 0;
     const onChange = (): void => {
       if (local.sharding === undefined || copyStamp(state.administration) === stamp) return;
@@ -37,24 +35,6 @@ export class ShardDuties {
     state.changed.add(onChange);
     closing.addEventListener('abort', () => this.#timer?.cancel());
     onChange();
-  }
-
-  /** In group 1: resolves when another group has the present map and users. @throws CallError */
-  async copyTo({ number, clusterId }: Group): Promise<void> {
-    const { state } = this.local.options;
-    while ((this.#stamps.get(clusterId) ?? 0) < copyStamp(state.administration)) {
-      const stamp = copyStamp(state.administration);
-      const { auth, fence, sharding } = state.administration;
-      const administration = bufferOf(encodeAdministration({ ...initialAdministration, auth, fence }));
-      const value = {
-        group: number,
-        map: mapOf(sharding),
-        administration,
-        revision: state.versions?.revision ?? 0,
-      };
-      await this.applyIn(number, { kind: { $case: 'copy', value } });
-      this.#stamps.set(clusterId, Math.max(stamp, this.#stamps.get(clusterId) ?? 0));
-    }
   }
 
   #schedule(delayMs: number): void {
@@ -84,9 +64,7 @@ export class ShardDuties {
     }
     if (!isLeader) return;
     local.tasks.start('announce the addresses', () => this.#announce(map));
-    for (const group of own === rootGroup ? map.groups : [])
-      if (group.number !== own)
-        local.tasks.start(`copy the map to group ${group.number}`, () => this.copyTo(group));
+    if (own === rootGroup) this.copies.sendDue();
   }
 
   /** A client address is unknown while its replica is down, which is no reason to remove it. */

@@ -23,6 +23,7 @@ const scans = { intervalMs: 5000, shareOfTime: 0.02 } as const;
 /** Measures the shards of a group, at its leader. */
 export class LoadMeter {
   #samples: (Sample & { readonly atMs: number })[] = [];
+  #own: { readonly sharding?: object | undefined; readonly shards: Assignment[] } = { shards: [] };
   #sizes = new Map<string, Size>();
   /** Since when the samples cover the shards that were activated at each revision. */
   #servedMs = new Map<number, number>();
@@ -137,8 +138,11 @@ export class LoadMeter {
 
   get #shards(): Assignment[] {
     const { sharding, number } = this.local;
-    return mapOf(sharding).shards.filter(
-      (shard) => shard.group === number && servesSince(sharding, keyRangeOf(shard), Infinity),
-    );
+    if (this.#own.sharding !== sharding) {
+      const isOwn = (shard: Assignment): boolean =>
+        shard.group === number && servesSince(sharding, keyRangeOf(shard), Infinity);
+      this.#own = { sharding, shards: mapOf(sharding).shards.filter(isOwn) };
+    }
+    return this.#own.shards;
   }
 }

@@ -16,6 +16,7 @@ import { lastRevision } from '../mvcc/lanes.js';
 import { requestIdProblem } from '../validate.js';
 import { groupOf, rootGroup } from './map.js';
 import { mapLimits } from './map-changes.js';
+import { isPartition } from './map-differences.js';
 import { requestsIn } from './pieces.js';
 import { allKeys, borderLimitBytes, endless, includes, type Span } from './spans.js';
 
@@ -71,16 +72,15 @@ function changeProblem({ kind }: MapChange): string | undefined {
   }
 }
 
-function copyProblem({ group, map, administration, revision }: Copy): string | undefined {
+function copyProblem({ group, map, administration, revision, basis }: Copy): string | undefined {
   decodeAdministration(administration);
   const isValid =
-    map?.shards.at(-1)?.end === endless &&
-    map.shards.every((shard, index) => isSpan(shard) && shard.start === (map.shards[index - 1]?.end ?? '')) &&
+    map?.shards.every(isSpan) === true &&
     map.moves.every(isSpan) &&
     map.groups.every(isGroup) &&
     group > rootGroup &&
     group <= mapLimits.groups &&
-    groupOf(map, group) !== undefined;
+    (basis !== undefined || (isPartition(map.shards) && groupOf(map, group) !== undefined));
   return unless(isValid, 'the map is invalid') ?? revisionProblem(revision);
 }
 

@@ -5,6 +5,7 @@ import {
   type MapChange,
   type ShardCommand,
   type Sharding,
+  type ShardMap,
   type ShardResult,
 } from '../../../gen/synod/shard/v1/state.js';
 import type { Administration } from '../administration.js';
@@ -15,6 +16,7 @@ import { holdingOf, isLeaving, noKeys, unjoined } from './holdings.js';
 import { applyLeaseStep } from './leases.js';
 import { firstMap, rootGroup } from './map.js';
 import { changeMap } from './map-changes.js';
+import { withDifference } from './map-differences.js';
 import { mapOf, withNextMap } from './map-versions.js';
 import { applyMoveStep, type MoveContext } from './move-steps.js';
 import { isReclaimed, reclaim } from './reclaim.js';
@@ -58,6 +60,12 @@ function enrol(before: Administration, store: VersionedStore, rootClusterId: str
   // The keys that the cluster has deleted must not appear in the history of those that it receives.
   if (store.revision > initialCounters.revision) store.compact(store.revision);
   return { ...before, sharding: unjoined(rootClusterId) };
+}
+
+function wholeMap(present: ShardMap, { map, basis }: Copy): ShardMap | undefined {
+  if (basis === undefined || map === undefined) return map;
+  if (present.version >= map.version) return { ...present, version: map.version };
+  return present.version === basis ? withDifference(present, map) : undefined;
 }
 
 function withCopy(before: Administration, store: VersionedStore, copy: Copy): Administration | string {
@@ -114,8 +122,11 @@ function applied(
       return withChange(before, store, kind.value);
     case 'enrol':
       return enrolmentProblem(before, store, kind.value) ?? enrol(before, store, kind.value);
-    case 'copy':
-      return withCopy(before, store, kind.value);
+    case 'copy': {
+      const map = wholeMap(mapOf(before.sharding), kind.value);
+      if (map === undefined) result.hasMore = true;
+      return map ? withCopy(before, store, { ...kind.value, map }) : before;
+    }
     case 'step': {
       const { move } = kind.value;
       if (before.sharding === undefined || move === undefined) return 'this cluster has no shards';

@@ -8,6 +8,7 @@ import type {
   ShardMap,
   UnitRule,
 } from '../../../gen/synod/shard/v1/state.js';
+import { countBefore } from '../../runtime/binary-search.js';
 import { compareKeys } from '../mvcc/key-range.js';
 import { laneCount } from '../mvcc/lanes.js';
 import { groupOf, rootGroup, spread, withMoves } from './map.js';
@@ -129,14 +130,17 @@ function pin(map: ShardMap, { group, ...span }: Pin): Changed {
 }
 
 /** Changes whole shards. */
-const withShards = (
-  map: ShardMap,
-  span: Span,
-  change: (shard: Assignment) => Partial<Assignment>,
-): ShardMap => ({
-  ...map,
-  shards: map.shards.map((shard) => (overlaps(shard, span) ? { ...shard, ...change(shard) } : shard)),
-});
+function withShards(map: ShardMap, span: Span, change: (shard: Assignment) => Partial<Assignment>): ShardMap {
+  const changed = partsIn(map.shards, span).map((shard) => ({ ...shard, ...change(shard) }));
+  return {
+    ...map,
+    shards: map.shards.toSpliced(
+      countBefore(map.shards, ({ end }) => end <= span.start),
+      changed.length,
+      ...changed,
+    ),
+  };
+}
 
 const givenUp = ({ group, target }: Assignment, problem: string): Partial<Assignment> =>
   group === target ? {} : { target: group, isPinned: false, problem };

@@ -21,7 +21,9 @@ export const firstMap = (root: Group): ShardMap => ({
 });
 
 export const groupOf = ({ groups }: Pick<ShardMap, 'groups'>, number: number): Group | undefined =>
-  groups.find((group) => group.number === number);
+  groups[number - 1]?.number === number
+    ? groups[number - 1]
+    : groups.find((group) => group.number === number);
 
 /** Chooses the fewest new targets that empty the draining groups, and make the counts of the others differ by one at most. */
 export function spread(map: ShardMap, evensCounts = true): ShardMap {

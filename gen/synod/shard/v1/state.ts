@@ -332,6 +332,11 @@ export interface Copy {
   administration: Buffer;
   /** The revision of group 1. */
   revision: number;
+  /**
+   * If present, the map has only the shards that have changed since this version, and no groups
+   * unless they have changed. A group with an earlier or intermediate version asks for more.
+   */
+  basis?: number | undefined;
 }
 
 export interface MoveStep {
@@ -2803,7 +2808,7 @@ export const MapChange_Progress: MessageFns<MapChange_Progress> = {
 };
 
 function createBaseCopy(): Copy {
-  return { group: 0, map: undefined, administration: Buffer.alloc(0), revision: 0 };
+  return { group: 0, map: undefined, administration: Buffer.alloc(0), revision: 0, basis: undefined };
 }
 
 export const Copy: MessageFns<Copy> = {
@@ -2819,6 +2824,9 @@ export const Copy: MessageFns<Copy> = {
     }
     if (message.revision !== 0) {
       writer.uint32(32).uint64(message.revision);
+    }
+    if (message.basis !== undefined) {
+      writer.uint32(40).uint64(message.basis);
     }
     return writer;
   },
@@ -2866,6 +2874,14 @@ export const Copy: MessageFns<Copy> = {
             }
 
             message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.basis = longToNumber(reader.uint64());
             continue;
           }
         }

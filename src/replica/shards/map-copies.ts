@@ -1,0 +1,89 @@
+import type { Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
+import { bufferOf } from '../../runtime/bytes.js';
+import { initialAdministration } from '../../state/administration.js';
+import { encodeAdministration } from '../../state/codec/administration-wire.js';
+import { copyStamp } from '../../state/shards/commands.js';
+import { emptyMap, rootGroup } from '../../state/shards/map.js';
+import { differenceOf } from '../../state/shards/map-differences.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import type { ApplyIn, LocalGroup } from './local-group.js';
+
+interface Confirmed {
+  readonly stamp: number;
+  readonly map: ShardMap;
+  readonly atMs: number;
+}
+
+/** With more groups than this, each learns of the moves of others only now and then. An old map costs one more hop. */
+const eagerGroups = 32;
+const lazyMsPerGroup = 30;
+
+/** Brings the map and the users from group 1 to the others. */
+export class MapCopies {
+  /** By cluster id. */
+  readonly #confirmed = new Map<string, Confirmed>();
+  /** The last version that has changed the moves or borders of each group. */
+  readonly #needed = new Map<number, number>();
+  #last = emptyMap;
+
+  constructor(
+    private readonly local: LocalGroup,
+    private readonly applyIn: ApplyIn,
+  ) {}
+
+  sendDue(): void {
+    const { sharding, clock, tasks, options } = this.local;
+    const [{ groups, shards, moves, version }, stamp, nowMs] = [
+      mapOf(sharding),
+      copyStamp(options.state.administration),
+      clock.now(),
+    ];
+    const ended = new Set(this.#last.moves);
+    const begun = moves.filter((move) => !ended.delete(move));
+    for (const { source, target } of [...begun, ...ended])
+      this.#needed.set(source, version).set(target, version);
+    if (this.#last.shards.length !== shards.length)
+      for (const { group } of differenceOf(this.#last, mapOf(sharding)).shards)
+        this.#needed.set(group, version);
+    this.#last = mapOf(sharding);
+    const canWait = (confirmed: Confirmed, group: Group): boolean =>
+      groups.length > eagerGroups &&
+      nowMs - confirmed.atMs < lazyMsPerGroup * groups.length &&
+      confirmed.map.groups === groups &&
+      confirmed.stamp - confirmed.map.version === stamp - version &&
+      !this.#isBehind(group);
+    for (const group of groups) {
+      const confirmed = this.#confirmed.get(group.clusterId);
+      if (
+        group.number === rootGroup ||
+        (confirmed && (confirmed.stamp >= stamp || canWait(confirmed, group)))
+      )
+        continue;
+      tasks.start(`copy the map to group ${group.number}`, async () => {
+        do await this.send(group);
+        while (this.#isBehind(group));
+      });
+    }
+  }
+
+  #isBehind({ number, clusterId }: Group): boolean {
+    return (this.#confirmed.get(clusterId)?.map.version ?? 0) < (this.#needed.get(number) ?? 0);
+  }
+
+  /** Resolves when a group has the present map and users. @throws CallError */
+  async send({ number: group, clusterId }: Group): Promise<void> {
+    const { revision, clock, options } = this.local;
+    const { auth, fence, sharding } = options.state.administration;
+    const [stamp, map] = [copyStamp(options.state.administration), mapOf(sharding)];
+    const isNews = (): boolean => (this.#confirmed.get(clusterId)?.stamp ?? 0) < stamp;
+    if (!isNews()) return;
+    const administration = bufferOf(encodeAdministration({ ...initialAdministration, auth, fence }));
+    const whole = { group, map, administration, revision };
+    // After a restart of this replica, most groups are up to date.
+    const basis = this.#confirmed.get(clusterId)?.map ?? map;
+    const value = { ...whole, map: differenceOf(basis, map), basis: basis.version };
+    if ((await this.applyIn(group, { kind: { $case: 'copy', value } })).hasMore)
+      await this.applyIn(group, { kind: { $case: 'copy', value: whole } });
+    if (isNews()) this.#confirmed.set(clusterId, { stamp, map, atMs: clock.now() });
+  }
+}
