@@ -8,11 +8,13 @@ const simulated = (name: string, rule: string, ...changes: Change[]): Mutant => 
 });
 
 /** For a bug that needs an order of events which random faults rarely produce. */
-const directed = (...mutant: Parameters<typeof simulated>): Mutant => ({
-  ...simulated(...mutant),
-  detectedBy: 'state/shards/moves',
-});
+const testedBy =
+  (detectedBy: string) =>
+  (...mutant: Parameters<typeof simulated>): Mutant => ({ ...simulated(...mutant), detectedBy });
 
+const directed = testedBy('state/shards/moves');
+const [ofLeases, ofReads] = [testedBy('state/shards/leases'), testedBy('api/shards/reads.real')];
+const [leases, list, watch] = ['state/shards/leases', 'api/shards/spread-range', 'api/shards/spread-watch'];
 const [steps, pieces, commands] = ['state/shards/move-steps', 'state/shards/pieces', 'state/shards/commands'];
 const [mover, ledger] = ['replica/shards/mover', 'state/write-ledger'];
 
@@ -158,6 +160,108 @@ export const shardMutants: readonly Mutant[] = [
     ),
     detectedBy: 'api/shards/routing.real',
   },
+  simulated('groups-not-level', 'S3: each group advances to the highest revision', [
+    'replica/shards/coordinator',
+    'Math.max(this.#level, local.revision)',
+    'local.revision',
+  ]),
+  simulated('compaction-stays-at-root', 'S3: each group repeats the last Compact', [
+    'api/shards/query-executor',
+    'compacted > (local.sharding?.compacted ?? 0)',
+    'false',
+  ]),
+  ofReads('changes-at-base-stay', 'S8: the changes of the compacted revision move too', [
+    pieces,
+    'Math.max(0, base - 1)',
+    'base',
+  ]),
+  simulated('lease-stays', 'S13: a key moves with its lease', [pieces, 'lease: found.lease,', '']),
+  simulated('lease-forgotten-early', 'S13: a lease ends in all of its spans before its id is free', [
+    'api/shards/shared-leases',
+    'shareOf(ending).spans.flatMap(',
+    'shareOf(ending).spans.slice(1).flatMap(',
+  ]),
+  ofLeases('shared-while-ending', 'S13: an ending lease gets no further span', [
+    leases,
+    'lease === undefined || !isTimed(lease)',
+    'lease === undefined',
+  ]),
+  ofLeases('no-lease-fence', 'S14: a late adoption is refused', [
+    leases,
+    'kind.value === fenceOf(sharding, name.id)',
+    'true',
+  ]),
+  ofLeases('fence-stays', 'S14: a move raises the fences', [steps, 'withRaisedFence(next)', 'next']),
+  ofLeases('adoption-outlasts-move', 'S14: adoptions end with a move', [
+    steps,
+    'pruneCopies(context.store, move);',
+    '',
+  ]),
+  ofLeases('lease-ends-while-frozen', 'S15: the end of a lease waits for a frozen range', [
+    leases,
+    'every(isWritable)',
+    'every(isReadable)',
+  ]),
+  ofLeases('lease-ends-by-id', 'S15: an end names its grant', [
+    leases,
+    'shareOf(present).grant === name.grant',
+    'true',
+  ]),
+  simulated('revision-of-first-group', 'S16: a list has the highest revision of its groups', [
+    'api/shards/queries',
+    'Math.max(found, revision)',
+    'found || revision',
+  ]),
+  simulated(
+    'read-not-closed',
+    'S16: each group closes the revision of a list',
+    [list, 'value: { span, revision, kind }', 'value: { span, revision: 0, kind }'],
+    [
+      'api/etcd/kv',
+      'requestedRevision(request) ?? view.revision',
+      'Math.min(requestedRevision(request) ?? Infinity, view.revision)',
+    ],
+  ),
+  simulated('watch-does-not-wait', 'S17: an event waits until all groups have closed its revision', [
+    watch,
+    'this.#deliver(through);',
+    'this.#deliver(Math.max(...sources.map((source) => source.through)));',
+  ]),
+  simulated('watch-at-old-owner', 'S17: a watch leaves a group with its keys', [
+    'api/etcd/watch-feed',
+    'this.#giveUpMoved(administration);',
+    '',
+  ]),
+  simulated(
+    'watch-before-active',
+    'S17: a watch reads the changes before an activation at their original revisions',
+    ['state/shards/holdings', '&& revision > holding.activatedAt', ''],
+  ),
+  ofReads('moved-changes-unsorted', 'S17: moved changes are paged by their original revisions', [
+    'state/shards/moved-changes',
+    'revisionOf(change) <= through',
+    'modRevision <= through',
+  ]),
+  ofReads('key-does-not-cover-folder', 'S18: the revision of a key covers the keys below it', [
+    'api/shards/placement',
+    '`${key}/`',
+    '`${key}\\0`',
+  ]),
+  ofReads('named-revision-open', 'S19: the revision before a watch is closed', [
+    'api/shards/routed-feed',
+    'isAhead ? named : latest',
+    'latest',
+  ]),
+  ofReads('any-revision-closed', 'S19: only a revision that a group has reached is closed', [
+    'api/shards/queries',
+    'response.revision >= revision',
+    'true',
+  ]),
+  ofReads('progress-of-the-stream', 'S21: progress belongs to a watch', [
+    'api/etcd/watch',
+    'this.#watches.size === 1 ? watchId : watch.id',
+    'watchId',
+  ]),
   directed('reply-without-history', 'S20: a rebuilt response needs the history of its keys', [
     'state/shards/replies',
     'Math.min(before, oldestRevision) < oldest',

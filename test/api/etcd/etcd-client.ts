@@ -62,6 +62,7 @@ export class EtcdClient {
   constructor(
     address: string,
     private readonly sent: Readonly<Record<string, string>> = {},
+    private readonly limitMs = 60_000,
   ) {
     const options = { 'grpc.max_receive_message_length': -1, 'grpc.max_send_message_length': -1 };
     this.#channel = new Client(address, credentials.createInsecure(), options);
@@ -102,7 +103,7 @@ export class EtcdClient {
       responseDeserialize,
       request,
       this.#metadata(),
-      { deadline: Date.now() + callLimitMs },
+      { deadline: Date.now() + this.limitMs },
     );
     for await (const reply of call as AsyncIterable<Reply>) yield reply;
   }
@@ -124,7 +125,7 @@ export class EtcdClient {
       responseDeserialize,
       this.#metadata(),
       {
-        deadline: Date.now() + callLimitMs,
+        deadline: Date.now() + this.limitMs,
       },
     );
     for (const request of requests) call.write(request);
@@ -157,7 +158,7 @@ export class EtcdClient {
           responseDeserialize,
           request,
           this.#metadata(),
-          { deadline: Date.now() + callLimitMs },
+          { deadline: Date.now() + this.limitMs },
           (error: ServiceError | null, reply?: Reply) => {
             if (error === null && reply !== undefined) resolve(reply);
             else reject(error ?? new Error('there is no reply'));
@@ -166,8 +167,6 @@ export class EtcdClient {
       });
   }
 }
-
-const callLimitMs = 60_000;
 
 /** Code and text of the error of a call, which clients of etcd compare. */
 export const describeError = (error: unknown): string => {

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { AuthService, KVService } from '../../../gen/etcdserverpb/rpc.js';
+import { AuthService, KVService, LeaseService } from '../../../gen/etcdserverpb/rpc.js';
+import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
 import { ClerkError } from '../../../src/index.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { forClient, forLoopback, forPeer, TestAuthority } from '../../support/certificates.js';
@@ -40,6 +41,18 @@ describe('access to a cluster with shards', () => {
         third,
       );
       const root = await loggedIn(second, 'root');
+      const { ID } = await root(LeaseService.leaseGrant, { TTL: 600n, ID: 0n });
+      await callAt(third, token)(KVService.put, put('shop/leased', '', { lease: ID }));
+      await root(KVService.put, put('secret', '', { lease: ID }));
+      for (const shop of [first, third].map((address) => callAt(address, token)))
+        for (const call of [
+          () => shop(LeaseService.leaseRevoke, { ID }),
+          () => shop(LeaseService.leaseTimeToLive, { ID, keys: true }),
+          () => shop(KVService.put, put('shop/2', '', { lease: ID })),
+          () => shop(KVService.range, range('a', 'z')),
+          () => shop(ElectionService.leader, { name: Buffer.from('secret') }),
+        ])
+          expect(await failure(call())).to.match(/^PERMISSION_DENIED/);
       const readAt = (address: string) => failure(callAt(address, token)(KVService.range, range('shop/1')));
       groups.isLost = (_, to) => to === 3;
       await root(AuthService.userRevokeRole, { name: 'shop', role: 'shop' });

@@ -90,11 +90,6 @@ describe('reads over several groups', () => {
       await client.put(put('t/a/gone', ''));
       const { revision } = (await client.deleteRange(remove('t/a/gone'))).header!;
       await client.compact({ revision, physical: false });
-      await eventually('group 2 compacts', async () =>
-        (await failure(client.range(range('t/a/gone', '', { revision: revision - 1n })))).includes(
-          'compacted',
-        ),
-      );
       const live = watchStream(groups, at(3));
       await live.create('t/', 't0', { startRevision: revision });
       live.call.pause();

@@ -4,8 +4,9 @@ import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { EtcdClient } from '../etcd/etcd-client.js';
 
-export const etcdAt = (groups: Groups) => (group: number, metadata?: Record<string, string>) =>
-  groups.owned(new EtcdClient(groups.endpoints(group)[0]!, metadata));
+export const etcdAt =
+  (groups: Groups) => (group: number, metadata?: Record<string, string>, limitMs?: number) =>
+    groups.owned(new EtcdClient(groups.endpoints(group)[0]!, metadata, limitMs));
 
 /** `t/a/` is in group 2. */
 export const withGroups = (

@@ -1,0 +1,114 @@
+import { expect } from 'chai';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { startReplica } from '../../../src/index.js';
+import { restoreSnapshot } from '../../../src/server/snapshot-save-restore.js';
+import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { untilAllServe } from '../../support/all-serve.js';
+import { freePorts } from '../../support/free-ports.js';
+import type { Groups } from '../../support/groups.js';
+import { runClient } from '../../support/run-client.js';
+import { EtcdClient, put, range } from '../etcd/etcd-client.js';
+import { eventually, watchStream, withGroups } from './three-groups.js';
+
+async function synod(groups: Groups, ...words: string[]) {
+  const { exitCode, stdout, stderr } = await runClient([...words, '--endpoints', groups.endpoints(1).join()]);
+  expect(exitCode, stderr).to.equal(0);
+  return stdout;
+}
+
+async function restored(groups: Groups, path: string) {
+  const [port] = await freePorts(1);
+  const options = {
+    id: 1,
+    peers: [{ id: 1, address: `127.0.0.1:${port!}` }],
+    dataDirectory: join(groups.directory, `restored-${port!}`),
+  };
+  const { clusterId, revision } = await restoreSnapshot({
+    ...options,
+    path,
+    engine: 'omnipaxos',
+    bumpRevision: 0,
+  });
+  const replica = groups.owned(await startReplica({ ...options, clusterId }));
+  await untilAllServe([replica]);
+  return { replica, revision: BigInt(revision - 1), client: groups.owned(new EtcdClient(replica.address)) };
+}
+
+const contentOf = async (client: EtcdClient, revision = 0n) =>
+  (await client.range(range('\0', '\0', { revision }))).kvs.map((entry) => Object.values(entry).join());
+
+describe('a backup of several groups', () => {
+  it('has all keys and leases at one revision, despite moves and writes', async () => {
+    const directory = await temporaryDirectory();
+    await withGroups(
+      async (groups, at) => {
+        const [client, clerk] = [at(1), groups.clerk()];
+        const { ID } = await client.leaseGrant({ TTL: 600n, ID: 0n });
+        for (const key of ['plain', 't/a/long1', 't/a/long2', 't/a/long3'])
+          await client.put(put(key, 'x'.repeat(600_000), { lease: ID }));
+        await Promise.all(Array.from({ length: 2200 }, (_, index) => clerk.put(`t/c/${index}`, '')));
+        const ended = new AbortController();
+        const disturb = async () => {
+          for (let count = 0; !ended.signal.aborted; count += 1)
+            await Promise.all([
+              groups.move('t/b/', 1 + (count % 3)),
+              clerk.put(`t/b/${count}`, ''),
+              clerk.put('t/a/last', `${count}`),
+            ]);
+        };
+        const saveAll = async () => {
+          const scheduled = () =>
+            readdirSync(directory.path)
+              .filter((name) => name.endsWith('.db'))
+              .sort();
+          const { length } = scheduled();
+          for (const format of ['synod', 'etcd'])
+            await synod(groups, 'snapshot', 'save', join(directory.path, format), '--format', format);
+          await eventually('a later backup is saved', () => scheduled().length > length + 1);
+          return ['synod', 'etcd', scheduled().findLast((name) => name.includes('group-1'))!];
+        };
+        const [names] = await Promise.all([saveAll().finally(() => ended.abort()), disturb()]);
+        for (const name of names) {
+          const copy = await restored(groups, join(directory.path, name));
+          expect(await contentOf(copy.client), name)
+            .to.have.length.above(2203)
+            .and.deep.equal(await contentOf(client, copy.revision));
+          expect(await copy.client.leaseTimeToLive({ ID, keys: true })).to.nested.include({
+            grantedTTL: 600n,
+            'keys.length': 4,
+          });
+        }
+      },
+      { backups: { directory: directory.path, intervalMs: 1500, keep: 1000 } },
+    ).finally(() => directory.remove());
+  });
+
+  it('replaces a lost group, which keeps only its own keys and continues above its revisions', () =>
+    withGroups(async (groups, at) => {
+      const [clerk, path] = [groups.clerk(), join(groups.directory, 'backup')];
+      await Promise.all(
+        ['t/a/1', ...Array.from({ length: 600 }, (_, index) => `plain${index}`)].map((key) =>
+          clerk.put(key, 'saved'),
+        ),
+      );
+      await clerk.transaction({
+        then: [{ put: 't/a/lock', value: '', leaseId: await clerk.leases.grant(600) }],
+      });
+      await synod(groups, 'snapshot', 'save', path);
+      const watch = watchStream(groups, at(3));
+      await watch.create('t/', 't0');
+      const lost = (await at(2).put(put('t/a/1', 'lost'))).header!.revision;
+      await groups.stop(2);
+      const { replica } = await restored(groups, path);
+      expect(await synod(groups, 'group', 'add', replica.address, '--as', '2')).to.include('is in group 2');
+      expect([await clerk.get('t/a/1'), replica.status().keyCount]).to.deep.equal(['saved', 1]);
+      const { revision } = (await at(3).put(put('t/a/2', ''))).header!;
+      expect([revision > lost, revision % 1024n]).to.deep.equal([true, 2n]);
+      await watch.events(Infinity);
+      expect(Number(watch.responses.at(-1)!.compactRevision)).to.be.above(Number(lost));
+      await clerk.append('t/a/1', '!');
+      await groups.move('t/a/', 3);
+      expect(await clerk.get('t/a/1')).to.equal('saved!');
+    }));
+});
