@@ -3,8 +3,16 @@ import { randomBytes } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ShardServiceService as service } from '../gen/synod/shard/v1/shard.js';
 import { Clerk } from '../src/index.js';
+import { parseAddress } from '../src/rpc/address.js';
+import { unaryCall } from '../src/rpc/channel.js';
+import { openClientChannel } from '../src/rpc/client-channel.js';
+import { endless } from '../src/state/shards/spans.js';
+import { growTenfold, keyAt } from '../test/sim/light-groups.js';
 import { loadUnary } from './load/unary.js';
+import { ImitatedGroups } from './many-groups/imitation.js';
+import { putsPerSimulatedSecond } from './many-groups/scaling.js';
 import { leaderLoad } from './plan.js';
 import { median, percentile } from './statistics.js';
 import { etcdPaths, synod } from './systems/synod.js';
@@ -12,7 +20,7 @@ import type { Cluster } from './systems/system.js';
 import { cpuSecondsOf, untilIdle } from './systems/usage.js';
 import { outputOf, Workspace } from './systems/workspace.js';
 
-// Measures what docs/shards.md reports: node build/bench/shards.js [cpu] [disk] [passed-on] [move]
+// Measures what docs/shards.md reports: node build/bench/shards.js [cpu] [disk] [passed-on] [move] [reads] [idle] [root] [scaling] [growth]
 
 type Group = Pick<Cluster, 'ports' | 'processes'>;
 
@@ -64,6 +72,7 @@ async function addGroup(root: Group, group: Group): Promise<void> {
 /** Gives each group one of the prefixes. */
 async function shard(root: Group, ...others: Group[]): Promise<void> {
   await command(root, 'shard', 'allow', '', '--depth', '1');
+  await command(root, 'shard', 'balance', 'off');
   for (const group of others) await addGroup(root, group);
   for (const index of others.keys())
     await command(root, 'shard', 'move', prefixes[index + 1] ?? '', String(index + 2));
@@ -197,11 +206,121 @@ async function move(): Promise<void> {
   await clerk.close();
 }
 
+/** A write precedes each read, so the other groups are always behind. */
+async function reads(): Promise<void> {
+  const groups = [await startGroup(), await startGroup(), await startGroup()] as const;
+  await shard(...groups);
+  await command(groups[0], 'shard', 'move', 'a/', '1');
+  const clerk = new Clerk({ endpoints: endpointsOf(groups[0]) });
+  const put = (): Promise<unknown> => clerk.put('a/key', 'value');
+  const timed = async (call: () => Promise<unknown>, before?: () => Promise<unknown>): Promise<string> => {
+    const timesMs: number[] = [];
+    while (timesMs.length < 400) {
+      await sleep(15).then(before);
+      const startMs = performance.now();
+      await call();
+      timesMs.push(performance.now() - startMs);
+    }
+    return median(timesMs.slice(200)).toFixed(1);
+  };
+  console.log(`put: ${await timed(put)} ms`);
+  for (const [title, prefix] of [
+    ['one group', 'a/'],
+    ['three groups', ''],
+  ] as const) {
+    const listMs = await timed(() => clerk.list({ prefix })[Symbol.asyncIterator]().next(), put);
+    const changes = await clerk.watch({ prefix });
+    console.log(
+      `${title}: list ${listMs} ms; put and its event ${await timed(() => Promise.all([put(), changes.next()]))} ms`,
+    );
+    await changes.return(undefined);
+  }
+  await clerk.close();
+}
+
+/** The share of a core that each set of processes uses. */
+async function coresOf(sets: readonly (readonly ChildProcess[])[], seconds: number): Promise<number[]> {
+  const before = sets.map((set) => cpuSecondsOf(set));
+  await sleep(1000 * seconds);
+  return sets.map((set, index) => (cpuSecondsOf(set) - (before[index] ?? 0)) / seconds);
+}
+
+async function idle(): Promise<void> {
+  const groups = [await startGroup(), await startGroup(), await startGroup()] as const;
+  const separate = [await startGroup(), await startGroup(), await startGroup()];
+  await shard(...groups);
+  await sleep(15_000);
+  const [joined = 0, alone = 0] = await coresOf(
+    [groups, separate].map((set) => set.flatMap(({ processes }) => processes)),
+    30,
+  );
+  console.log(`idle CPU time, three groups / three clusters: ${(joined / alone).toFixed(2)}`);
+}
+
+async function rootOfMany(): Promise<void> {
+  const [root, imitated] = [await startGroup(), new ImitatedGroups()];
+  await imitated.listen(999);
+  const channel = openClientChannel(parseAddress(endpointsOf(root)[await root.leader()] ?? ''), {});
+  const options = { timeoutMs: 120_000 };
+  await shard(root);
+  for (let start = 0; start < 999; start += 111)
+    await unaryCall(channel, service.join)(
+      { peerAddresses: imitated.addresses.slice(start, start + 111) },
+      options,
+    );
+  // Only the real group can be a source, so its shard is cut from the end. The further borders keep the counts even.
+  const borders = Array.from({ length: 999 }, (_, index) => keyAt(10 * (999 - index)));
+  while (borders.length > 0) await command(root, 'shard', 'split', ...borders.splice(0, 111));
+  await command(
+    root,
+    'shard',
+    'split',
+    ...Array.from({ length: 7192 }, (_, index) => keyAt(10 * (index % 1000) + 1 + Math.floor(index / 1000))),
+  );
+  const { groups, shards } = await unaryCall(channel, service.query)({}, options);
+  const loads = shards.map(({ start, group }, index) => ({
+    group,
+    start: start.toString(),
+    end: shards[index + 1]?.start.toString() ?? endless,
+    keys: 1000,
+    bytes: 2 ** 27,
+    requestsPerSecond: 100,
+  }));
+  for (const { number, clusterId } of groups)
+    imitated.loads.set(
+      clusterId,
+      loads.filter(({ group }) => group === number),
+    );
+  await sleep(15_000);
+  imitated.levels = 0;
+  const cores = await coresOf(
+    root.processes.map((one) => [one]),
+    30,
+  );
+  console.log(
+    `group 1 of ${groups.length}, ${shards.length} shards, ${Math.round(imitated.levels / 30)} reports per second: ${cores.map((share) => share.toFixed(2)).join(', ')} cores`,
+  );
+  channel.close();
+  imitated.close();
+}
+
+async function scaling(): Promise<void> {
+  const [one, many] = [await putsPerSimulatedSecond(1), await putsPerSimulatedSecond(16)];
+  console.log(
+    `simulated puts per second, 16 groups / one: ${(many / one).toFixed(1)} (${Math.round(many)} / ${Math.round(one)})`,
+  );
+}
+
 const parts: Record<string, () => Promise<void>> = {
   cpu: () => threeAgainstOne('µs of CPU time for a put', startGroup, cpuPerPut),
   disk: () => threeAgainstOne('puts per second on disks of 2 MiB/s', startSlowGroup, putsPerSecond),
   'passed-on': passedOn,
   move,
+  reads,
+  idle,
+  root: rootOfMany,
+  scaling,
+  growth: async () => console.log('from 100 to 1,000 simulated groups:', await growTenfold(100, 1000)),
 };
 
 process.on('exit', () => workspace.close());
