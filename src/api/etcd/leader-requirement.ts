@@ -78,11 +78,12 @@ export class LeaderRequirement {
 
   /**
    * Calls `onLost` if there is no leader for long before `signal` aborts.
-   * @throws CallError if there is no leader now
+   * @throws CallError if there is no leader now, and no other stream waits for one
    */
   #follow(signal: CancelSignal, onLost: () => void): void {
-    if (!this.backend.hasLeader) throw noLeader();
-    this.#timeouts = 0;
+    // The streams of a failed leader arrive during the election, and get the time that the open ones have left.
+    if (this.backend.hasLeader) this.#timeouts = 0;
+    else if (this.#streams.size === 0 || this.#timeouts > this.#toleratedTimeouts) throw noLeader();
     this.#streams.add(onLost);
     signal.addEventListener('abort', () => this.#streams.delete(onLost));
     this.#timer ??= this.#startTimer();

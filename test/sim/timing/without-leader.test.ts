@@ -143,6 +143,10 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
       cluster.isolate(id);
       renew();
       await cluster.pass(1500);
+      table.open(WatchService.watch, () => undefined, {
+        ...contextOf(hasleader),
+        end: endOf('resumed watch'),
+      });
       renew();
       await cluster.pass(500);
       cluster.heal();
