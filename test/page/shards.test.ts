@@ -39,6 +39,7 @@ describe('the shards on the page of synod dev', function () {
 
     await click(page, 'Kill group 3');
     await shows(page, card(3), 'not responding');
+    await shows(page, 'h1', 'Group 3 is not responding.');
     await page.getByTitle('Shard from “e” in group 1').dragTo(page.locator(card(3)));
     await shows(page, '.moves', '“e” is moving from group 1 to 3');
     await inspectHeld(tab, 'shard-move');

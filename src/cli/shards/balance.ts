@@ -26,7 +26,7 @@ const problemLines = ({ silentGroups, loads }: BalanceResponse): string[] => [
     ),
 ];
 
-/** What `synod status` adds in a cluster of several groups. */
+/** What `synod status` prints first in a cluster of several groups. */
 export async function groupLines(flags: ClientFlags, terminal: Terminal): Promise<string[]> {
   const located = await callAnyReplica(service.locate, { key: Buffer.alloc(0) }, flags, terminal);
   if (located instanceof CallError || located?.map === undefined || located.map.groups.length < 2) return [];
@@ -34,8 +34,14 @@ export async function groupLines(flags: ClientFlags, terminal: Terminal): Promis
   const own = shards.filter(({ group }) => group === located.group).length;
   const balance = await callAnyReplica(service.balance, {}, flags, terminal);
   return [
-    `This is group ${located.group} of ${groups.length}, with ${own} of ${counted(shards.length, 'shard')}; see \`synod group list\`.`,
-    ...(balance instanceof CallError ? [] : balance ? problemLines(balance) : ['group 1 does not respond']),
+    ...(balance instanceof CallError
+      ? []
+      : balance
+        ? problemLines(balance)
+        : ['group 1 does not respond']
+    ).map((line) => `Warning: ${line}.`),
+    `This is group ${located.group} of ${groups.length}, with ${own} of ${counted(shards.length, 'shard')}:`,
+    '',
   ];
 }
 

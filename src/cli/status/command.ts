@@ -49,12 +49,12 @@ export async function statusCommand(flags: StatusFlags, terminal: Terminal): Pro
       );
     else {
       const status = await fetchCluster();
-      printOnce(status, flags, terminal);
       const endpoints = status.replicas
         .flatMap((replica) => (replica.reachable ? replica.endpoint : []))
         .slice(0, 1);
       if (!json && viewService === undefined)
         for (const line of await groupLines({ ...flags, endpoints }, terminal)) terminal.out(`${line}\n`);
+      printOnce(status, flags, terminal);
     }
     return exitCodes.done;
   } finally {

@@ -16,7 +16,7 @@ const cardLimit = 24;
 
 /** The golden angle keeps the hues of neighbouring numbers apart. */
 export const colourOf = (group: number): Record<string, string> => ({
-  '--hue': `${(230 + 137.5 * (group - 1)) % 360}`,
+  '--hue': `${(230 + 222.5 * (group - 1)) % 360}`,
 });
 
 export function loadText(shards: readonly ShardView[]): string {

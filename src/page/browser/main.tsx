@@ -1,6 +1,6 @@
 import { render, type ComponentProps, type JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { Frame } from '../protocol.js';
+import type { Frame, Headline, ShardsView } from '../protocol.js';
 import { Activity } from './activity.js';
 import { messageOf } from './format.js';
 import { HeadlineView, type Act } from './headline.js';
@@ -70,9 +70,8 @@ function Store({ frame }: { frame: Frame }) {
   );
 }
 
-function Sections(props: ComponentProps<typeof Replicas>): JSX.Element {
-  const { frame, theme, isLive } = props;
-  const view = useShards(isLive);
+function Sections(props: ComponentProps<typeof Replicas> & { view: ShardsView | undefined }): JSX.Element {
+  const { frame, theme, view } = props;
   const [isDev, groupCount] = [frame.host.kind === 'dev', view?.groups.length ?? 0];
   return (
     <>
@@ -83,6 +82,27 @@ function Sections(props: ComponentProps<typeof Replicas>): JSX.Element {
       {view && groupCount === 1 && isDev && <Shards view={view} isDev />}
     </>
   );
+}
+
+/** The replicas report only on their own group. */
+function withGroups(connection: Connection, view: ShardsView | undefined): Connection {
+  if (connection.kind !== 'live' || view === undefined || view.groups.length < 2) return connection;
+  const { frame } = connection;
+  const down = view.groups.filter(({ state, number }) => state === 'down' && number !== view.own);
+  const headline: Headline =
+    down.length === 0 || frame.headline.level === 'bad'
+      ? {
+          ...frame.headline,
+          sentence: `Group ${view.own}: ${frame.headline.sentence}`,
+          tolerance: frame.headline.tolerance.replace('cluster', 'group'),
+        }
+      : {
+          level: 'bad',
+          sentence: `${down.length === 1 ? `Group ${down[0]?.number ?? ''} is` : `${down.length} groups are`} not responding.`,
+          tolerance: '',
+          advice: 'The keys of a group are unavailable until a majority of its replicas is running.',
+        };
+  return { ...connection, frame: { ...frame, headline } };
 }
 
 function titleOf(connection: Connection): string {
@@ -99,6 +119,8 @@ function Page() {
   const [failure, setFailure] = useState('');
   const connection = useCluster(isHeld);
   const frame = 'frame' in connection ? connection.frame : undefined;
+  const isLive = connection.kind === 'live' && !isHeld;
+  const view = useShards(isLive);
   useEffect(() => {
     document.title = titleOf(connection);
   }, [connection]);
@@ -137,7 +159,7 @@ function Page() {
         </div>
       </header>
       <main>
-        <HeadlineView connection={connection} act={act} />
+        <HeadlineView connection={withGroups(connection, view)} act={act} />
         {connection.kind === 'refused' && connection.refusal.status === 401 && <SignIn />}
         {failure !== '' && (
           <p class="error" role="alert">
@@ -146,7 +168,7 @@ function Page() {
         )}
         {frame && (
           <div inert={connection.kind === 'lost'}>
-            <Sections frame={frame} theme={theme} isLive={connection.kind === 'live' && !isHeld} act={act} />
+            <Sections frame={frame} theme={theme} isLive={isLive} view={view} act={act} />
           </div>
         )}
       </main>
