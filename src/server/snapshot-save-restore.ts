@@ -138,11 +138,7 @@ async function saveFrom(
         return { through, bytes, keys, digest: Buffer.from(digest).toString('hex'), endpoint };
       }
     }
-    throw new CallError({
-      code: 'UNAVAILABLE',
-      reason: 'UNKNOWN',
-      message: `${endpoint} closed the stream before the last chunk`,
-    });
+    throw brokenTransfer(`${endpoint} closed the stream before the last chunk`);
   } catch (error) {
     if (!expired.aborted || signal.aborted) throw error;
     throw new CallError({
@@ -167,13 +163,12 @@ export function saveForEtcd(state: KeyValueStateMachine, output: EtcdOutput): Pr
   return saveAsEtcd(state.snapshot().view, output, realClock);
 }
 
+const brokenTransfer = (message: string): CallError =>
+  new CallError({ code: 'UNAVAILABLE', reason: 'UNKNOWN', message });
+
 function verifiedChunk(chunk: SnapshotChunk): SnapshotChunk {
   if (chunk.crc === crc32(chunk.content)) return chunk;
-  throw new CallError({
-    code: 'UNAVAILABLE',
-    reason: 'UNKNOWN',
-    message: `checksum mismatch in chunk ${chunk.number}`,
-  });
+  throw brokenTransfer(`checksum mismatch in chunk ${chunk.number}`);
 }
 
 export interface RestoreOptions extends LoadOptions {

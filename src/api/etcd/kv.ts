@@ -25,7 +25,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { Caller } from '../caller.js';
-import { checkOneUnit, checkServed, Elsewhere, spanBelow } from '../shards/placement.js';
+import { checkOneUnit, checkServed, Elsewhere, NotHere, spanBelow } from '../shards/placement.js';
 import type { GroupQueries } from '../shards/queries.js';
 import { SpreadRange } from '../shards/spread-range.js';
 import { checkDuplicates } from './duplicate-keys.js';
@@ -99,13 +99,14 @@ export class KeyValueApi {
   async *rangeStream(request: RangeRequest, caller: Caller): AsyncGenerator<Buffer> {
     checkStreamedRange(request);
     const slices = new TimeSlices(this.clock);
-    for (const message of encodeRangeStream(await this.#read(request, caller))) {
+    for (const message of encodeRangeStream(await this.#read(request, caller, true))) {
       yield message;
       if (slices.isOver(message.length)) await slices.pause();
     }
   }
 
-  async #read(request: RangeRequest, caller: Caller): Promise<RangeReply> {
+  /** @param isStream a stream cannot be passed on to another group */
+  async #read(request: RangeRequest, caller: Caller, isStream = false): Promise<RangeReply> {
     const range = rangeOf(request);
     const { queries } = this;
     try {
@@ -118,7 +119,8 @@ export class KeyValueApi {
       }
       return await this.select(request, range, view);
     } catch (error) {
-      if (!(error instanceof Elsewhere) || queries === undefined) throw error;
+      if (!(error instanceof Elsewhere || (isStream && error instanceof NotHere)) || queries === undefined)
+        throw error;
       return this.#readSpread(queries, request, caller);
     }
   }

@@ -94,7 +94,7 @@ async function closeStart(
   signal: CancelSignal,
 ): Promise<WatchStart> {
   const spans = [spanOf(range)];
-  for (; !signal.aborted; await queries.local.clock.sleep(retryMs, signal)) {
+  while (!signal.aborted) {
     try {
       const probes = await queries.askAll(spans, 0, { $case: 'probe', value: true }, signal);
       const [latest, named] = [highestRevision(probes), startRevision - 1];
@@ -108,6 +108,7 @@ async function closeStart(
       };
     } catch {
       // A watch waits while one of its groups is down.
+      await queries.local.clock.sleep(retryMs, signal);
     }
   }
   return { revision: 0, compactRevision: 0 };

@@ -36,7 +36,7 @@ export class SharedLeases {
     this.local.eachSecond.add(() => this.endMarked());
   }
 
-  /** Runs a transaction after this group has adopted its leases. Only group 1 can tell that a lease does not exist. */
+  /** Runs a transaction after this group has adopted its leases. Only group 1 knows that a lease does not exist. */
   async withLeases(
     transaction: Transaction,
     write: () => Promise<Result>,
@@ -85,12 +85,10 @@ export class SharedLeases {
   /** Waits for some seconds while a lease is ending. Returns whether its keys are gone. */
   async hasEnded(id: LeaseId, signal: CancelSignal): Promise<boolean> {
     const { clock } = this.local;
-    for (
-      const startMs = clock.now();
-      this.#leases?.ending.has(id) === true;
-      await clock.sleep(pauseAfterMs(clock.now() - startMs), signal)
-    )
+    for (const startMs = clock.now(); this.#leases?.ending.has(id) === true;) {
       if (signal.aborted || clock.now() - startMs >= endLimitMs) return false;
+      await clock.sleep(pauseAfterMs(clock.now() - startMs), signal);
+    }
     return true;
   }
 

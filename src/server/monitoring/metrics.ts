@@ -15,7 +15,7 @@ import { hasAlarm, usedBytes } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
 
 export interface MetricSources extends EtcdMetricSources {
-  readonly watchHeldMs?: number | undefined;
+  readonly feed?: { readonly heldMs: number } | undefined;
   readonly backups: Backups | undefined;
   readonly tls: Pick<ReplicaTls, 'clients' | 'peers'>;
   readonly disk: { readonly freeBytes: number; readonly sizeBytes: number } | undefined;
@@ -36,7 +36,7 @@ export async function metricsPage(
     ...diskMetrics(status, sources),
     certificateMetric(sources),
     ...backupMetrics(sources),
-    ...shardMetrics(sources.replica.group, sources.watchHeldMs),
+    ...shardMetrics(sources.replica.group, sources.feed?.heldMs),
     ...processMetrics(status),
     ...etcdMetrics(status, sources),
   ];

@@ -60,7 +60,7 @@ export class Monitoring {
   };
 
   async metricsPage(
-    sources: Pick<MetricSources, 'replica' | 'watches' | 'watchHeldMs' | 'tls' | 'peers' | 'bytes'>,
+    sources: Pick<MetricSources, 'replica' | 'watches' | 'feed' | 'tls' | 'peers' | 'bytes'>,
   ) {
     const { metricsPage } = await import('./metrics.js');
     return metricsPage({

@@ -124,14 +124,7 @@ export async function serveClientServices(
     replica,
     page,
     () =>
-      monitoring.metricsPage({
-        replica,
-        tls,
-        peers,
-        bytes,
-        watches: watches?.count,
-        watchHeldMs: watches?.routed.heldMs,
-      }),
+      monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count, feed: watches?.routed }),
     gateway,
   );
   pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);

@@ -1,4 +1,4 @@
-import type { Assignment, Group, Move, ShardMap } from '../../../gen/synod/shard/v1/state.js';
+import type { Assignment, Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { allKeys, partsIn } from './spans.js';
 import { ruleOf } from './units.js';
 

@@ -9,14 +9,13 @@ import {
   type TxnResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
-import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
-import { hangLimitMs } from '../../support/run-settings.js';
+import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import {
   compareNumber,
   compareValue,
   describeError,
-  EtcdClient,
+  type EtcdClient,
   failure,
   nested,
   put,
@@ -27,6 +26,7 @@ import {
   removes,
   txn,
 } from './etcd-client.js';
+import { withOneGroup, withOtherGroup } from './clients.js';
 
 const latin1 = (bytes: Buffer): string => bytes.toString('latin1');
 
@@ -72,20 +72,20 @@ const compacted = 'OUT_OF_RANGE etcdserver: mvcc: required revision has been com
 /** What is done, the request, and the expected answer. Each step sees what the steps before it changed. */
 type Step = readonly [what: string, answer: () => Promise<string>, expected: string];
 
-describe('the KV service of etcd answers as specified', () => {
-  let cluster: LocalCluster;
+/** @param keyPrefixBytes what the clients add to each key */
+function declareTests(
+  withClients: (body: (clients: EtcdClient[]) => Promise<void>) => Promise<void>,
+  keyPrefixBytes = 0,
+) {
   let clients: readonly EtcdClient[];
   let calls = 0;
-
-  beforeEach(async () => {
-    // All replicas share one event loop, which values of a megabyte block for longer than the default timeout.
-    cluster = await startLocalCluster(3, { electionTimeoutMs: 400 });
-    clients = cluster.endpoints.map((endpoint) => new EtcdClient(endpoint));
-  });
-  afterEach(async () => {
-    for (const client of clients) client.close();
-    await cluster.close();
-  });
+  const it = (title: string, body: () => Promise<void>) =>
+    globalThis.it(title, () =>
+      withClients((own) => {
+        clients = own;
+        return body();
+      }),
+    );
 
   /** Each call goes to the next replica, because every one must give the same answers. */
   const api = (): EtcdClient => clients[(calls += 1) % 3]!;
@@ -363,7 +363,7 @@ describe('the KV service of etcd answers as specified', () => {
       [
         '4 MiB',
         () => writes('long', value(4)),
-        `RESOURCE_EXHAUSTED grpc: received message larger than max (${4 * mebibyte + 11} vs. ${2 * mebibyte})`,
+        `RESOURCE_EXHAUSTED grpc: received message larger than max (${4 * mebibyte + 11 + keyPrefixBytes} vs. ${2 * mebibyte})`,
       ],
       ['a short one', () => writes('short', 'x'), '@4'],
     ]);
@@ -420,4 +420,9 @@ describe('the KV service of etcd answers as specified', () => {
       ],
     ]);
   });
-});
+}
+
+describe('the KV service of etcd answers as specified', () => declareTests(withOneGroup));
+if (isExhaustive)
+  describe('the KV service of etcd answers alike for keys in another group', () =>
+    declareTests(withOtherGroup, 4));

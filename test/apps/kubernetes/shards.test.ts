@@ -117,6 +117,9 @@ describe('a control plane of Kubernetes with ConfigMaps in three groups', functi
     };
     await Promise.all([...names.map(write), move(), kill()].map((work) => work.finally(() => ended.abort())));
     console.log(`    ${written.length} writes and lists, ${moves} moves, 6 killed leaders`);
+    expect(await cacheStarts(), api.daemon.output.match(/watch chan error.*/g)?.join('\n'))
+      .to.deep.equal(before)
+      .and.have.length.above(20);
     written.sort((one, other) => one - other);
     await watch.until(
       'the watch has the last write',
@@ -128,9 +131,6 @@ describe('a control plane of Kubernetes with ConfigMaps in three groups', functi
         versionsIn(await api.call('GET', `${ours}&watch=1&timeoutSeconds=3&resourceVersion=${version}`)),
       ).to.deep.equal(written.filter((later) => later > version));
     await Promise.all(written.slice(-40).map(resume));
-    expect(await cacheStarts())
-      .to.deep.equal(before)
-      .and.have.length.above(20);
   });
 
   it('runs its controllers, expires events, and frees history in every group', async () => {

@@ -11,7 +11,7 @@ import { ReadView } from '../../../src/state/read-view.js';
 import { RecentRequests } from '../../../src/state/recent-requests.js';
 import { notHere } from '../../../src/state/shards/ownership.js';
 import { identityOf } from '../../../src/state/write-identity.js';
-import { deleteCommand, named, putCommand } from '../../support/commands.js';
+import { deleteCommand, named } from '../../support/commands.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import {
   copyAll,
