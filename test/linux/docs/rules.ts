@@ -22,11 +22,13 @@ const shortBench: Rule = {
 export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/shards.md': [
     { command: 'dev --groups', ready },
+    { command: /^kubectl/, notRun: 'test/apps/kubernetes applies the manifests' },
     { command: 'shard where', prints: /^3$/m },
     { command: 'get acme', prints: /^gold$/m },
   ],
   'README.md': [
     { command: 'make run', ready },
+    { command: /8101/, notRun: 'docs/shards.md has the same commands' },
     { command: './synod get greeting', prints: /^hello$/m },
     { command: 'check --duration', ...shortCheck },
     { command: 'sim --seeds', replace: { '100': '1' } },
