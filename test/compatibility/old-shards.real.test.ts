@@ -1,13 +1,17 @@
 import { expect } from 'chai';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { etcdAt } from '../api/shards/three-groups.js';
 import { Groups } from '../support/groups.js';
 import { fixturesDirectory, unpack } from './fixture.js';
 import { fixtureGroups, writeOnce } from './shards-fixture.js';
 
 describe('groups of an earlier version', () => {
-  for (const generation of readdirSync(fixturesDirectory)) {
-    const fixture = join(fixturesDirectory, generation, 'shards');
+  for (const generation of readdirSync(fixturesDirectory).flatMap((name) => [
+    `${name}/shards`,
+    `${name}/leased-shards`,
+  ])) {
+    const fixture = join(fixturesDirectory, generation);
     if (!existsSync(fixture)) continue;
     it(`complete their move at new addresses, with history and request ids (${generation})`, () =>
       Groups.with(
@@ -16,6 +20,11 @@ describe('groups of an earlier version', () => {
           const expected: unknown = JSON.parse(readFileSync(`${fixture}.json`, 'utf8'));
           expect(await groups.join(2)).to.deep.equal([2]);
           await groups.settled();
+          if (generation.includes('leased')) {
+            await groups.expectKeyCounts([2, 5]);
+            const client = etcdAt(groups)(2);
+            await client.leaseRevoke((await client.leaseLeases({})).leases[0]!);
+          }
           await groups.expectKeyCounts([1, 3]);
           expect(await writeOnce(groups)).to.deep.equal(expected);
           await groups.move('', 1);

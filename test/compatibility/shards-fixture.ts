@@ -26,17 +26,20 @@ export async function writeOnce(groups: Groups) {
   return seen;
 }
 
-/** Two groups, one with a state file, in the middle of a move. */
+/** Two groups, one with a state file, in the middle of a move. A lease has keys in both. */
 export const writeShardsFixture = (fixture: string) =>
   Groups.with(fixtureGroups, async (groups) => {
     await groups.allow('');
     await groups.join(2);
     writeFileSync(`${fixture}.json`, `${JSON.stringify(await writeOnce(groups))}\n`);
+    const clerk = groups.clerk();
+    const leaseId = await clerk.leases.grant(3600);
+    for (const put of ['leased', 'moved/leased', 'moving/leased'])
+      await clerk.transaction({ then: [{ put, value: '', leaseId }] });
     await groups.move('mov', 2);
     await groups.move('moving/', 1);
     groups.onStep = (_, step) => step === 'shard-import' && (groups.isLost = () => true);
     await groups.beginMove('moving/', 2);
-    const clerk = groups.clerk();
     for (let count = 0; count < 20; count += 1)
       for (const key of ['filler', 'moved/filler']) await clerk.put(key, 'x'.repeat(100_000));
     await until('a state file exists', hangLimitMs, () =>

@@ -63,7 +63,7 @@ for (const engine of votingEngines) {
   await pack(dataDirectory, join(target, engine));
   await writeClusterFixture(generation, engine, current);
 }
-await writeShardsFixture(join(target, 'shards'));
+await writeShardsFixture(join(target, 'leased-shards'));
 await copyFile('build/descriptors.binpb', join(target, 'descriptors.binpb'));
 await rm(scratch, { recursive: true });
 console.log(`wrote ${target}`);

@@ -69,6 +69,9 @@ describe('a cluster of the last release with data, a lease and a watch', () => {
             all.every(({ keys }) => keys === 2 * tenants.length),
           );
         for (const group of groups) await restart(group);
+        expect(await synod(`snapshot save ${join(directory.path, 'backup')} --format etcd`)).to.match(
+          /^keys +144$/m,
+        );
         await recent.leases.revoke(leaseId);
       };
       await Promise.all([
