@@ -8,7 +8,7 @@ import { majorityOf } from '../../status/quorum.js';
 import type { ClientFlags } from '../client.js';
 import { clientCredentials } from '../credentials.js';
 import { CommandFailure } from '../errors.js';
-import { fetchAll, noReplicaReachable } from '../status/command.js';
+import { fetchAll, noReplicaReachable } from '../status/fetch.js';
 import type { Terminal } from '../terminal.js';
 import { membersIn, votersInContact, type MembersReport } from './members.js';
 

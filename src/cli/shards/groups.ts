@@ -3,7 +3,7 @@ import { printable } from '../../runtime/printable.js';
 import type { ClientFlags } from '../client.js';
 import type { ExitCode } from '../errors.js';
 import { alignColumns, joinLines } from '../layout.js';
-import { fetchAll, noReplicaReachable } from '../status/command.js';
+import { fetchAll, noReplicaReachable } from '../status/fetch.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { balanceIfPermitted } from './balance.js';
 import { atRest, call, queryMap, refused, stayText, untilSpread, type WaitFlags } from './calls.js';

@@ -3,11 +3,11 @@ import { clientCredentials } from '../credentials.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
-import type { EndpointStatus, UnreachableStatus } from '../../status/report.js';
 import { summarize } from '../../status/summary.js';
 import { Surveyor, type Survey } from '../../status/survey.js';
 import { lineWidth, wrap } from '../layout.js';
 import { groupLines } from '../shards/balance.js';
+import { noReplicaReachable } from './fetch.js';
 import { overviewLines } from './overview.js';
 import { problemsOf, statusTable } from './table.js';
 import { fetchViewStatus, viewLine, viewProblems, type ViewReport } from './view-client.js';
@@ -101,26 +101,3 @@ function failureFrame(error: unknown): Frame {
   if (!(error instanceof CommandFailure)) throw error;
   return { json: { error: error.details }, lines: wrap(printable(error.message)), situation: error.message };
 }
-
-/** Fetches the status of some endpoints. @throws CommandFailure if it is interrupted */
-export async function fetchAll(
-  endpoints: readonly string[],
-  flags: ClientFlags,
-  terminal: Terminal,
-): Promise<EndpointStatus[]> {
-  const surveyor = new Surveyor(await clientCredentials(flags));
-  const options = { timeoutMs: flags.timeout, signal: terminal.interrupted };
-  const statuses = await Promise.all(endpoints.map((endpoint) => surveyor.fetch(endpoint, options)));
-  surveyor.close();
-  if (terminal.interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
-  return statuses;
-}
-
-export const noReplicaReachable = (unreachable: readonly UnreachableStatus[]): CommandFailure => {
-  const tried = unreachable.map(({ endpoint, problem }) => `${endpoint}: ${problem}`).join('; ');
-  return new CommandFailure({
-    kind: 'unreachable',
-    message: `no replica reachable (${tried})`,
-    endpoints: unreachable.map(({ endpoint, problem }) => ({ endpoint, problem })),
-  });
-};
