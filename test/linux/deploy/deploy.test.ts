@@ -86,7 +86,9 @@ describe('deploy/', function () {
   });
 
   describe('the Kubernetes manifests', () => {
-    const files = readdirSync('deploy/kubernetes').map((name) => `deploy/kubernetes/${name}`);
+    const files = readdirSync('deploy/kubernetes')
+      .filter((name) => name.endsWith('.yaml'))
+      .map((name) => `deploy/kubernetes/${name}`);
     const resources = files.flatMap(resourcesIn);
 
     it('match the schemas', () => {
