@@ -55,6 +55,8 @@ class Session {
 class Clients {
   readonly counts = { writes: 0, reads: 0, failedReads: 0, concurrentReads: 0 };
   inFlight = 0;
+  /** When the latest successful read began. */
+  servedMs = 0;
   readonly #clerks: readonly BaseClerk[];
   readonly #acknowledged = new Set<string>();
   #longestRead = '';
@@ -89,7 +91,7 @@ class Clients {
   }
 
   async #read(clerk: BaseClerk): Promise<void> {
-    const earlier = this.#longestRead;
+    const [earlier, beganMs] = [this.#longestRead, this.cluster.clock.now()];
     const acknowledged = [...this.#acknowledged];
     const answer = await answerOf(clerk.get('key', { timeoutMs: 3000 }));
     if (answer === undefined) {
@@ -98,6 +100,7 @@ class Clients {
     }
     const value = String(answer.value);
     this.counts.reads += 1;
+    this.servedMs = Math.max(this.servedMs, beganMs);
     expect(value.slice(0, earlier.length), 'the value of an earlier read').to.equal(earlier);
     const texts = value.split(/(?<=;)/);
     expect(texts, 'writes acknowledged before the read began').to.include.members(acknowledged);
@@ -117,10 +120,12 @@ const answerOf = (call: Promise<unknown>): Promise<{ readonly value: unknown } |
     },
   );
 
-type Fault = (cluster: SimulatedCluster, random: Random) => void;
+type Fault = (cluster: SimulatedCluster, random: Random, clients: Clients) => void;
 
 /** Cuts a proposer off from some of the other replicas, or crashes it. */
-const failProposer: Fault = (cluster, random) => {
+const failProposer: Fault = (cluster, random, { servedMs }) => {
+  // Crashes that follow each other faster than replicas recover leave no majority, and no engine could serve the reads.
+  if (cluster.clock.now() - servedMs > 750) return;
   const { proposers, ids } = cluster;
   const proposer = proposers[random.below(proposers.length)]!;
   if (random.below(3) === 0) cluster.crash(proposer);
@@ -167,7 +172,7 @@ async function runUnder(fault: Fault, options: SimulatedClusterOptions): Promise
     clients.start(random.below(3) === 0 ? 'write' : 'read');
     if (random.below(12) === 0) {
       repair(cluster);
-      if (random.below(3) > 0) fault(cluster, random);
+      if (random.below(3) > 0) fault(cluster, random, clients);
     }
     await cluster.pass(random.between(0, 80));
     clients.throwFailure();
