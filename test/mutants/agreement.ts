@@ -197,7 +197,7 @@ export const agreementMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/paxos/gap-filler.js',
-        find: 'if (this.#ageTicks >= ticksBeforeNoOp)',
+        find: 'if (this.#ageTicks >= this.#patienceTicks)',
         replace: 'if (this.#ageTicks < 0)',
       },
     ],

@@ -1,3 +1,4 @@
+import { decodeBatch } from '../../replicated-log/wire.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { limits } from '../../replicated-log/limits.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -6,6 +7,8 @@ import type { PaxosPeer } from './peer.js';
 const tickMs = 50;
 /** A gap that stays open for this many ticks is filled with a no-op. */
 const ticksBeforeNoOp = 3;
+/** If no-ops keep winning, they may displace a value that is slow to arrive, in each slot that its proposer tries. */
+const patience = { afterNoOps: 3, factorLimit: 64, forgottenAfterMs: 5000 } as const;
 /** Slots requested by one Learn. The reply is also bounded in bytes. */
 const slotsPerLearn = 1024;
 
@@ -28,11 +31,14 @@ export class GapFiller {
   #timer: Timer | undefined;
   #ageTicks = 0;
   #gap: Slot = 0;
+  #recentNoOps = 0;
+  #lastNoOpMs = 0;
   #isFetching = false;
   #closed = false;
 
   constructor(options: GapFillerOptions) {
     this.#options = options;
+    options.peer.onDecided((slot, value) => this.#countNoOp(slot, value));
   }
 
   /**
@@ -113,10 +119,25 @@ export class GapFiller {
     const gap = this.#firstMissing();
     this.#ageTicks = gap === this.#gap ? this.#ageTicks + 1 : 1;
     this.#gap = gap;
+    if (this.#ageTicks === 1 && this.#options.clock.now() - this.#lastNoOpMs > patience.forgottenAfterMs)
+      this.#recentNoOps = 0;
     const source = this.#peerWithDecision(gap);
     if (source !== undefined) void this.fetchFrom(source.peer, source.through);
-    if (this.#ageTicks >= ticksBeforeNoOp) this.#proposeNoOps(gap);
+    if (this.#ageTicks >= this.#patienceTicks) this.#proposeNoOps(gap);
     this.#watch();
+  }
+
+  get #patienceTicks(): number {
+    return (
+      ticksBeforeNoOp *
+      Math.min(patience.factorLimit, 2 ** Math.max(0, this.#recentNoOps - patience.afterNoOps))
+    );
+  }
+
+  #countNoOp(slot: Slot, value: Uint8Array): void {
+    if (slot !== this.#gap || this.#ageTicks === 0 || decodeBatch(value).commands.length > 0) return;
+    this.#lastNoOpMs = this.#options.clock.now();
+    if (this.#ageTicks >= this.#patienceTicks) this.#recentNoOps += 1;
   }
 
   /** A peer that has decided `slot` and has not reported it as compacted. */

@@ -1,9 +1,11 @@
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import { CallError } from '../../rpc/call-error.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
 import type { MessageChecks } from './message-checks.js';
 import type { Chosen, Decide, Learn, LearnReply, PaxosLink, ReachReply } from './messages.js';
+import { timeoutMsFor } from './proposer.js';
 
 export interface PeerClientOptions {
   readonly registry: PeerRegistry;
@@ -18,11 +20,16 @@ export interface PeerClientOptions {
 /** How long a decision waits for an Accept to travel with. */
 const decisionDelayMs = 2;
 
+/** The size of a decision is unknown until it arrives. A few timeouts are lost messages; more can mean a large value on a slow link. */
+const patienceAfter = (timeouts: number): number => Math.min(16, 2 ** Math.max(0, timeouts - 2));
+
 /** Calls to peers other than proposals. Failed and refused calls resolve with undefined. */
 export class PeerClient {
   readonly #options: PeerClientOptions;
   #delayedDecisions: (Chosen & Decide)[] = [];
   #delay: Timer | undefined;
+  /** By peer, since its last response to Learn. */
+  readonly #learnTimeouts = new Map<ReplicaId, number>();
 
   constructor(options: PeerClientOptions) {
     this.#options = options;
@@ -30,15 +37,21 @@ export class PeerClient {
 
   async learn(peer: ReplicaId, range: Learn): Promise<LearnReply | undefined> {
     const { registry, links, timeoutMs, checks } = this.#options;
+    const timeouts = this.#learnTimeouts.get(peer) ?? 0;
     try {
-      const reply = await links.get(peer)?.learn(registry.envelope(peer, range), { timeoutMs });
+      const reply = await links
+        .get(peer)
+        ?.learn(registry.envelope(peer, range), { timeoutMs: timeoutMs * patienceAfter(timeouts) });
+      this.#learnTimeouts.delete(peer);
       if (reply === undefined) return undefined;
       const { header, body } = reply;
       if (body.decided.some(({ slot }) => slot < range.firstSlot || slot > range.lastSlot))
         throw registry.refuse('garbled', 'the response contains decisions that were not requested', peer);
       checks.accept(header, { values: body.decided.map(({ value }) => value) });
       return body;
-    } catch {
+    } catch (error) {
+      if (error instanceof CallError && error.code === 'DEADLINE_EXCEEDED')
+        this.#learnTimeouts.set(peer, timeouts + 1);
       return undefined;
     }
   }
@@ -59,7 +72,9 @@ export class PeerClient {
     const { registry, links, timeoutMs, trace } = this.#options;
     for (const [peer, link] of links) {
       link
-        .decide(registry.envelope(peer, { slot, value }), { timeoutMs })
+        .decide(registry.envelope(peer, { slot, value }), {
+          timeoutMs: timeoutMsFor(value.length, timeoutMs),
+        })
         .then(({ header }) => registry.acceptHeader(header))
         // The call failed, or the peer registry has recorded the refusal.
         .catch(() => undefined);

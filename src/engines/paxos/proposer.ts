@@ -63,15 +63,20 @@ export interface ProposerContext {
 const firstBackoffMs = 10;
 const backoffLimitMs = 300;
 
-/** With the usual timeout and backoff, proposers of several megabytes could interrupt each other forever on a busy machine. */
-const slownessOf = (value: Uint8Array): number => Math.max(1, value.length / 2 ** 20);
+const mebibyte = 2 ** 20;
+/** Unless a proposer can wait for longer than another one's round, they interrupt each other forever. */
+const collisionLimitMsPerMebibyte = 4000;
+
+/** The timeout of a call that carries a value. */
+export const timeoutMsFor = (bytes: number, usualMs: number): number =>
+  Math.max(1, bytes / mebibyte) * usualMs;
 
 /**
  * Randomized exponential backoff for competing proposers. Starts at the duration of the round that collided, `tookMs`,
  * because a shorter wait would not separate proposers on slow disks.
  */
-export const backoffMs = (attempt: number, random: Random, tookMs = 0): number =>
-  random.between(0.3, 1) * Math.min(Math.max(firstBackoffMs, tookMs) * 2 ** attempt, backoffLimitMs);
+export const backoffMs = (attempt: number, random: Random, tookMs = 0, limitMs = backoffLimitMs): number =>
+  random.between(0.3, 1) * Math.min(Math.max(firstBackoffMs, tookMs) * 2 ** attempt, limitMs);
 
 export interface Proposal {
   readonly slot: Slot;
@@ -94,6 +99,8 @@ interface SentAccept extends Accept {
 interface Attempts {
   lastAccept: SentAccept | undefined;
   hasMetFullDisk: boolean;
+  /** Of the largest value so far. The proposer of a no-op can find a large value in a promise. */
+  bytes: number;
 }
 
 /** Runs rounds with increasing ballots until the instance is decided or truncated, or `signal` aborts. */
@@ -104,17 +111,18 @@ export async function propose(
 ): Promise<void> {
   const { slot, above } = proposal;
   if (!context.voteGuard.canVote) await context.voteGuard.votingAllowed;
-  const slowness = slownessOf(proposal.value);
-  const patient =
-    slowness === 1 ? context : { ...context, roundTimeoutMs: slowness * context.roundTimeoutMs };
   let { early } = proposal;
   let last: Ballot | undefined;
   /** Reusable ballot: only Prepares were sent under it. */
   let reusable = early?.request.ballot;
   let highestRound = above;
-  const attempts: Attempts = { lastAccept: undefined, hasMetFullDisk: false };
+  const attempts: Attempts = {
+    lastAccept: undefined,
+    hasMetFullDisk: false,
+    bytes: proposal.value.length,
+  };
   for (let attempt = 0; !isAborted(signal); attempt += 1) {
-    if (attempts.hasMetFullDisk && (await repeatAccept(patient, proposal.epoch, attempts, signal))) return;
+    if (attempts.hasMetFullDisk && (await repeatAccept(context, proposal.epoch, attempts, signal))) return;
     const ballot: Ballot = reusable ?? { round: highestRound + 1, replica: context.registry.me };
     if (ballot !== reusable) {
       checkFreshBallot(slot, last, ballot);
@@ -127,7 +135,7 @@ export async function propose(
       last = ballot;
     }
     const beganMs = context.clock.now();
-    const outcome = await runRound(patient, { ...proposal, early }, ballot, attempts, signal);
+    const outcome = await runRound(context, { ...proposal, early }, ballot, attempts, signal);
     let collidedForMs = 0;
     context.trace('round', { slot, round: ballot.round, outcome: outcome.phase });
     if (isAborted(signal)) return;
@@ -156,8 +164,9 @@ export async function propose(
         highestRound = ballot.round;
     }
     early = undefined;
+    const limitMs = outcome.phase === 'lost' ? (collisionLimitMsPerMebibyte * attempts.bytes) / mebibyte : 0;
     await context.clock.sleep(
-      slowness * backoffMs(attempt, context.random, collidedForMs / slowness),
+      backoffMs(attempt, context.random, collidedForMs, Math.max(backoffLimitMs, limitMs)),
       signal,
     );
   }
@@ -170,7 +179,7 @@ async function runRound(
   attempts: Attempts,
   signal: CancelSignal,
 ): Promise<Round> {
-  const prepared = await broadcast<Prepare, PrepareReply>(context, {
+  const prepared = await broadcast<Prepare, PrepareReply>(context, attempts, {
     from: beginRound(ballot),
     request: { slot, ballot },
     local: context.localPrepare,
@@ -179,6 +188,8 @@ async function runRound(
     fold: (round, replica, reply) => onPrepareReply(round, epoch, replica, reply, value),
     onAnswer: (_, reply) => {
       if (reply?.kind === 'refused' && reply.reason === 'no-space') attempts.hasMetFullDisk = true;
+      if (reply?.kind === 'promise' && reply.vote !== undefined)
+        attempts.bytes = Math.max(attempts.bytes, reply.vote.value.length);
     },
     early,
     signal,
@@ -189,7 +200,7 @@ async function runRound(
   const next = preparesNext ? context.prepareNext(context.links.size + 1) : undefined;
   const chosen = context.takeChosen();
   traceCompanions(context, next, chosen);
-  return broadcast<Accept, AcceptReply>(context, {
+  return broadcast<Accept, AcceptReply>(context, attempts, {
     from: prepared,
     request: {
       slot,
@@ -224,7 +235,7 @@ async function repeatAccept(
   attempts.hasMetFullDisk = false;
   if (attempts.lastAccept === undefined) return false;
   const { accepted, ...request } = attempts.lastAccept;
-  const { phase } = await broadcast<Accept, AcceptReply>(context, {
+  const { phase } = await broadcast<Accept, AcceptReply>(context, attempts, {
     from: { phase: 'accepting', ballot: request.ballot, value: request.value, accepted },
     request,
     local: context.localAccept,
@@ -281,6 +292,7 @@ interface Broadcast<Request extends Prepare, Reply extends PrepareReply | Accept
  */
 function broadcast<Request extends Prepare, Reply extends PrepareReply | AcceptReply>(
   context: ProposerContext,
+  { bytes }: Attempts,
   plan: Broadcast<Request, Reply>,
 ): Promise<Round> {
   const { registry, links, roundTimeoutMs } = context;
@@ -304,7 +316,9 @@ function broadcast<Request extends Prepare, Reply extends PrepareReply | AcceptR
     }
     for (const [replica, link] of links) {
       plan
-        .call(link)(registry.envelope(replica, plan.request), { timeoutMs: roundTimeoutMs })
+        .call(link)(registry.envelope(replica, plan.request), {
+          timeoutMs: timeoutMsFor(bytes, roundTimeoutMs),
+        })
         .then(({ header, body }) => {
           context.checks.accept(header, claimsOfReply(body));
           return body;
