@@ -18,6 +18,10 @@ export class Coverage {
     await this.#session.post('Profiler.startPreciseCoverage', { callCount: false, detailed: true });
   }
 
+  async stop(): Promise<void> {
+    await this.#session.post('Profiler.stopPreciseCoverage');
+  }
+
   /** Returns the edits whose code has not been executed since the last call. */
   async unexecuted(edits: readonly Edit[]): Promise<readonly Edit[]> {
     const { result } = await this.#session.post('Profiler.takePreciseCoverage');

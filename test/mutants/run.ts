@@ -69,11 +69,18 @@ interface Settings {
   readonly limit: number;
   readonly jobs: number;
   readonly json: boolean;
+  readonly record: boolean;
 }
+
+/** Many mutants are caught by the same run. */
+const unchangedTrials = new Map<string, Promise<Trial>>();
 
 /** @throws Error if the unmodified code fails this seed as well, which makes the result meaningless */
 async function checkUnchanged(mutant: Mutant, seed: number): Promise<void> {
-  const trial = await runTrial({ mutant: { ...mutant, edits: [] }, firstSeed: seed, seedLimit: 1 });
+  const task = { mutant: { ...mutant, name: unchanged, rule: '', edits: [] }, firstSeed: seed, seedLimit: 1 };
+  const running = unchangedTrials.get(JSON.stringify(task)) ?? runTrial(task);
+  unchangedTrials.set(JSON.stringify(task), running);
+  const trial = await running;
   if (trial.caught)
     throw new Error(
       `${mutant.name}: the unmodified code fails seed ${seed} as well, by ${trial.check}: ${trial.message}`,
@@ -83,7 +90,7 @@ async function checkUnchanged(mutant: Mutant, seed: number): Promise<void> {
 /** Tries the known seed, and then all seeds from 1. Returns the last trial and its last seed. */
 async function search(mutant: Mutant, seedLimit: number): Promise<{ trial: Trial; seed: number }> {
   const known = knownSeeds[mutant.name] ?? 1;
-  if (known > 1) {
+  if (known > 1 || (seedLimit > 1 && mutant.edits.length > 0)) {
     const trial = await runTrial({ mutant, firstSeed: known, seedLimit: 1 });
     if (trial.caught) return { trial, seed: known };
   }
@@ -99,7 +106,7 @@ function recordSeeds(): void {
 }
 
 /** Runs one mutant and prints the result. Returns whether the result is as expected. */
-async function runMutant(mutant: Mutant, { limit, json }: Settings): Promise<boolean> {
+async function runMutant(mutant: Mutant, { limit, json, record }: Settings): Promise<boolean> {
   const { name, rule, engine } = mutant;
   const isControl = mutant.edits.length === 0;
   const seedLimit = mutant.detectedBy === undefined ? Math.min(limit, isControl ? controlSeeds : limit) : 1;
@@ -108,6 +115,7 @@ async function runMutant(mutant: Mutant, { limit, json }: Settings): Promise<boo
     if (trial.caught && !isControl) {
       await checkUnchanged(mutant, seed);
       knownSeeds[name] = seed;
+      if (record) recordSeeds();
     }
     if (json) console.log(JSON.stringify({ name, rule, engine, ...trial }));
     else if (isControl && !trial.caught) console.log(`passed      ${name}  ${trial.seeds} seeds`);
@@ -157,7 +165,11 @@ if (values.help) {
 } else {
   const limit = atLeastOne('limit', values.limit);
   const jobs = atLeastOne('jobs', values.jobs);
-  const isGood = await runAll(selected(values.only), { limit, jobs, json: values.json });
-  if (values.record) recordSeeds();
+  const isGood = await runAll(selected(values.only), {
+    limit,
+    jobs,
+    json: values.json,
+    record: values.record,
+  });
   process.exitCode = isGood ? 0 : 1;
 }

@@ -60,16 +60,18 @@ async function runSeed(mutant: Mutant, seed: number) {
 
 async function runSeeds({ mutant, firstSeed, seedLimit }: Task): Promise<void> {
   const coverage = new Coverage(root);
-  await coverage.start();
   const edits = allEditsOf(mutant);
-  register('./substitution-hook.js', import.meta.url, { data: { root, edits } });
-  let unexecuted = edits;
+  // Coverage is slow, and only explains why a search has failed.
+  let unexecuted = seedLimit > 1 ? edits : [];
+  if (unexecuted.length > 0) await coverage.start();
+  if (edits.length > 0) register('./substitution-hook.js', import.meta.url, { data: { root, edits } });
   for (let seed = firstSeed; seed < firstSeed + seedLimit; seed += 1) {
     report({ kind: 'begun', seed });
     const failure = await runSeed(mutant, seed);
     if (unexecuted.length > 0) {
       const now = await coverage.unexecuted(edits);
       unexecuted = unexecuted.filter((edit) => now.includes(edit));
+      if (unexecuted.length === 0) await coverage.stop();
     }
     if (failure === undefined) continue;
     report({ kind: 'failed', seed, check: failure.check, message: failure.message });

@@ -32,7 +32,8 @@ export function runTrial(task: Task): Promise<Trial> {
     const env = { ...process.env, SYNOD_EXHAUSTIVE: '', SYNOD_SEED: String(task.firstSeed) };
     const child = fork(subject, {
       env,
-      execArgv: simulationFlags,
+      // One seed is over before optimized code pays for its compilation.
+      execArgv: task.seedLimit === 1 ? ['--stack-trace-limit=4', '--no-turbo-inlining'] : simulationFlags,
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
     let seeds = 0;
