@@ -137,7 +137,7 @@ export class GapFiller {
   #countNoOp(slot: Slot, value: Uint8Array): void {
     if (slot !== this.#gap || this.#ageTicks === 0 || decodeBatch(value).commands.length > 0) return;
     this.#lastNoOpMs = this.#options.clock.now();
-    if (this.#ageTicks >= this.#patienceTicks) this.#recentNoOps += 1;
+    this.#recentNoOps += Number(this.#ageTicks >= this.#patienceTicks);
   }
 
   /** A peer that has decided `slot` and has not reported it as compacted. */
