@@ -1,13 +1,14 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { partOf } from '../scenarios/report.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { readClusterFixture } from './cluster-fixture.js';
 import { fixturesDirectory, votingEngines } from './fixture.js';
 import { catchUpAndRestart, expectRestorable, saveAndRestore } from './life.js';
 import { current } from './software.js';
 
-const releasedFormats = ['format-1', 'format-4'];
+const releasedFormats = partOf('release', ['format-1', 'format-4']);
 
 /** The short form of `make compat`, which needs no git history. */
 describe('a killed cluster with a state of many chunks', () => {

@@ -17,6 +17,7 @@ import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { callAt, loggedIn, newUser, passwordOf } from '../support/users.js';
 import { contentOf, fill } from './contents.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 
 describe('synod migrate', () => {
   let directory: TemporaryDirectory;
@@ -100,7 +101,7 @@ describe('synod migrate', () => {
     );
   });
 
-  it('pings etcd so rarely that a call can wait without a response', async () => {
+  itWhenExhaustive('pings etcd so rarely that a call can wait without a response', async () => {
     await start(1);
     const [channel] = await channelsToEtcd({ from: etcd.address, endpoints: [] });
     const silent = duplexCall(channel!, WatchService.watch, [], new Metadata(), AbortSignal.timeout(4000));

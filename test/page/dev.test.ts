@@ -8,6 +8,7 @@ import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { useBrowser } from './browser.js';
 import { click, inspect, inspectHeld, shows } from './live-page.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 
 const healthy = '3 of 3 replicas are serving. The cluster can tolerate one failure.';
 const degraded = '2 of 3 replicas are serving. The cluster cannot tolerate another failure.';
@@ -115,7 +116,7 @@ describe('the page of synod dev', function () {
     await inspectHeld(tab, 'healed');
   });
 
-  it('runs the demo, and undoes its faults when it is stopped', async () => {
+  itWhenExhaustive('runs the demo, and undoes its faults when it is stopped', async () => {
     const { page } = await openPage();
     await click(page, 'Run the failure demo');
     await shows(page, '.caption', 'is killed');

@@ -10,6 +10,7 @@ import { simulate } from '../../src/sim/simulate.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { ScriptedClient } from '../support/history-entries.js';
 import { accessibilityViolations, horizontalOverflow, useBrowser, type Tab } from './browser.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 
 const phone = { viewport: { width: 390, height: 844 }, colorScheme: 'dark' } as const;
 
@@ -97,7 +98,7 @@ describe('pages in a file', function () {
     await expectUsable(tab);
   });
 
-  it('draw an arrow for each message of a write of primary/backup', async () => {
+  itWhenExhaustive('draw an arrow for each message of a write of primary/backup', async () => {
     const { page, errors } = await open(await drawn('primary-backup', '--faults', 'none'));
     await page.locator('.arrow.now').waitFor({ state: 'attached' });
     const text = await sentences(page);

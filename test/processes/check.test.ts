@@ -12,6 +12,7 @@ import { killCommands, RunningCommand } from './command.js';
 import { devCluster } from './dev-cluster.js';
 import { noDeadPings } from './primary-backup.js';
 import { temporaryDirectory } from './temporary-directory.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 
 describe('synod check', () => {
   afterEach(killCommands);
@@ -85,7 +86,7 @@ describe('synod check', () => {
     }
   });
 
-  it('exits immediately on the second Ctrl-C', async () => {
+  itWhenExhaustive('exits immediately on the second Ctrl-C', async () => {
     const store = await lyingStore();
     try {
       const check = new RunningCommand([
@@ -105,7 +106,7 @@ describe('synod check', () => {
     }
   });
 
-  it('accepts --view-service', async () => {
+  itWhenExhaustive('accepts --view-service', async () => {
     const [viewPort, ...ports] = await freePorts(2);
     await devCluster(ports, undefined, ['--engine', 'primary-backup', ...noDeadPings]);
     const check = new RunningCommand([

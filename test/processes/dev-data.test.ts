@@ -60,7 +60,7 @@ describe('synod dev with a data directory', () => {
     expect((await second.exited).exit).to.equal(0);
   });
 
-  it('restarts a killed replica, which catches up', async () => {
+  itWhenExhaustive('restarts a killed replica, which catches up', async () => {
     const { dev, addresses, replicas } = await devCluster(await freePorts(3), data, ['--rebuild', '2']);
     const victim = replicas[1]!;
     expect(await commandLineOf(victim.pid)).to.match(/ --data-dir \S+\/data\/replica-2 --rebuild$/);

@@ -8,6 +8,7 @@ import { hangLimitMs, isExhaustive } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { devFlags, freeDevCluster, isRunning, replicasIn } from './dev-cluster.js';
+import { itWhenExhaustive } from '../support/exhaustive.js';
 
 describe('synod dev --in-memory', () => {
   afterEach(killCommands);
@@ -80,7 +81,7 @@ describe('synod dev --in-memory', () => {
     occupant.close();
   });
 
-  it('leaves another cluster on the same ports running', async () => {
+  itWhenExhaustive('leaves another cluster on the same ports running', async () => {
     const { dev, ports, replicas } = await freeDevCluster(1);
     expect((await new RunningCommand(devFlags(ports)).exited).exit).to.equal(69);
     expect(replicas.every(({ pid }) => isRunning(pid))).to.equal(true);
@@ -88,7 +89,7 @@ describe('synod dev --in-memory', () => {
     expect((await dev.exited).exit).to.equal(0);
   });
 
-  it('prints the fault tolerance of one and two replicas', async () => {
+  itWhenExhaustive('prints the fault tolerance of one and two replicas', async () => {
     const expected = [
       [1, /^1 replica: tolerates no failure \(majority 1\)/m],
       [2, /^2 replicas: tolerates no failure \(majority 2\), the same as 1 replica/m],

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { simulate } from '../../src/sim/simulate.js';
 import { isExhaustive, seed as firstSeed } from '../support/run-settings.js';
 
-const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (isExhaustive ? 15 : 3));
+const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (isExhaustive ? 15 : 2));
 
 describe('simulated clusters that receive impossible messages in the name of their replicas', () => {
   for (const engine of ['paxos', 'omnipaxos'] as const) {

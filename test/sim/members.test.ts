@@ -17,6 +17,7 @@ import {
   withLearners,
 } from './member-scenarios.js';
 import { execute } from '../support/execute.js';
+import { variantsOfRun } from '../support/exhaustive.js';
 
 /** `SYNOD_ROUNDS` cuts the power at every event, which takes minutes. */
 const eventsBetweenCuts = process.env['SYNOD_ROUNDS'] === undefined ? 101 : 1;
@@ -35,7 +36,7 @@ async function fillDisk(cluster: SimulatedCluster, machine: number): Promise<voi
   expect(isFull()).to.equal(true);
 }
 
-for (const engine of ['paxos', 'omnipaxos'] satisfies EngineName[]) {
+for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
   describe(`a change of the voters of ${engine}`, () => {
     it('ends after a power cut of all machines', async () => {
       let events = 0;

@@ -9,7 +9,7 @@ import { simulate, type Outcome } from '../../src/sim/simulate.js';
 import { addSeed, emptyTotals } from '../../src/sim/totals.js';
 import { isExhaustive, seed as firstSeed } from '../support/run-settings.js';
 
-const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (isExhaustive ? 45 : 14));
+const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (isExhaustive ? 45 : 7));
 /** Far more than a seed takes on a busy machine. */
 const seedLimitMs = 20_000;
 

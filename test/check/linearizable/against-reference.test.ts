@@ -10,8 +10,9 @@ import { ScriptedClient } from '../../support/history-entries.js';
 import { chainedHash } from '../../support/reference-fnv.js';
 import { mutateHistory, pick, randomLegalHistory } from './random-history.js';
 import { isLinearizable, valueAfter } from './reference-checker.js';
+import { isExhaustive } from '../../support/run-settings.js';
 
-const histories = 24_000;
+const histories = isExhaustive ? 24_000 : 8000;
 const kinds = ['get', 'get', 'get', 'put', 'append', 'put-hash'] as const;
 
 function smallHistory(random: Random): HistoryEntry[] {

@@ -5,6 +5,7 @@ import { checkLinearizable, type Verdict } from '../../../src/check/linearizable
 import type { Random } from '../../../src/runtime/random.js';
 import { randomFor, seed } from '../../scenarios/report.js';
 import { randomLegalHistory, type RandomHistoryOptions } from './random-history.js';
+import { variantsOfRun } from '../../support/exhaustive.js';
 
 const mixed: RandomHistoryOptions = {
   clients: 16,
@@ -87,7 +88,7 @@ describe('large histories', () => {
     ],
     ['the same with 3 of 100 outcomes unknown', { ...appends, unknownPercent: 3 }],
   ];
-  for (const [name, options] of legal) {
+  for (const [name, options] of variantsOfRun(legal, 2)) {
     it(`are found linearizable: ${name} (seed ${seed})`, () => {
       const verdict = timed(randomLegalHistory(randomFor(name), options));
       expect(verdict.kind).to.equal('linearizable');

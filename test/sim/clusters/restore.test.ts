@@ -2,9 +2,10 @@ import { expect } from 'chai';
 import { drawPlan } from '../../../src/sim/plan.js';
 import { simulate } from '../../../src/sim/simulate.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
+import { variantsOfRun } from '../../support/exhaustive.js';
 
 describe('a cluster restored from a backup while its clients keep running', () => {
-  for (const engine of ['paxos', 'omnipaxos'] as const) {
+  for (const engine of variantsOfRun(['paxos', 'omnipaxos'] as const)) {
     it(`has the writes before the backup and all later ones: ${engine}`, async () => {
       const cluster = await SimulatedCluster.start({ engine });
       const [one, other] = [cluster.clerk(), cluster.clerk()];

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { EtcdClient, failure, put, puts, range, remove, txn } from '../api/etcd/etcd-client.js';
-import { itWhenExhaustive } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -64,7 +63,7 @@ describe('a cluster with more data than heap', () => {
   });
 
   for (const format of ['synod', 'etcd']) {
-    itWhenExhaustive(`is saved and restored in the format of ${format}`, async () => {
+    it(`is saved and restored in the format of ${format}`, async () => {
       const [file, directory] = [join(cluster.path, `${format}.backup`), join(cluster.path, format)];
       const address = `127.0.0.1:${(await freePorts(1))[0]}`;
       const place = ['--id', '1', '--peers', `1=${peerAddressOf(address)}`, '--data-dir', directory];
