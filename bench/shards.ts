@@ -263,9 +263,9 @@ async function rootOfMany(): Promise<void> {
   const channel = openClientChannel(parseAddress(endpointsOf(root)[await root.leader()] ?? ''), {});
   const options = { timeoutMs: 120_000 };
   await shard(root);
-  for (let start = 0; start < 999; start += 111)
+  for (let start = 0; start < 999; start += 37)
     await unaryCall(channel, service.join)(
-      { peerAddresses: imitated.addresses.slice(start, start + 111) },
+      { peerAddresses: imitated.addresses.slice(start, start + 37) },
       options,
     );
   // Only the real group can be a source, so its shard is cut from the end. The further borders keep the counts even.

@@ -84,8 +84,8 @@ export function openChannel(
 /** etcd closes the connection of a client that pings more often than every 5 s. */
 const etcdPingMs = 15_000;
 
-/** As `openChannel`, for a member of etcd. */
-export const openEtcdChannel = (
+/** As `openChannel`, but with rare pings: for a member of etcd, or a caller that detects silence itself. */
+export const openQuietChannel = (
   address: Address,
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,

@@ -116,7 +116,7 @@ export class Node {
       metricsServer: this.#metricsServer,
       dataDirectory,
       channelTo,
-      connectToGroup: groupConnector((address) => channelTo(address, 0)),
+      connectToGroup: groupConnector(() => peerInterceptors?.(0), tls.toPeers),
       isOff: hasInterceptors(config),
     };
     const health = await serveClientServices(clientServer, backend, config, monitoring, access, tls, page);

@@ -4,7 +4,7 @@ import type { ConnectToGroup } from '../api/shards/links.js';
 import type { Member } from '../replicated-log/peer-registry.js';
 import { parseAddress } from '../rpc/address.js';
 import type { ByteCounter } from '../rpc/byte-counter.js';
-import { openChannel, streamTo } from '../rpc/channel.js';
+import { openChannel, openQuietChannel, streamTo } from '../rpc/channel.js';
 import type { ConnectionTls } from '../tls/connect.js';
 
 /** Opens the channel to another replica. @param address the peer address @throws RangeError if it cannot be parsed */
@@ -14,19 +14,28 @@ export const openPeerChannel = (
   tls?: ConnectionTls,
 ): Client => openChannel(parseAddress(address), interceptors, tls);
 
+/** Further streams detect silence only by themselves, and later: pings to 1,000 groups would keep a core busy. */
+const pingedStreams = 64;
+
 /** Each stream to another group has its own channel, which would otherwise go on connecting to a replica that is gone. */
-export const groupConnector =
-  (open: (address: string) => Client): ConnectToGroup =>
-  (address) =>
-  (events) => {
-    const channel = open(address);
+export function groupConnector(
+  interceptors: () => readonly Interceptor[] | undefined,
+  tls: ConnectionTls | undefined,
+): ConnectToGroup {
+  const channels = new Set<Client>();
+  return (address) => (events) => {
+    const open = channels.size < pingedStreams ? openChannel : openQuietChannel;
+    const channel = open(parseAddress(address), interceptors(), tls);
+    channels.add(channel);
     const stream = streamTo(channel, groups.exchange, undefined)(events);
     const end = (error?: Error): void => {
       stream.end(error);
       channel.close();
+      channels.delete(channel);
     };
     return { send: (frame) => stream.send(frame), pendingBytes: 0, end };
   };
+}
 
 /** One channel for each peer. A channel connects again and again until it is closed. */
 export class PeerChannels {

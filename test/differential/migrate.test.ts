@@ -8,7 +8,7 @@ import { Endpoints, MigrationError } from '../../src/migration/endpoints.js';
 import { compareKeys } from '../../src/migration/reads.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { CallError } from '../../src/rpc/call-error.js';
-import { duplexCall, openEtcdChannel } from '../../src/rpc/channel.js';
+import { duplexCall, openQuietChannel } from '../../src/rpc/channel.js';
 import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
 import { killCommands, RunningCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
@@ -119,7 +119,7 @@ describe('synod migrate', () => {
     const open = ({ address }: EtcdMembers) =>
       new Endpoints(
         address,
-        [openEtcdChannel(parseAddress(address))],
+        [openQuietChannel(parseAddress(address))],
         hangLimitMs,
         new AbortController().signal,
       );

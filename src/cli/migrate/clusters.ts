@@ -1,6 +1,6 @@
 import { InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
 import { parseAddress } from '../../rpc/address.js';
-import { openEtcdChannel } from '../../rpc/channel.js';
+import { openQuietChannel } from '../../rpc/channel.js';
 import { clientFiles, openClientChannel, type ClientTls } from '../../rpc/client-channel.js';
 import { passwordLogin } from '../../rpc/login.js';
 import { importKey } from '../../rpc/metadata.js';
@@ -43,7 +43,7 @@ export async function channelsToEtcd(flags: ClusterFlags): Promise<Client[]> {
     const { address, hasTls } = urlOf(text.trim(), tls);
     const login = user === undefined ? [] : [passwordLogin(() => channel, user, password)];
     const files = hasTls && tls ? clientFiles(tls) : undefined;
-    const channel: Client = openEtcdChannel(
+    const channel: Client = openQuietChannel(
       parseAddress(address),
       login,
       files && { files, expects: 'host' },

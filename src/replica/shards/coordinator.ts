@@ -8,6 +8,8 @@ import { windowMs } from './load-meter.js';
 import { mapCommand, type LocalGroup } from './local-group.js';
 
 const silentAfterMs = 3000;
+/** Spreads the polls of many groups over the second. */
+const pollDelayMs = (index: number): number => 25 * Math.floor(index / 32);
 /** Each round costs more with more groups. */
 const secondsPerRound = (groups: number): number => (groups <= 32 ? 2 : 10);
 
@@ -59,15 +61,16 @@ export class Coordinator {
     const { groups } = mapOf(local.sharding);
     const period = secondsPerRound(groups.length);
     this.#seconds += 1;
-    for (const { number } of groups)
+    for (const [index, { number }] of groups.entries())
       local.tasks.start(`level group ${number}`, () =>
-        this.#poll(number, (this.#seconds + number) % period === 0),
+        this.#poll(number, (this.#seconds + number) % period === 0, pollDelayMs(index)),
       );
     if (this.#seconds % period === 0) local.tasks.start('balance the shards', () => this.#balance());
   }
 
-  async #poll(group: number, wantsLoads: boolean): Promise<void> {
+  async #poll(group: number, wantsLoads: boolean, delayMs: number): Promise<void> {
     const { local } = this;
+    if (delayMs > 0) await local.clock.sleep(delayMs);
     if (!this.#heardMs.has(group)) this.#heardMs.set(group, local.clock.now());
     const level = {
       revision: Math.max(this.#level, local.revision),

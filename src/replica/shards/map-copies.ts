@@ -25,6 +25,7 @@ export class MapCopies {
   /** The last version that has changed the moves or borders of each group. */
   readonly #needed = new Map<number, number>();
   #last = emptyMap;
+  #lastTurn: Promise<unknown> = Promise.resolve();
 
   constructor(
     private readonly local: LocalGroup,
@@ -72,6 +73,9 @@ export class MapCopies {
 
   /** Resolves when a group has the present map and users. @throws CallError */
   async send({ number: group, clusterId }: Group): Promise<void> {
+    // Hundreds of copies in one turn of the event loop would delay the heartbeats.
+    if (mapOf(this.local.sharding).groups.length > eagerGroups)
+      await (this.#lastTurn = this.#lastTurn.then(() => this.local.clock.sleep(0)));
     const { revision, clock, options } = this.local;
     const { auth, fence, sharding } = options.state.administration;
     const [stamp, map] = [copyStamp(options.state.administration), mapOf(sharding)];
