@@ -5,10 +5,9 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { watchHealth } from '../../../src/server/services/health.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { evenDisks, Writers } from './writers.js';
-import { variantsOfRun } from '../../support/exhaustive.js';
 
 /** Fixed, because stalls are random: about one seed in five stalls a loaded leader for longer than its peers wait. */
-const seeds = variantsOfRun([1, 2, 4]);
+const seeds = [1, 2, 4];
 /** That of simulated replicas. */
 const helloIntervalMs = 500;
 /** The first stalls are unexpected, because no delay has been measured yet. */
