@@ -397,7 +397,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (!this.#version.hasShards || !store)
       return { kind: 'sharded', result: { ...noResult, problem: notUpgraded } };
     const lengthenHistory = (): void => store.raiseHistoryLimit(this.usedHistoryLimitBytes);
-    const context = { store, requests, lengthenHistory, hasRoom: this.#quota.hasRoom };
+    const { hasRoom, admits } = this.#quota;
+    const context = { store, requests, lengthenHistory, hasRoom, admits };
     const { administration, result } = applyShardCommand(this.#administration, context, command);
     this.#administration = administration;
     return { kind: 'sharded', result };

@@ -181,6 +181,16 @@ export const shardMutants: readonly Mutant[] = [
     'shareOf(ending).spans.flatMap(',
     'shareOf(ending).spans.slice(1).flatMap(',
   ]),
+  ofLeases('adoption-beyond-quota', 'quota: the copy of a lease needs room', [
+    leases,
+    '!admits(1, 0)',
+    'false',
+  ]),
+  ofLeases('moved-leases-beyond-quota', 'quota: the leases of a piece need room', [
+    steps,
+    '+ newLeases.length',
+    '',
+  ]),
   ofLeases('shared-while-ending', 'S13: an ending lease gets no further span', [
     leases,
     'lease === undefined || !isTimed(lease)',

@@ -25,10 +25,15 @@ const found = [
   ['primary-backup', 6060, 'the same; and writes that their session refused at first ran later'],
 ] as const;
 
+const foundWithGroups = [
+  ['paxos', 300, 'the copy of a lease exceeded the quota of its group', 3],
+  ['paxos', 360, 'the same', 3],
+] as const;
+
 describe('seeds that failed once', () => {
-  for (const [engine, seed, what] of variantsOfRun(found, 3)) {
+  for (const [engine, seed, what, groups] of variantsOfRun([...found, ...foundWithGroups], 3)) {
     it(`pass: ${engine} ${seed}, ${what}`, async () => {
-      const { verdict } = await simulate({ engine, seed, hasTrace: false });
+      const { verdict } = await simulate({ engine, seed, hasTrace: false, ...(groups && { groups }) });
       expect(verdict).to.deep.equal({ kind: 'passed' });
     });
   }

@@ -18,6 +18,8 @@ import type { GroupQueries } from './queries.js';
 
 const command = (value: LeaseStep): ShardCommand => ({ kind: { $case: 'lease', value } });
 
+type AdoptionRefusal = 'lease-not-found' | 'no-space';
+
 const writeAttempts = 8;
 const endsAtOnce = 256;
 const retryMsPerLease = 0.5;
@@ -44,10 +46,12 @@ export class SharedLeases {
   ): Promise<Result> {
     const { leased } = footprintOf(transaction);
     for (let attempt = 0; attempt < writeAttempts; attempt += 1) {
-      let areKnown = true;
-      for (const { id, key } of leased) if (!(await this.#adopt(id, key, signal))) areKnown = false;
+      let refusal: AdoptionRefusal | undefined;
+      for (const { id, key } of leased) refusal = (await this.#adopt(id, key, signal)) ?? refusal;
+      // The branch that is taken may need none of the refused leases.
       const result = await write();
-      if (!areKnown || result.kind !== 'stored' || result.outcome !== 'lease-not-found') return result;
+      if (result.kind !== 'stored' || result.outcome !== 'lease-not-found') return result;
+      if (refusal !== undefined) return { kind: 'stored', outcome: refusal };
     }
     throw new GroupUnavailable('too many leases are ending');
   }
@@ -138,15 +142,14 @@ export class SharedLeases {
     this.#begun.delete(lease.id);
   }
 
-  /** Returns false if the lease does not exist. */
-  async #adopt(id: LeaseId, key: string, signal: CancelSignal): Promise<boolean> {
+  async #adopt(id: LeaseId, key: string, signal: CancelSignal): Promise<AdoptionRefusal | undefined> {
     const {
       local,
       queries: { router },
     } = this;
     const { sharding } = local;
     if (sharding === undefined || !acceptsKey(sharding, key)) throw notHereFor(sharding, key);
-    if (this.#leases?.accepts(id, key) === true) return true;
+    if (this.#leases?.accepts(id, key) === true) return undefined;
     const [holding, shard] = [partAt(sharding.holdings, key), partAt(mapOf(sharding).shards, key)];
     const span = {
       start: holding.start > shard.start ? holding.start : shard.start,
@@ -159,9 +162,10 @@ export class SharedLeases {
     });
     try {
       const { lease } = await router.atRoot(() => router.links.applyIn(rootGroup, share), signal);
-      if (lease !== undefined && local.number !== rootGroup)
-        await local.apply(command({ lease, span, kind: { $case: 'adopt', value: fenceOf(sharding, id) } }));
-      return lease !== undefined;
+      if (lease === undefined) return 'lease-not-found';
+      if (local.number === rootGroup) return undefined;
+      const adopt = command({ lease, span, kind: { $case: 'adopt', value: fenceOf(sharding, id) } });
+      return (await local.apply(adopt)).isFull === true ? 'no-space' : undefined;
     } catch (error) {
       throw isOutage(error) ? new GroupUnavailable('the lease cannot be confirmed') : error;
     }

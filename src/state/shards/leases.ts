@@ -2,6 +2,7 @@ import { Phase, type LeaseName, type LeaseStep, type Sharding } from '../../../g
 import { oneKey } from '../mvcc/key-range.js';
 import { isTimed, type Lease, type LeaseShare } from '../mvcc/leases.js';
 import type { VersionedStore } from '../mvcc/store.js';
+import type { Admission } from '../mvcc/transaction.js';
 import type { LeaseId } from '../mvcc/version.js';
 import { isReadable, isWritable } from './holdings.js';
 import { rootGroup } from './map.js';
@@ -135,11 +136,12 @@ export interface LeaseOutcome {
   readonly sharding: Sharding;
   readonly lease?: LeaseName | undefined;
   readonly hasMore?: boolean;
+  readonly isFull?: boolean;
 }
 
 export function applyLeaseStep(
   sharding: Sharding,
-  store: VersionedStore,
+  { store, admits }: { readonly store: VersionedStore; readonly admits: Admission },
   { lease: name, span = allKeys, kind }: LeaseStep,
 ): LeaseOutcome {
   if (name === undefined || kind === undefined) return { sharding };
@@ -151,7 +153,9 @@ export function applyLeaseStep(
       return { sharding, lease: share(store, present, span) };
     case 'adopt': {
       const isCurrent = kind.value === fenceOf(sharding, name.id) && acceptsSpan(sharding, span);
-      const copy = isCurrent && sharding.group !== rootGroup ? copyLease(store, name) : undefined;
+      if (!isCurrent || sharding.group === rootGroup) return { sharding };
+      if (present === undefined && !admits(1, 0)) return { sharding, isFull: true };
+      const copy = copyLease(store, name);
       if (copy !== undefined) setCopy(store, copy, [...without(shareOf(copy).spans, span), span]);
       return { sharding };
     }

@@ -9,6 +9,7 @@ import {
   type Sharding,
 } from '../../../gen/synod/shard/v1/state.js';
 import type { VersionedStore } from '../mvcc/store.js';
+import type { Admission } from '../mvcc/transaction.js';
 import { hashBytes, noBytes } from '../mvcc/version.js';
 import { highest, holdingOf, isLeaving, isReadable } from './holdings.js';
 import { copyLease, pruneCopies, withRaisedFence } from './leases.js';
@@ -18,7 +19,9 @@ import { keyRangeOf, partsIn, updated, type Span } from './spans.js';
 
 export interface MoveContext extends GroupData {
   /** Whether the quota has room for this many keys and bytes. */
-  readonly hasRoom: (entries: number, bytes: number) => boolean;
+  readonly hasRoom: Admission;
+  /** As `hasRoom`, but a refusal raises the alarm, as that of a client's write does. */
+  readonly admits: Admission;
   readonly lengthenHistory: () => void;
 }
 
@@ -57,11 +60,13 @@ export function deleteSome(store: VersionedStore, { end }: Span, { key: start }:
 }
 
 function importing(context: MoveContext, { target }: Move, piece: Piece): Change {
-  if (!context.hasRoom(piece.versions.length, pieceBytes(piece)))
+  const leases = target === rootGroup ? [] : piece.leases;
+  const newLeases = leases.filter(({ id }) => context.store.leases.get(id) === undefined);
+  if (!context.hasRoom(piece.versions.length + newLeases.length, pieceBytes(piece)))
     return { problem: `the keys exceed the quota of group ${target}; raise it, or choose another group` };
   if (piece.hasLongHistory) context.lengthenHistory();
   importPiece(context, piece);
-  for (const lease of target === rootGroup ? [] : piece.leases) copyLease(context.store, lease);
+  for (const lease of leases) copyLease(context.store, lease);
   return { cursor: piece.next, oldest: piece.base, phase: piece.isLast ? Phase.COMPLETE : Phase.INCOMING };
 }
 

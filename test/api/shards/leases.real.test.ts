@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { LockService } from '../../../gen/v3lockpb/v3lock.js';
-import { failure, put, puts, range, txn } from '../etcd/etcd-client.js';
+import { failure, put, puts, range, removes, txn } from '../etcd/etcd-client.js';
 import { eventually, withGroups } from './three-groups.js';
 
 const keys = ['plain', 't/a/1', 't/b/1'];
@@ -49,6 +49,21 @@ describe('a lease with keys in three groups', () => {
       await revoked;
       expect((await at(2).range(range('t/a/', 't/a0'))).count).to.equal(0n);
     }));
+
+  it('gets no key in a full group, whose keys can still be deleted', () =>
+    withGroups(
+      async (_, at) => {
+        const { ID } = await at(1).leaseGrant({ TTL: 600n, ID: 0n });
+        await at(1).put(put('t/a/large', 'x'.repeat(9700)));
+        expect(await failure(at(1).put(put('t/a/1', '', { lease: ID })))).to.include(
+          'database space exceeded',
+        );
+        const deletion = txn([], [removes('t/a/large')], [puts('t/a/1', '', { lease: ID })]);
+        expect((await at(1).txn(deletion)).succeeded).to.equal(true);
+        await at(1).put(put('t/a/1', '', { lease: ID }));
+      },
+      { quotaBytes: 10_000 },
+    ));
 
   it('holds a lock that moves, and passes it on when it ends', () =>
     withGroups(async (groups, at) => {

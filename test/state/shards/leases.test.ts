@@ -2,9 +2,18 @@ import { expect } from 'chai';
 import { Step, type LeaseName, type LeaseStep } from '../../../gen/synod/shard/v1/state.js';
 import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';
+import { entryBytes, usedBytes } from '../../../src/state/quota.js';
 import { fenceOf } from '../../../src/state/shards/leases.js';
 import { named, putCommand } from '../../support/commands.js';
-import { copyAll, handOver, moveAll, moveNumber, twoGroups, type GroupState } from './two-groups.js';
+import {
+  copyAll,
+  handOver,
+  moveAll,
+  moveNumber,
+  nextPiece,
+  twoGroups,
+  type GroupState,
+} from './two-groups.js';
 
 const id = '7';
 const notFound = { kind: 'stored', outcome: 'lease-not-found' };
@@ -79,6 +88,34 @@ describe('a lease with keys in another group', () => {
       two.step(moveNumber(3), Step.DISCARD);
       expect(two.store.leases.size).to.equal(size);
     }
+  });
+
+  const leaveRoom = (bytes: number) =>
+    two.apply({
+      kind: 'set-limits',
+      quotaBytes: usedBytes(two.store) + bytes,
+      historyBytes: 2 ** 30,
+      isDefault: false,
+    });
+
+  it('is not adopted beyond the quota, unless its copy exists', () => {
+    two.apply(two.appending('a0'));
+    leaveRoom(entryBytes - 1);
+    expect([adopt().isFull, two.store.leases.size, two.state.limits!.isFull]).to.deep.equal([true, 0, true]);
+    leaveRoom(3 * entryBytes);
+    adopt();
+    leaveRoom(0);
+    expect([adopt().isFull, two.store.leases.size]).to.deep.equal([undefined, 1]);
+  });
+
+  it('counts towards the quota of the target of a move', () => {
+    moveAll(two, one, moveNumber(2));
+    attach(one);
+    leaveRoom(2 * entryBytes - 1);
+    one.step(moveNumber(3), Step.BEGIN);
+    const piece = nextPiece(one, two, moveNumber(3));
+    expect(two.step(moveNumber(3), Step.IMPORT, { piece }).problem).to.include('exceed the quota');
+    expect(usedBytes(two.store)).to.equal(0);
   });
 
   it('survives the late end of an earlier lease with its id', () => {

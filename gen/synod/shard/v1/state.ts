@@ -365,7 +365,11 @@ export interface ShardResult {
     | LeaseName
     | undefined;
   /** The command must be repeated. */
-  hasMore?: boolean | undefined;
+  hasMore?:
+    | boolean
+    | undefined;
+  /** The quota has no room for the copy of a lease. */
+  isFull?: boolean | undefined;
 }
 
 function createBaseSharding(): Sharding {
@@ -2988,7 +2992,14 @@ export const MoveStep: MessageFns<MoveStep> = {
 };
 
 function createBaseShardResult(): ShardResult {
-  return { problem: undefined, holding: undefined, group: undefined, lease: undefined, hasMore: undefined };
+  return {
+    problem: undefined,
+    holding: undefined,
+    group: undefined,
+    lease: undefined,
+    hasMore: undefined,
+    isFull: undefined,
+  };
 }
 
 export const ShardResult: MessageFns<ShardResult> = {
@@ -3007,6 +3018,9 @@ export const ShardResult: MessageFns<ShardResult> = {
     }
     if (message.hasMore !== undefined) {
       writer.uint32(40).bool(message.hasMore);
+    }
+    if (message.isFull !== undefined) {
+      writer.uint32(48).bool(message.isFull);
     }
     return writer;
   },
@@ -3062,6 +3076,14 @@ export const ShardResult: MessageFns<ShardResult> = {
             }
 
             message.hasMore = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isFull = reader.bool();
             continue;
           }
         }
