@@ -13,6 +13,7 @@ import {
 import type { Group, MapChange, Reclaim, Sharding, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { invalidArgument, wrongCluster } from '../../replica/call-errors.js';
 import { mapCommand, shardsRefused } from '../../replica/shards/local-group.js';
+import { CallError } from '../../rpc/call-error.js';
 import { describeCallError } from '../../rpc/describe-error.js';
 import { requestedCluster } from '../../rpc/metadata.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
@@ -29,11 +30,13 @@ import { unary, type Method, type MethodContext, type Traits } from '../method.j
 import { describeBalance, planByLoad } from './balance.js';
 import type { CalledGroup } from './group-calls.js';
 import { isOutage } from './group-stream.js';
-import { NotHere } from './placement.js';
+import { GroupUnavailable, NotHere } from './placement.js';
 import type { GroupQueries } from './queries.js';
 
 /** A cluster that has just started can be electing its leader. */
 const enrolmentMs = { limit: 4000, pause: 100 } as const;
+/** One stall of this process can outlast the limit. */
+const leastEnrolmentAttempts = 3;
 
 function mapToWire(map: ShardMap): QueryResponse {
   const [{ version, groups, rules, shards }, moving] = [map, movingShards(map)];
@@ -170,7 +173,7 @@ class ShardApi {
       settings: { clock },
       closing,
     } = this.group.local.options;
-    for (let endMs = clock.now() + enrolmentMs.limit; ;) {
+    for (let endMs = clock.now() + enrolmentMs.limit, attempt = 1; ; attempt += 1) {
       try {
         const { group, hasMore } = await this.queries.router.links.request(
           { clusterId: '', peerAddresses: [address] },
@@ -181,10 +184,12 @@ class ShardApi {
         endMs = clock.now() + enrolmentMs.limit;
       } catch (error) {
         if (closing.aborted) throw error;
-        if (!isOutage(error) || clock.now() >= endMs)
-          throw shardsRefused(
-            `cannot add the cluster at the peer address ${address}: ${describeCallError(errorMessage(error))}`,
-          );
+        const problem = `cannot add the cluster at the peer address ${address}: ${describeCallError(errorMessage(error))}`;
+        // The cluster has responded before, so the address is right and the client can retry.
+        if (error instanceof CallError && error.reason === 'OUTCOME_UNKNOWN' && clock.now() >= endMs)
+          throw new GroupUnavailable(problem);
+        if (!isOutage(error) || (clock.now() >= endMs && attempt >= leastEnrolmentAttempts))
+          throw shardsRefused(problem);
         await clock.sleep(enrolmentMs.pause, closing);
       }
     }

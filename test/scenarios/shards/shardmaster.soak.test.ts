@@ -1,5 +1,8 @@
 import { expect } from 'chai';
 import { isDeepStrictEqual } from 'node:util';
+import { parseAddress } from '../../../src/rpc/address.js';
+import { openChannel, unaryCall } from '../../../src/rpc/channel.js';
+import type { Disk } from '../../../src/storage/disk.js';
 import { shards } from '../../support/groups.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
@@ -61,5 +64,27 @@ describe('shardmaster', () => {
       expectEven(await groups.settled(), [2, 3, 4]);
     },
     { groups: 13, replicas: 1 },
+  );
+
+  let stall: Promise<unknown> | undefined;
+  const wrapDisk = (real: Disk): Disk => ({
+    ...real,
+    open: async (name, options) => {
+      const file = await real.open(name, options);
+      return { ...file, datasync: () => Promise.resolve(stall).then(() => file.datasync()) };
+    },
+  });
+  shardScenario(
+    'a join can be retried if the new group stalls',
+    async (groups) => {
+      const channel = groups.owned(openChannel(parseAddress(groups.endpoints(1)[0]!)));
+      const request = { peerAddresses: [groups.replicas(2)[0]!.peerAddress] };
+      stall = unaryCall(channel, shards.join)(request, { timeoutMs: hangLimitMs }).catch(
+        (error: unknown) => error,
+      );
+      expect(await stall).to.include({ code: 'UNAVAILABLE' });
+      expect(await groups.join(2)).to.deep.equal([2]);
+    },
+    { groups: 2, replicas: 1, optionsOf: (group) => (group === 2 ? { wrapDisk } : {}) },
   );
 });
