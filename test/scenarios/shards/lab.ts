@@ -3,12 +3,16 @@ import type { QueryResponse } from '../../../gen/synod/shard/v1/shard.js';
 import type { Clerk } from '../../../src/index.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { Groups, type GroupsOptions } from '../../support/groups.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { drawLoss } from '../receiver-faults.js';
-import { isExhaustive, scenario, timeoutMs } from '../report.js';
+import { isExhaustive, scenario } from '../report.js';
 import { engines } from '../variant.js';
 
 /** One key in each of the ten shards. */
 export const keys = Array.from({ length: 10 }, (_, shard) => `${shard}/key`);
+
+/** Up to twelve replicas share one event loop, and need more than a minute of CPU time. Each wait has its own limit. */
+const timeoutMs = 5 * hangLimitMs;
 
 interface Lab {
   readonly random: Random;

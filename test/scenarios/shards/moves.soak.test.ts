@@ -240,14 +240,16 @@ describe('moves', () => {
       const lists = () => Promise.all(revisions.map((revision) => listed(groups, revision)));
       const before = await lists();
       expect(before.map(({ length }) => length)).to.deep.equal([3000, 0, 3000]);
+      // The first piece ends within the first fill.
       await duringMove(groups, () =>
         groups.call(
           KVService.compact,
-          { revision: BigInt(revisions[2]!), physical: true },
+          { revision: BigInt(revisions[0]!), physical: true },
           groups.endpoints(2)[0],
         ),
       );
       expect(await lists()).to.deep.equal(before);
+      expect(await listed(groups, revisions[0]! - 1).catch(String)).to.include('has been compacted');
       await groups.expectKeyCounts([0, 0, 3000]);
     },
     { ...threeGroups, optionsOf: () => ({ stateMemoryBytes: 1024 * 1024 }) },
