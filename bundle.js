@@ -1,10 +1,12 @@
-// Replaces the given compiled program by a bundle, because Node.js needs most of a start to load 800 modules one by one.
+// Replaces the given compiled program by a bundle with its bytecode, because Node.js needs most of a start to load and compile 800 modules.
 import { readdir, readFile, writeFile } from 'node:fs/promises';
-import { dirname, relative } from 'node:path';
+import { basename, dirname, relative, resolve } from 'node:path';
 import { build } from 'esbuild';
+import { writeCodeCache } from './build/src/nodejs/code-cache.js';
 
 const entry = process.argv[2];
 const outdir = dirname(entry);
+const outfile = entry.replace(/\.js$/, '.bundle.cjs');
 /** The libraries that every start of a replica loads. */
 const bundled = ['@bufbuild/protobuf', '@grpc/grpc-js', 'commander', 'crc-32', 'pino', 'sorted-btree', 'zod'];
 const manifestOf = async (folder) => JSON.parse(await readFile(`${folder}/package.json`, 'utf8'));
@@ -15,8 +17,9 @@ const originalUrls = {
   name: 'original-urls',
   setup: ({ onLoad }) =>
     onLoad({ filter: /\.js$/ }, async ({ path }) => {
-      const url = `new URL(${JSON.stringify(relative(outdir, path))}, import.meta.url).href`;
-      return { contents: (await readFile(path, 'utf8')).replaceAll('import.meta.url', url) };
+      const url = `new URL(${JSON.stringify(relative(outdir, path))}, bundleUrl).href`;
+      const text = await readFile(path, 'utf8');
+      return { contents: text.replace(/^#!.*/, '').replaceAll('import.meta.url', url) };
     }),
 };
 
@@ -29,24 +32,34 @@ const englishOnly = {
     })),
 };
 
-const { metafile } = await build({
+const { metafile, outputFiles } = await build({
   entryPoints: [entry],
-  outdir,
-  allowOverwrite: true,
+  outfile,
   bundle: true,
-  splitting: true,
-  chunkNames: 'bundle-[hash]',
-  format: 'esm',
+  // Only a script has a code cache. A module that is imported dynamically is still evaluated at its first use.
+  format: 'cjs',
+  supported: { 'dynamic-import': false },
   platform: 'node',
   // grpc-js loads proto-loader only for services that Synod does not offer.
   external: [...Object.keys(dependencies).filter((name) => !bundled.includes(name)), '@grpc/proto-loader'],
-  // The CommonJS libraries load the modules of Node.js with it.
-  banner: { js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);" },
+  banner: { js: "(function (require, module, bundleUrl) { 'use strict';" },
+  footer: { js: '})' },
   metafile: true,
-  sourcemap: true,
-  sourcesContent: false,
+  write: false,
   plugins: [englishOnly, originalUrls],
 });
+// esbuild leaves other characters in comments and regular expressions. One of them would double the memory of the source.
+const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+await writeFile(outfile, outputFiles[0].text.replace(/[\x80-\uffff]/g, escaped));
+writeCodeCache(resolve(outfile));
+await writeFile(
+  entry,
+  `#!/usr/bin/env node
+import { runBundle } from '${relative(outdir, 'build/src/nodejs/code-cache.js')}';
+
+await runBundle(new URL('${basename(outfile)}', import.meta.url))?.completion;
+`,
+);
 
 const inputs = Object.keys(metafile.inputs);
 

@@ -174,7 +174,9 @@ describe('the package', () => {
     expect(stdout).to.equal(`${version}\n`);
     const names = await readdir(installed, { recursive: true });
     expect(names.filter((name) => /\btest\b|\.map$/.test(name))).to.deep.equal([]);
-    const needed = filesIn('build/src', '').filter((name) => /\.(m?js|css|html|woff2|svg)$/.test(name));
+    const needed = filesIn('build/src', '').filter((name) =>
+      /\.([cm]?js|cache|css|html|woff2|svg)$/.test(name),
+    );
     expect(names).to.include.members(needed);
     expect(await readFile(join(installed, 'build/src/cli/LICENSES.txt'), 'utf8'))
       .to.include('==> zod')

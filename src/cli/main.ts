@@ -5,4 +5,5 @@ import { run } from './program.js';
 
 // A link with the name of one of etcd's programs runs the command of that name.
 const link = ['etcd', 'etcdutl'].filter((name) => name === basename(process.argv[1] ?? ''));
-await runProcess((commandLine, terminal) => run([...link, ...commandLine], terminal));
+/** The file that runs the bundle awaits this, because a bundle cannot. */
+export const completion = runProcess((commandLine, terminal) => run([...link, ...commandLine], terminal));

@@ -28,10 +28,7 @@ const serverFiles = (files: readonly string[]): string[] =>
 
 describe('Lazy loading of commands', () => {
   it('parses the command line without code of servers and simulations', () => {
-    // The bundle names each of its modules in a comment.
-    const files = staticImportsOf('cli/main.js').flatMap(
-      (part) => readFileSync(join(root, part), 'utf8').match(/(?<=^\/\/ build\/src\/).*/gm) ?? [],
-    );
+    const files = ['cli/process.js', 'cli/program.js'].flatMap(staticImportsOf);
     expect(files).to.include('cli/flags.js');
     expect(serverFiles(files)).to.deep.equal([]);
   });
