@@ -114,13 +114,14 @@ run: build ## run a cluster of three replicas on this machine
 	@if [ -t 0 ]; then set -m; node build/src/cli/main.js dev $(ARGS); exit $$?; fi; \
 	  exec node build/src/cli/main.js dev $(ARGS)
 
-# Inlining by V8 costs short tests more CPU time than it saves.
+# Inlining by V8 costs short tests more CPU time than it saves, and simulations fill a small young generation too often.
 test: build-tests ## run the deterministic tests, and then the lab scenarios over gRPC
 	@echo 'SYNOD_SEED=$(SYNOD_SEED)'
 ifdef TEST
 	$(MOCHA) --jobs $(CORES) $(NAMED_TESTS)
 else
-	@$(MOCHA) --jobs $(CORES) --node-option no-turbo-inlining --require ./build/test/no-sockets.js \
+	@$(MOCHA) --jobs $(CORES) --node-option no-turbo-inlining --node-option min-semi-space-size=64 \
+	  --node-option max-semi-space-size=64 --require ./build/test/no-sockets.js \
 	  $(call slow_first,sim contract check engines storage,$(DETERMINISTIC_TESTS))
 	@$(MOCHA) --jobs $(LAB_JOBS) --node-option no-turbo-inlining $(LAB_TESTS)
 endif

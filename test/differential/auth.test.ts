@@ -20,6 +20,7 @@ import {
   txn,
 } from '../api/etcd/etcd-client.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { variantsOfRun } from '../support/exhaustive.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { callAt, enableAuth, newUser, passwordOf } from '../support/users.js';
 import { startEtcd, startSynod } from './servers.js';
@@ -132,7 +133,7 @@ async function responsesOf(address: string, keepsTokens: boolean): Promise<strin
 }
 
 describe('the Auth API responds like that of etcd', () => {
-  for (const type of ['simple', 'jwt'])
+  for (const type of variantsOfRun(['simple', 'jwt']))
     it(`to random requests of several users, with tokens of the type ${type}`, async () => {
       const directory = await temporaryDirectory();
       const key = join(directory.path, 'key');

@@ -4,6 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { variantsOfRun } from '../support/exhaustive.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -30,7 +31,7 @@ describe('the JSON gateway of a replica', () => {
       async () => line.test(await (await fetch(`http://${address}/metrics`)).text()) || undefined,
     );
 
-  for (const protocol of ['HTTP/1.1', 'HTTP/2']) {
+  for (const protocol of variantsOfRun(['HTTP/1.1', 'HTTP/2'])) {
     describe(`over ${protocol}`, () => {
       beforeEach(() => start(protocol));
 

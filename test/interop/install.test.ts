@@ -38,12 +38,12 @@ describe('npm install in an empty folder', function () {
     expect(await run(directory.path, process.execPath, 'program.mjs')).to.equal('hello, world\n');
   };
 
-  it('of the last commit yields a package that serves a put and a get', async () => {
+  // An installation from git builds a second copy, and then packs the same files.
+  itWhenExhaustive('of the last commit yields a package that serves a put and a get', async () => {
     await expectServes(`git+${pathToFileURL('.').href.replace(/\/$/, '')}`);
   });
 
-  // An installation from git packs the same files.
-  itWhenExhaustive('of the packed file does the same', async () => {
+  it('of the packed file does the same', async () => {
     await run('.', 'npm', 'pack', '--pack-destination', directory.path);
     await expectServes(`./synod-${version}.tgz`);
   });

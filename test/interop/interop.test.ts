@@ -10,6 +10,7 @@ import { devCluster, replicasIn, type DevCluster } from '../processes/dev-cluste
 import { noDeadPings } from '../processes/primary-backup.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { partOf } from '../scenarios/report.js';
+import { variantsOfRun } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { untilWritten } from './until-written.js';
@@ -161,7 +162,7 @@ for (const engine of partOf('interop', ['paxos', 'omnipaxos', 'primary-backup'])
       await directory.remove();
     });
 
-    for (const index of [0, 1, 2]) {
+    for (const index of variantsOfRun([0, 1, 2])) {
       it(`serves Go and Python with pick_first at replica ${index + 1}`, async () => {
         const endpoints = from(cluster.addresses, index);
         await Promise.all([

@@ -76,27 +76,30 @@ describe('pages in a file', function () {
     await page.getByText('This run has no slot 99999.').waitFor();
   });
 
-  it('filter the heartbeats of OmniPaxos, and keep the current step in sight on a dark phone', async () => {
-    const tab = await open(await drawn('omnipaxos'), phone);
-    const { page } = tab;
-    await press(page, 'From the start');
-    expect(await sentences(page))
-      .to.contain('leads under ballot')
-      .and.not.contain('Heartbeat');
-    await page.getByLabel('heartbeats').check();
-    expect(await sentences(page)).to.contain('Heartbeat');
-    await press(page, 'Later steps');
-    await page.getByText('Step 121 of').waitFor();
+  itWhenExhaustive(
+    'filter the heartbeats of OmniPaxos, and keep the current step in sight on a dark phone',
+    async () => {
+      const tab = await open(await drawn('omnipaxos'), phone);
+      const { page } = tab;
+      await press(page, 'From the start');
+      expect(await sentences(page))
+        .to.contain('leads under ballot')
+        .and.not.contain('Heartbeat');
+      await page.getByLabel('heartbeats').check();
+      expect(await sentences(page)).to.contain('Heartbeat');
+      await press(page, 'Later steps');
+      await page.getByText('Step 121 of').waitFor();
 
-    await page.getByRole('slider').press('End');
-    await page.getByRole('status').getByText('The run ends.').waitFor();
-    const [row, frame] = await Promise.all(
-      ['[aria-current]', '.scroller'].map((selector) => page.locator(selector).boundingBox()),
-    );
-    expect(row!.y).to.be.within(frame!.y, frame!.y + frame!.height);
-    expect(await page.evaluate('getComputedStyle(document.body).colorScheme')).to.equal('dark');
-    await expectUsable(tab);
-  });
+      await page.getByRole('slider').press('End');
+      await page.getByRole('status').getByText('The run ends.').waitFor();
+      const [row, frame] = await Promise.all(
+        ['[aria-current]', '.scroller'].map((selector) => page.locator(selector).boundingBox()),
+      );
+      expect(row!.y).to.be.within(frame!.y, frame!.y + frame!.height);
+      expect(await page.evaluate('getComputedStyle(document.body).colorScheme')).to.equal('dark');
+      await expectUsable(tab);
+    },
+  );
 
   itWhenExhaustive('draw an arrow for each message of a write of primary/backup', async () => {
     const { page, errors } = await open(await drawn('primary-backup', '--faults', 'none'));

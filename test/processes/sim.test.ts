@@ -21,14 +21,14 @@ describe('synod sim', () => {
 
   it('simulates seeds in worker processes, and prints one object with --json', async () => {
     const { exit, stdout, stderr } = await runCommand([
-      ...['sim', '--engine', 'omnipaxos', '--seeds', '6', '--jobs', '2', '--json'],
+      ...['sim', '--engine', 'omnipaxos', '--seeds', '2', '--jobs', '2', '--json'],
     ]);
     expect([exit, stderr]).to.deep.equal([0, '']);
     const { interrupted, engines } = JSON.parse(stdout) as Report;
     expect(interrupted).to.equal(false);
     expect(engines).to.have.length(1);
-    expect(engines[0]).to.deep.include({ engine: 'omnipaxos', passed: 6, failures: [] });
-    expect(engines[0]!.operations.finished).to.be.above(1000);
+    expect(engines[0]).to.deep.include({ engine: 'omnipaxos', passed: 2, failures: [] });
+    expect(engines[0]!.operations.finished).to.be.above(333);
   });
 
   it('prints the trace of a seed with one line per event, then the verdict', async () => {

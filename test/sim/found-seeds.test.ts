@@ -31,7 +31,7 @@ const foundWithGroups = [
 ] as const;
 
 describe('seeds that failed once', () => {
-  for (const [engine, seed, what, groups] of variantsOfRun([...found, ...foundWithGroups], 3)) {
+  for (const [engine, seed, what, groups] of variantsOfRun([...found, ...foundWithGroups], 8)) {
     it(`pass: ${engine} ${seed}, ${what}`, async () => {
       const { verdict } = await simulate({ engine, seed, hasTrace: false, ...(groups && { groups }) });
       expect(verdict).to.deep.equal({ kind: 'passed' });

@@ -7,6 +7,7 @@ import { describeFault } from '../../src/sim/faults/fault.js';
 import { seedResultOf, simulatedEngines } from '../../src/sim/seed-result.js';
 import { simulate, type Outcome } from '../../src/sim/simulate.js';
 import { addSeed, emptyTotals } from '../../src/sim/totals.js';
+import { variantsOfRun } from '../support/exhaustive.js';
 import { isExhaustive, seed as firstSeed } from '../support/run-settings.js';
 
 const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (isExhaustive ? 45 : 7));
@@ -41,7 +42,9 @@ describe('simulated clusters', () => {
       // Too few seeds for minimum coverage, but most operations must finish in any seed.
       expect(operations.finished).to.be.above(0.9 * operations.begun);
     });
+  }
 
+  for (const engine of variantsOfRun(simulatedEngines)) {
     it(`of ${engine} are deterministic`, async function () {
       this.timeout(4 * seedLimitMs);
       expectPassed(await simulateTwice({ engine, seed: firstSeed }));

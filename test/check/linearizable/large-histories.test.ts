@@ -95,13 +95,14 @@ describe('large histories', () => {
     });
   }
 
-  for (const [name, options] of [
+  const staleReads = [
     ['over 20 keys', mixed],
     ['over 20 keys, with unknown outcomes', { ...mixed, unknownPercent: 5 }],
     ['on one key', oneKey],
     ['in a chain of PutHashes', chain],
     ['in a shorter one, with unknown outcomes', { ...chain, operations: 2000, unknownPercent: 2 }],
-  ] as const) {
+  ] as const;
+  for (const [name, options] of variantsOfRun(staleReads, 3)) {
     it(`are found violated by one stale read ${name} (seed ${seed})`, () => {
       const random = randomFor(`one stale read ${name}`);
       const { history, stale } = withStaleRead(random, randomLegalHistory(random, options));

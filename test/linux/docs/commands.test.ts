@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { variantsOfRun } from '../../support/exhaustive.js';
 import { rejection } from '../../support/rejection.js';
 import { isExhaustive } from '../../support/run-settings.js';
 import { unknownNames } from './names.js';
@@ -8,6 +9,7 @@ import { continuations, rules } from './rules.js';
 
 /** These pages run test suites and benchmarks, so the short form checks only the names in their commands. */
 const developerPages = ['docs/testing.md', 'docs/performance.md', 'docs/simulation.md'];
+const firstSteps = ['README.md', 'docs/tutorial.md'];
 
 describe('the commands in the documentation', () => {
   it('name only subcommands, flags, targets and files that exist', () => {
@@ -33,9 +35,17 @@ describe('the commands in the documentation', () => {
     expect((await rejection(runSteps(stepsOf(commands)), Error)).message).to.include('exit code 64');
   });
 
-  const allSeries = pages
+  const firstPages = pages
     .filter((page) => isExhaustive || !developerPages.includes(page))
-    .filter((page) => !Object.values(continuations).flat().includes(page))
+    .filter((page) => !Object.values(continuations).flat().includes(page));
+  // The short form always runs what a new user begins with, and every other page in turn.
+  const allSeries = [
+    ...firstSteps,
+    ...variantsOfRun(
+      firstPages.filter((page) => !firstSteps.includes(page)),
+      2,
+    ),
+  ]
     .map((first) => [first, continuations[first] ?? []].flat())
     .map((series) => ({ series, steps: series.flatMap((page) => stepsOf(commandsOf(page), rules[page])) }))
     .filter(({ steps }) => steps.length > 0)

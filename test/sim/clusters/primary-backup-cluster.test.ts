@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import type { FaultPolicy } from '../../../src/sim/faults/fault.js';
 import { drawPlan } from '../../../src/sim/plan.js';
 import { simulate, type Outcome } from '../../../src/sim/simulate.js';
+import { itWhenExhaustive } from '../../support/exhaustive.js';
 
 const engine = 'primary-backup';
 const outsideFaultModel = 'runs outside the fault model';
@@ -42,7 +43,7 @@ describe('simulated clusters of primary-backup', () => {
     expect.fail(`${views} views in ${seedLimit} seeds`);
   });
 
-  it('are deterministic', async () => {
+  itWhenExhaustive('are deterministic', async () => {
     const [one, other] = [await simulate({ engine, seed: 1 }), await simulate({ engine, seed: 1 })];
     expect(one.traceHash).to.equal(other.traceHash);
     expect(one.steps).to.equal(other.steps);

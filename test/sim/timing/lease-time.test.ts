@@ -4,6 +4,7 @@ import { RoundRobinSelector } from '../../../src/client/round-robin-selector.js'
 import { newStoreClient } from '../../../src/sim/store-client.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { clientConnection } from '../../../src/sim/clusters/client-connection.js';
+import { variantsOfRun } from '../../support/exhaustive.js';
 import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { evenDisks } from './writers.js';
@@ -75,7 +76,7 @@ const outages: Record<string, (cluster: LeaseCluster) => () => void> = {
   },
 };
 
-for (const engine of ['paxos', 'omnipaxos'] as const) {
+for (const engine of variantsOfRun(['paxos', 'omnipaxos'] as const)) {
   describe(`The time of leases on ${engine} (seed ${seed})`, () => {
     let cluster: LeaseCluster;
 
