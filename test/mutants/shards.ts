@@ -14,6 +14,8 @@ const testedBy =
 
 const directed = testedBy('state/shards/moves');
 const [ofLeases, ofReads] = [testedBy('state/shards/leases'), testedBy('api/shards/reads.real')];
+const [ofBalancing, ofBackups] = [testedBy('sim/balancing'), testedBy('api/shards/backup.real')];
+const [planner, backup] = ['state/shards/planner', 'api/shards/backup'];
 const [leases, list, watch] = ['state/shards/leases', 'api/shards/spread-range', 'api/shards/spread-watch'];
 const [steps, pieces, commands] = ['state/shards/move-steps', 'state/shards/pieces', 'state/shards/commands'];
 const [mover, ledger] = ['replica/shards/mover', 'state/write-ledger'];
@@ -281,5 +283,30 @@ export const shardMutants: readonly Mutant[] = [
     'state/mvcc/reader',
     'version.modRevision <= horizon',
     'true',
+  ]),
+  ofBalancing('burst-moves-shards', 'balancing: an uneven load must last', [
+    'replica/shards/coordinator',
+    '> windowMs.longest',
+    '>= 0 && this.isUneven(planner)',
+  ]),
+  ofBalancing('silent-group-receives', 'balancing: a silent group gets no shard', [
+    planner,
+    '&& !measurements.silent.has(number)',
+    '',
+  ]),
+  ofBalancing('shards-never-merge', 'balancing: small neighbours are merged', [
+    planner,
+    'plan.merges = this.#merges();',
+    ';',
+  ]),
+  ofBackups('backup-loses-leases', 'backups: a lease keeps its TTL', [
+    backup,
+    'if (isTimed(lease))',
+    'if (false)',
+  ]),
+  ofBackups('backup-loses-values', 'backups: the second pass reads the values', [
+    backup,
+    'revision, true, signal',
+    'revision, false, signal',
   ]),
 ];

@@ -68,14 +68,11 @@ describe('the balancer', () => {
     expect(cluster.planner.hot.map(({ group }) => group)).to.deep.equal([number]);
     expect(cluster.keyCounts[number - 1]).to.be.below(90);
     expect(deviationOf(cluster.keyCounts.toSpliced(number - 1, 1))).to.be.at.most(0.15);
+    await cluster.change({ $case: 'pin', value: { start: '', end: 'v', group: 1 } });
     await cluster.untilCalm(60);
-    const { shards } = cluster.map;
-    expect(
-      shards
-        .map(({ start }) => start)
-        .slice(-5)
-        .join(''),
-    ).to.equal('vwxyz');
-    expect(shards.slice(0, -5).filter(({ group }, index) => group === shards[index - 1]?.group)).to.be.empty;
+    expect(cluster.map.shards).to.have.length.above(6);
+    await cluster.change({ $case: 'unpin', value: { start: '', end: 'v', group: 0 } });
+    await cluster.untilCalm(60);
+    expect(cluster.map.shards.map(({ start }) => start)).to.deep.equal(['', 'v', 'w', 'x', 'y', 'z']);
   });
 });
