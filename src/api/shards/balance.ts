@@ -6,13 +6,22 @@ import { rootGroup } from '../../state/shards/map.js';
 import { spreads } from '../../state/shards/map-changes.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { Planner } from '../../state/shards/planner.js';
+import { isOutage } from './group-stream.js';
+import { GroupUnavailable } from './placement.js';
 import type { GroupQueries } from './queries.js';
+
+/** The map is still unchanged when a request asks for the loads, so their loss leaves no outcome in doubt. */
+function asNotExecuted(error: unknown): never {
+  throw isOutage(error) ? new GroupUnavailable('the leader of group 1 is unavailable') : error;
+}
 
 /** Only the leader of group 1 knows the loads. @throws CallError */
 async function survey(queries: GroupQueries): Promise<Report & { readonly planner: Planner }> {
   const { local } = queries;
   const report = Report.decode(
-    local.sharding ? await queries.ask(rootGroup, { $case: 'balance', value: true }) : new Uint8Array(),
+    local.sharding
+      ? await queries.ask(rootGroup, { $case: 'balance', value: true }).catch(asNotExecuted)
+      : new Uint8Array(),
   );
   const loads = new Map(report.loads.map((load) => [load.start, load]));
   const loadOf = ({ start, end }: Assignment): Load | undefined =>

@@ -66,6 +66,27 @@ describe('shardmaster', () => {
     { groups: 13, replicas: 1 },
   );
 
+  shardScenario(
+    'a leave at a follower can be retried if the loads are lost',
+    async (groups) => {
+      await groups.join(2);
+      await groups.settled();
+      const { address } = groups
+        .replicas(1)
+        .findLast((replica) => replica.status().leader?.id !== replica.id)!;
+      const channel = groups.owned(openChannel(parseAddress(address)));
+      groups.isLost = (from, to, frame) => from === 1 && to === 1 && (frame?.calls.length ?? 0) > 0;
+      const failure = await unaryCall(channel, shards.leave)(
+        { groups: [2] },
+        { timeoutMs: hangLimitMs },
+      ).catch((error: unknown) => error);
+      expect(failure).to.include({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED' });
+      groups.isLost = () => false;
+      expectEven(await groups.query(), [1, 2]);
+    },
+    { groups: 2, replicas: 3, optionsOf: () => ({ electionTimeoutMs: 2000 }) },
+  );
+
   let stall: Promise<unknown> | undefined;
   const wrapDisk = (real: Disk): Disk => ({
     ...real,
