@@ -32,27 +32,39 @@ describe('a cluster of processes with data, under 16 clerks that append', () => 
           expect(exitCode, stderr).to.equal(0);
           return stdout;
         };
-        const killLeaderDuring = async (number: number, ...command: string[]) => {
+        const isAtRest = (list: string) => !/mov|delet/.test(list);
+        /** Returns false if the moves have completed before they were listed. */
+        const killedDuringMove = async (number: number, leader: number, command: string[]) => {
+          let hasReturned = false;
+          const [isKilled] = await Promise.all([
+            until('a move is listed', hangLimitMs, async () => {
+              const [wasOrdered, list] = [hasReturned, await synod('shard', 'list')];
+              if (!list.includes('moving to group')) return wasOrdered && isAtRest(list) ? false : undefined;
+              await groups[number - 1]!.kill([leader]);
+              return true;
+            }),
+            synod(...command, '--no-wait').then(() => (hasReturned = true)),
+          ]);
+          return isKilled;
+        };
+        const add = (number: number) => ['group', 'add', groups[number - 1]!.addresses[0]!];
+        const drain = (number: number) => ['group', 'drain', `${number}`];
+        const killLeaderDuring = async (number: number, command: string[], reversal: string[]) => {
           const group = groups[number - 1]!;
           const client = new StatusClient(group.addresses[0]!);
           const status = await client.getStatus({ timeoutMs: hangLimitMs });
           client.close();
           const leader = (status.reachable ? status.leader?.id : undefined) ?? 1;
-          // The moves can complete before the command returns.
-          await Promise.all([
-            until(
-              'a move is listed',
-              hangLimitMs,
-              async () => (await synod('shard', 'list')).includes('moving to group') || undefined,
-            ).then(() => group.kill([leader])),
-            synod(...command, '--no-wait'),
-          ]);
+          for (let misses = 0; !(await killedDuringMove(number, leader, command)); misses += 1) {
+            expect(misses, `${command.join(' ')} lists no move`).to.be.below(4);
+            await synod(...reversal);
+          }
           await sleep(1000);
           await group.start([leader]);
           await until(
             'the moves complete',
             hangLimitMs,
-            async () => !/mov|delet/.test(await synod('shard', 'list')) || undefined,
+            async () => isAtRest(await synod('shard', 'list')) || undefined,
           );
         };
         try {
@@ -67,9 +79,9 @@ describe('a cluster of processes with data, under 16 clerks that append', () => 
             async () => {
               await synod('shard', 'allow', '/t/', '--depth', '1');
               await synod('shard', 'split', ...tenants.slice(1));
-              await killLeaderDuring(1, 'group', 'add', groups[1]!.addresses[0]!);
-              await killLeaderDuring(3, 'group', 'add', groups[2]!.addresses[0]!);
-              await killLeaderDuring(2, 'group', 'drain', '2');
+              await killLeaderDuring(1, add(2), drain(2));
+              await killLeaderDuring(3, add(3), drain(3));
+              await killLeaderDuring(2, drain(2), add(2));
               expect(await synod('group', 'list')).to.match(/^2 +drained +0 [^]*^3 +active +3 /m);
             },
             150,
