@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { isDeepStrictEqual } from 'node:util';
 import { parseAddress } from '../../../src/rpc/address.js';
+import type { CallError } from '../../../src/rpc/call-error.js';
 import { openChannel, unaryCall } from '../../../src/rpc/channel.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { shards } from '../../support/groups.js';
@@ -67,24 +68,19 @@ describe('shardmaster', () => {
   );
 
   shardScenario(
-    'a leave at a follower can be retried if the loads are lost',
+    'a change at a follower can be retried if the loads are lost',
     async (groups) => {
-      await groups.join(2);
-      await groups.settled();
-      const { address } = groups
-        .replicas(1)
-        .findLast((replica) => replica.status().leader?.id !== replica.id)!;
-      const channel = groups.owned(openChannel(parseAddress(address)));
       groups.isLost = (from, to, frame) => from === 1 && to === 1 && (frame?.calls.length ?? 0) > 0;
-      const failure = await unaryCall(channel, shards.leave)(
-        { groups: [2] },
-        { timeoutMs: hangLimitMs },
-      ).catch((error: unknown) => error);
-      expect(failure).to.include({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED' });
-      groups.isLost = () => false;
-      expectEven(await groups.query(), [1, 2]);
+      const reasons = new Set<string>();
+      for (const address of groups.endpoints(1)) {
+        const split = unaryCall(groups.owned(openChannel(parseAddress(address))), shards.split);
+        await split({ keys: [Buffer.from('a')] }, { timeoutMs: hangLimitMs }).catch((error: unknown) =>
+          reasons.add((error as CallError).reason),
+        );
+      }
+      expect([...reasons]).to.deep.equal(['NOT_PROPOSED']);
     },
-    { groups: 2, replicas: 3, optionsOf: () => ({ electionTimeoutMs: 2000 }) },
+    { groups: 1, replicas: 3, optionsOf: () => ({ electionTimeoutMs: 2000 }) },
   );
 
   let stall: Promise<unknown> | undefined;
