@@ -57,15 +57,7 @@ export const agreementMutants: readonly Mutant[] = [
     name: 'last-vote-chosen',
     rule: 'Paxos: a proposer takes the value of the HIGHEST vote among the promises, not the last one received',
     engine,
-    // A retrying proposer has an old vote of its own, and usually receives its own reply first.
-    setting: [
-      {
-        file: 'engines/paxos/proposer.js',
-        find: 'plan.local(plan.request).then((reply) =>',
-        replace:
-          'plan.local(plan.request).then((reply) => context.clock.sleep(50, plan.signal).then(() => reply)).then((reply) =>',
-      },
-    ],
+    detectedBy: 'engines/paxos/round',
     edits: [
       {
         file: 'engines/paxos/round.js',

@@ -288,8 +288,8 @@ export const readMutants: readonly Mutant[] = [
   {
     name: 'last-attempt-decides-outcome',
     rule: 'client: a clerk that stops retrying reports the worst outcome of all its attempts',
-    // With a leader, "not the leader" often follows an attempt that may have been executed.
     engine: 'omnipaxos',
+    detectedBy: 'client/retry-loop',
     edits: [
       {
         file: 'client/retry-loop.js',
