@@ -116,18 +116,19 @@ export default {
       from: {},
       to: { circular: true },
     },
+    // Without circular imports, a program reaches every file if each has an importer. That is much faster to check.
     {
       name: 'no-unused-file',
       comment: 'No program and no public export reaches this file.',
       severity: 'error',
-      from: { path: programs },
-      to: { path: '^src/', pathNot: programs, reachable: false },
+      from: { path: '^src/' },
+      module: { path: '^src/', pathNot: programs, numberOfDependentsLessThan: 1 },
     },
     {
       name: 'no-unused-test-file',
       severity: 'error',
-      from: { path: testPrograms },
-      to: { path: '^(test|bench)/', pathNot: testPrograms, reachable: false },
+      from: {},
+      module: { path: '^(test|bench)/', pathNot: testPrograms, numberOfDependentsLessThan: 1 },
     },
     {
       name: 'no-test-code-in-src',
