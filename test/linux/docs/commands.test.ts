@@ -35,21 +35,18 @@ describe('the commands in the documentation', () => {
     expect((await rejection(runSteps(stepsOf(commands)), Error)).message).to.include('exit code 64');
   });
 
-  const firstPages = pages
+  const withCommands = pages
     .filter((page) => isExhaustive || !developerPages.includes(page))
-    .filter((page) => !Object.values(continuations).flat().includes(page));
-  // The short form always runs what a new user begins with, and every other page in turn.
-  const allSeries = [
-    ...firstSteps,
-    ...variantsOfRun(
-      firstPages.filter((page) => !firstSteps.includes(page)),
-      2,
-    ),
-  ]
+    .filter((page) => !Object.values(continuations).flat().includes(page))
     .map((first) => [first, continuations[first] ?? []].flat())
     .map((series) => ({ series, steps: series.flatMap((page) => stepsOf(commandsOf(page), rules[page])) }))
-    .filter(({ steps }) => steps.length > 0)
-    .sort((one, other) => other.steps.length - one.steps.length);
+    .filter(({ steps }) => steps.length > 0);
+  // The short form always runs what a new user begins with, and one other series.
+  const forNewUsers = withCommands.filter(({ series }) => series.some((page) => firstSteps.includes(page)));
+  const others = withCommands.filter((each) => !forNewUsers.includes(each));
+  const allSeries = [...forNewUsers, ...variantsOfRun(others)].sort(
+    (one, other) => other.steps.length - one.steps.length,
+  );
 
   // Each series has namespaces of its own, and mostly waits. The first test starts all of them in two queues.
   let runs: Promise<void>[] | undefined;
