@@ -11,6 +11,7 @@ BUILT := build/.built
 TESTS_BUILT := build/.tests-built
 PAGE := build/src/page/browser
 GRPCURL := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
+PIP_INSTALL := pip install --quiet --disable-pip-version-check --no-compile -r
 
 # Arguments for `make run`, `make mutants` and `make bench`, for instance ARGS='--replicas 5'.
 ARGS ?=
@@ -122,7 +123,7 @@ ifdef TEST
 else
 	@$(MOCHA) --jobs $(CORES) --node-option no-turbo-inlining --node-option min-semi-space-size=64 \
 	  --node-option max-semi-space-size=64 --require ./build/test/no-sockets.js \
-	  $(call slow_first,sim contract check engines storage,$(DETERMINISTIC_TESTS))
+	  $(call slow_first,sim contract check state/snapshot engines storage,$(DETERMINISTIC_TESTS))
 	@$(MOCHA) --jobs $(LAB_JOBS) --node-option no-turbo-inlining $(LAB_TESTS)
 endif
 
@@ -141,14 +142,19 @@ test-labs-on-disks: build-tests
 compat: build-tests ## upgrade clusters of each release, and run its examples; needs the git history
 	$(BIN)/mocha $(call tests_in,compatibility/releases)
 
+# test-linux and interop both use these two clients.
+build/interop/.shared: $(wildcard test/interop/node/*)
+	@mkdir -p $(@D)
+	cp -R test/interop/node $(@D)/ && npm ci --silent --prefix $(@D)/node
+	GOBIN=$(CURDIR)/$(@D) go install $(GRPCURL)
+	@touch $@
+
 # The tests of test-linux have no network, so everything that they install is downloaded first.
-build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt test/interop/node/package-lock.json
+build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt | build/interop/.shared
 	@mkdir -p $(@D)/package && cp package.json package-lock.json .npmrc $(@D)/package
 	npm ci --silent --omit=dev --ignore-scripts --prefix $(@D)/package --cache $(CURDIR)/$(@D)/npm-cache
-	cp -R test/interop/node $(@D)/ && npm ci --silent --prefix $(@D)/node
-	GOBIN=$(CURDIR)/build/interop go install $(GRPCURL)
 	python3 -m venv $(@D)/venv
-	$(@D)/venv/bin/pip install --quiet --disable-pip-version-check -r test/linux/deploy/requirements.txt
+	$(@D)/venv/bin/$(PIP_INSTALL) test/linux/deploy/requirements.txt
 	@touch $@
 
 test-linux: build-tests build/linux/.downloaded ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/testing.md for what it needs
@@ -168,21 +174,18 @@ test-linux-hosts:
 test-page: build-tests ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
 	@$(MOCHA) --jobs 2 $(call tests_in,page)
 
-build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '*.ts')
-	@mkdir -p build/interop
+build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '*.ts') | build/interop/.shared
 	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
 	cd bench/etcd && go build -o $(CURDIR)/build/interop/etcd/etcd . && go build -o $(CURDIR)/build/go/load ./load && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdutl go.etcd.io/etcd/etcdutl/v3
-	cp -R test/interop/node build/interop/ && npm ci --silent --prefix build/interop/node
 	mvn --quiet --file test/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
 	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/interop/java/src/*.java
-	GOBIN=$(CURDIR)/build/interop go install $(GRPCURL)
 	GOBIN=$(CURDIR)/build/interop go install github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible
 	GOBIN=$(CURDIR)/build/interop/grpc go install google.golang.org/grpc/interop/client@v1.85.0
 	python3 -m venv build/interop/venv
-	build/interop/venv/bin/pip install --quiet --disable-pip-version-check -r test/interop/python/requirements.txt
+	build/interop/venv/bin/$(PIP_INSTALL) test/interop/python/requirements.txt
 	@touch $@
 
 interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl and etcdctl 3.4
@@ -190,7 +193,7 @@ interop: build-tests build/interop/.built ## call clusters from other languages,
 
 build/apps/.built: test/apps/requirements.txt
 	python3 -m venv $(@D)/venv
-	$(@D)/venv/bin/pip install --quiet --disable-pip-version-check -r $<
+	$(@D)/venv/bin/$(PIP_INSTALL) $<
 	@touch $@
 
 build/apps/kubernetes/.built:
