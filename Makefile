@@ -66,7 +66,7 @@ SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if 
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz bench lint format gen clean
+.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-deploy test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
@@ -161,15 +161,15 @@ test-linux: build-tests build/linux/.downloaded ## fill disks, cut networks, run
 ifdef TEST
 	$(ISOLATED) $(MOCHA) --jobs 1 $(NAMED_TESTS)
 else
-	@$(MAKE) --no-print-directory --jobs 2 --keep-going --output-sync test-linux-docs test-linux-hosts
+	@$(MAKE) --no-print-directory --jobs 2 --keep-going --output-sync test-linux-docs test-linux-deploy test-linux-hosts
 endif
 
-# The files of the second target use the same names and addresses, so they take turns.
-test-linux-docs:
-	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,linux/docs)
+# Each target has a network of its own. Its files use the same names and addresses, so they take turns.
+test-linux-docs test-linux-deploy: test-linux-%:
+	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,linux/$*)
 
 test-linux-hosts:
-	@$(ISOLATED) $(MOCHA) --jobs 1 $(filter-out $(call tests_in,linux/docs),$(call tests_in,linux))
+	@$(ISOLATED) $(MOCHA) --jobs 1 $(filter-out $(call tests_in,linux/docs linux/deploy),$(call tests_in,linux))
 
 test-page: build-tests ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
 	@$(MOCHA) --jobs 2 $(call tests_in,page)
