@@ -42,7 +42,10 @@ const { metafile, outputFiles } = await build({
   platform: 'node',
   // grpc-js loads proto-loader only for services that Synod does not offer.
   external: [...Object.keys(dependencies).filter((name) => !bundled.includes(name)), '@grpc/proto-loader'],
-  banner: { js: "(function (require, module, bundleUrl) { 'use strict';" },
+  // These globals are accessors, which V8 would call at each use.
+  banner: {
+    js: "(function (require, module, bundleUrl) { 'use strict'; const { Buffer, performance, process } = globalThis;",
+  },
   footer: { js: '})' },
   metafile: true,
   write: false,

@@ -3,7 +3,6 @@ import { setFlagsFromString } from 'node:v8';
 const flags = {
   'interrupt-budget': '--interrupt-budget=20000',
   'max-inlined-bytecode-size-cumulative': '--max-inlined-bytecode-size-cumulative=150',
-  'turbo-loop-peeling': '--no-turbo-loop-peeling',
 };
 
 /**

@@ -1,3 +1,14 @@
+import { Buffer } from 'node:buffer';
+
+interface Latin1Methods {
+  readonly latin1Slice: (this: Buffer, start: number, end: number) => string;
+  readonly latin1Write: (this: Buffer, text: string, offset: number, length: number) => number;
+}
+
+/** `toString` and `write` call these after looking up the encoding, which takes as long as copying a short value. */
+// oxlint-disable-next-line typescript/no-unsafe-assignment -- The types of Node.js omit these methods.
+const { latin1Slice, latin1Write }: Latin1Methods = Buffer.prototype;
+
 export const sameBytes = (left: Uint8Array, right: Uint8Array): boolean =>
   left === right || Buffer.compare(left, right) === 0;
 
@@ -5,14 +16,20 @@ export const sameBytes = (left: Uint8Array, right: Uint8Array): boolean =>
 export const bufferOf = (bytes: Uint8Array): Buffer =>
   Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 
+export const dataViewOf = (bytes: Uint8Array): DataView =>
+  new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+
 /** Bytes as a string with one code unit for each byte. */
 export const toBinaryString = (bytes: Uint8Array): string => bufferOf(bytes).toString('latin1');
 
 export const fromBinaryString = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-/** Returns the offset after the text. For few bytes, a loop is faster than a native call. */
+export const readBinaryString = (source: Buffer, start: number, end: number): string =>
+  start < end ? latin1Slice.call(source, start, end) : '';
+
+/** The target must have room. Returns the offset after the text. For few bytes, a loop is faster than a native call. */
 export function writeBinaryString(target: Buffer, text: string, offset: number): number {
-  if (text.length > 32) target.write(text, offset, 'latin1');
+  if (text.length > 32) latin1Write.call(target, text, offset, text.length);
   else for (let index = 0; index < text.length; index += 1) target[offset + index] = text.charCodeAt(index);
   return offset + text.length;
 }

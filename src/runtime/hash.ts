@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { dataViewOf, writeBinaryString } from './bytes.js';
 
 /** A 64-bit hash as two signed 32-bit integers, which V8 stores without a heap allocation. */
 export interface Hash64 {
@@ -6,12 +7,11 @@ export interface Hash64 {
   readonly second: number;
 }
 
-const firstPrime = 0xcc9e2d51;
+/** As a signed number, V8 need not convert it at each use. */
+const firstPrime = 0xcc9e2d51 | 0;
 const secondPrime = 0x1b873593;
 const firstStep = 0x38495ab5;
 const secondStep = 0x561ccd1b;
-
-const rotateLeft = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits));
 
 /** The finalizer of MurmurHash3. */
 function mix(word: number): number {
@@ -20,13 +20,10 @@ function mix(word: number): number {
   return twice ^ (twice >>> 16);
 }
 
-/** From this length on, copying the input to read it in whole words is faster than assembling them from bytes. */
-const leastCopiedBytes = 512;
+/** From this length on, reading whole words through a view is faster than assembling them from bytes. */
+const leastViewedBytes = 48;
 const copy = Buffer.alloc(16 * 1024);
-const copiedWords = new DataView(copy.buffer, copy.byteOffset, copy.length);
-
-/** How many of the remaining bytes to copy next. */
-const copiedBytes = (leftBytes: number): number => Math.min(leftBytes, copy.length) & ~3;
+const copiedWords = dataViewOf(copy);
 
 /** Initial state of a `Hasher`. */
 export const emptyHash: Hash64 = { first: 0x2545f491, second: 0x14057b7e };
@@ -38,8 +35,9 @@ export const emptyHash: Hash64 = { first: 0x2545f491, second: 0x14057b7e };
  * Not cryptographic: detects faults of memory, disk and software, not forged values.
  */
 export class Hasher implements Hash64 {
-  first: number;
-  second: number;
+  // A field that is only declared needs no initializer, which would be a further call for each hash.
+  declare first: number;
+  declare second: number;
 
   /** @param from state to continue from */
   constructor(from: Hash64 = emptyHash) {
@@ -48,34 +46,24 @@ export class Hasher implements Hash64 {
   }
 
   text(text: string): this {
-    let { first, second } = this;
-    for (let index = 0; index < text.length; index += 1) {
-      const unit = text.charCodeAt(index);
-      first = (rotateLeft(Math.imul(first ^ unit, firstPrime), 13) + firstStep) | 0;
-      second = (rotateLeft(Math.imul(second ^ unit, secondPrime), 17) + secondStep) | 0;
-    }
-    this.first = first;
-    this.second = second;
+    for (let index = 0; index < text.length; index += 1) this.word(text.charCodeAt(index));
     return this;
   }
 
   /** Hashes the bytes from `start` on, and their number. */
   bytes(bytes: Uint8Array, start = 0): this {
-    let index = this.#longPart(bytes, start, bytes.length, false);
-    let { first, second } = this;
-    for (; index + 4 <= bytes.length; index += 4) {
-      const word =
+    const { length } = bytes;
+    let index =
+      length - start < leastViewedBytes ? start : this.words(dataViewOf(bytes), start, length, false);
+    for (; index + 4 <= length; index += 4)
+      this.word(
         ((bytes[index] ?? 0) << 24) |
-        ((bytes[index + 1] ?? 0) << 16) |
-        ((bytes[index + 2] ?? 0) << 8) |
-        (bytes[index + 3] ?? 0);
-      first = (rotateLeft(Math.imul(first ^ word, firstPrime), 13) + firstStep) | 0;
-      second = (rotateLeft(Math.imul(second ^ word, secondPrime), 17) + secondStep) | 0;
-    }
-    this.first = first;
-    this.second = second;
-    for (; index < bytes.length; index += 1) this.#word(bytes[index] ?? 0);
-    return this.number(bytes.length - start);
+          ((bytes[index + 1] ?? 0) << 16) |
+          ((bytes[index + 2] ?? 0) << 8) |
+          (bytes[index + 3] ?? 0),
+      );
+    for (; index < length; index += 1) this.word(bytes[index] ?? 0);
+    return this.number(length - start);
   }
 
   /**
@@ -85,41 +73,30 @@ export class Hasher implements Hash64 {
    */
   groups(text: string, from = 0): this {
     let index = from;
-    while (text.length - index >= leastCopiedBytes) {
-      const part = text.slice(index, index + copiedBytes(text.length - index));
-      this.#copied(copy.write(part, 'latin1'), true);
-      index += part.length;
+    while (text.length - index >= leastViewedBytes) {
+      const part = text.slice(index, index + copy.length);
+      index += this.words(copiedWords, 0, writeBinaryString(copy, part, 0), true);
     }
-    let { first, second } = this;
-    for (; index + 4 <= text.length; index += 4) {
-      const word =
+    for (; index + 4 <= text.length; index += 4)
+      this.word(
         text.charCodeAt(index) |
-        (text.charCodeAt(index + 1) << 8) |
-        (text.charCodeAt(index + 2) << 16) |
-        (text.charCodeAt(index + 3) << 24);
-      first = (rotateLeft(Math.imul(first ^ word, firstPrime), 13) + firstStep) | 0;
-      second = (rotateLeft(Math.imul(second ^ word, secondPrime), 17) + secondStep) | 0;
-    }
-    this.first = first;
-    this.second = second;
+          (text.charCodeAt(index + 1) << 8) |
+          (text.charCodeAt(index + 2) << 16) |
+          (text.charCodeAt(index + 3) << 24),
+      );
     return this;
   }
 
   /** Hashes bytes as `groups` hashes the same bytes as text. */
   groupsOf(bytes: Uint8Array, start: number, end: number): this {
-    let index = this.#longPart(bytes, start, end, true);
-    let { first, second } = this;
-    for (; index + 4 <= end; index += 4) {
-      const word =
+    let index = end - start < leastViewedBytes ? start : this.words(dataViewOf(bytes), start, end, true);
+    for (; index + 4 <= end; index += 4)
+      this.word(
         (bytes[index] ?? 0) |
-        ((bytes[index + 1] ?? 0) << 8) |
-        ((bytes[index + 2] ?? 0) << 16) |
-        ((bytes[index + 3] ?? 0) << 24);
-      first = (rotateLeft(Math.imul(first ^ word, firstPrime), 13) + firstStep) | 0;
-      second = (rotateLeft(Math.imul(second ^ word, secondPrime), 17) + secondStep) | 0;
-    }
-    this.first = first;
-    this.second = second;
+          ((bytes[index + 1] ?? 0) << 8) |
+          ((bytes[index + 2] ?? 0) << 16) |
+          ((bytes[index + 3] ?? 0) << 24),
+      );
     return this;
   }
 
@@ -128,27 +105,27 @@ export class Hasher implements Hash64 {
     let word = 0;
     for (let index = text.length - (text.length % 4); index < text.length; index += 1)
       word = (word << 8) | text.charCodeAt(index);
-    this.#word(word);
-    this.#word(text.length);
+    this.word(word);
+    this.word(text.length);
     return this;
   }
 
   /** Hashes the low 32 bits of an integer. */
   low32(value: number): this {
-    this.#word(value | 0);
+    this.word(value | 0);
     return this;
   }
 
   /** Hashes an integer of at most 53 bits. */
   number(value: number): this {
-    this.#word(value | 0);
-    this.#word((value / 0x100000000) | 0);
+    this.word(value | 0);
+    this.word((value / 0x100000000) | 0);
     return this;
   }
 
   hash64({ first, second }: Hash64): this {
-    this.#word(first);
-    this.#word(second);
+    this.word(first);
+    this.word(second);
     return this;
   }
 
@@ -159,35 +136,34 @@ export class Hasher implements Hash64 {
     return this;
   }
 
-  /** Hashes all but a short rest, and returns where that begins. */
-  #longPart(bytes: Uint8Array, start: number, end: number, isLittleEndian: boolean): number {
+  /** Does what `word` does for each whole word of a range, and returns the offset after the last one. */
+  private words(view: DataView, start: number, end: number, isLittleEndian: boolean): number {
+    // In the bundle, the constants of a module are variables, which V8 would load and check in each iteration.
+    const firstFactor = firstPrime | 0;
+    const secondFactor = secondPrime | 0;
+    const firstAddend = firstStep | 0;
+    const secondAddend = secondStep | 0;
+    const { imul } = Math;
+    let first = this.first | 0;
+    let second = this.second | 0;
     let index = start;
-    while (end - index >= leastCopiedBytes) {
-      const lengthBytes = copiedBytes(end - index);
-      copy.set(bytes.subarray(index, index + lengthBytes));
-      this.#copied(lengthBytes, isLittleEndian);
-      index += lengthBytes;
-    }
-    return index;
-  }
-
-  #copied(lengthBytes: number, isLittleEndian: boolean): void {
-    let { first, second } = this;
-    for (let index = 0; index < lengthBytes; index += 4) {
-      const word = copiedWords.getInt32(index, isLittleEndian);
-      first = Math.imul(first ^ word, firstPrime);
-      second = Math.imul(second ^ word, secondPrime);
-      // Calls of `rotateLeft` would dominate until V8 has optimized the loop.
-      first = (((first << 13) | (first >>> 19)) + firstStep) | 0;
-      second = (((second << 17) | (second >>> 15)) + secondStep) | 0;
+    for (; index + 4 <= end; index += 4) {
+      const word = view.getInt32(index, isLittleEndian);
+      first = imul(first ^ word, firstFactor);
+      second = imul(second ^ word, secondFactor);
+      first = (((first << 13) | (first >>> 19)) + firstAddend) | 0;
+      second = (((second << 17) | (second >>> 15)) + secondAddend) | 0;
     }
     this.first = first;
     this.second = second;
+    return index;
   }
 
-  #word(word: number): void {
-    this.first = (rotateLeft(Math.imul(this.first ^ word, firstPrime), 13) + firstStep) | 0;
-    this.second = (rotateLeft(Math.imul(this.second ^ word, secondPrime), 17) + secondStep) | 0;
+  private word(word: number): void {
+    const first = Math.imul(this.first ^ word, firstPrime);
+    const second = Math.imul(this.second ^ word, secondPrime);
+    this.first = (((first << 13) | (first >>> 19)) + firstStep) | 0;
+    this.second = (((second << 17) | (second >>> 15)) + secondStep) | 0;
   }
 }
 

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { bufferOf } from './bytes.js';
+import { bufferOf, readBinaryString, writeBinaryString } from './bytes.js';
 
 /**
  * A reader and a writer of Protocol Buffers for the messages that every request contains, where generated code would take longer
@@ -23,7 +23,6 @@ const delimitedType = 2;
 
 /** Up to this length, a loop takes less time than a call of native code. */
 const shortReadBytes = 64;
-const shortWriteBytes = 24;
 /** Up to this length, comparing bytes takes less time than decoding them. */
 const comparedBytes = 128;
 const noItems: readonly never[] = [];
@@ -135,7 +134,7 @@ export class Reader {
     const end = this.#position;
     if (this.isAbridged && end > start) return String.fromCharCode(this.source[start] ?? 0);
     if (this.repeatsFirst(start, end)) return this.#first;
-    const text = this.source.toString('latin1', start, end);
+    const text = readBinaryString(this.source, start, end);
     this.#first ??= text;
     return text;
   }
@@ -178,7 +177,13 @@ export class Reader {
     let position = this.#position;
     const first = source[position++] ?? 0;
     if ((first & 7) !== wireType || (first >= 128 && source[position++] !== 1)) return this.reject(0);
-    let value = 0;
+    let value = source[position] ?? 0;
+    // Most numbers have one byte, and the loop computes with floating-point numbers.
+    if (value < 128 && position < this.#end) {
+      this.#position = position + 1;
+      return value;
+    }
+    value = 0;
     for (let factor = 1; factor <= 2 ** 49 && position < this.#end; factor *= 128) {
       const byte = source[position++] ?? 0;
       value += (byte & 127) * factor;
@@ -365,8 +370,7 @@ export class Writer {
     if (target === undefined) return this;
     // UTF-8 and Latin-1 are equal for ASCII, and Latin-1 is copied faster.
     if (length !== text.length) target.write(text, start, 'utf8');
-    else if (length > shortWriteBytes) target.write(text, start, 'latin1');
-    else for (let index = 0; index < length; index += 1) target[start + index] = text.charCodeAt(index);
+    else writeBinaryString(target, text, start);
     return this;
   }
 

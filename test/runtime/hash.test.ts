@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { Hasher } from '../../src/runtime/hash.js';
 
 describe('the hash of bytes', () => {
-  for (const length of [3, 511, 512, 519, 16_384, 16_391, 100_003]) {
+  for (const length of [3, 47, 48, 55, 512, 16_384, 16_391, 100_003]) {
     it(`is that of their words, for ${length} bytes`, () => {
       const source = Buffer.from(Array.from({ length: length + 5 }, (_, index) => (index * index) % 251));
       const bytes = source.subarray(5);

@@ -24,6 +24,7 @@ const operationTags = tagsOf('synod.kv.v1.TransactionOperation', {
 const putTags = tagsOf('synod.kv.v1.PutBytes', { key: 1, value: 2, lease: 3, keepLease: 4 });
 const readTags = tagsOf('synod.kv.v1.ReadRange', { range: 1, revision: 2 });
 
+/** In the order of their tags. */
 const numberTargets = ['version', 'create', 'mod'] as const;
 const operandTags = { ...compareTags, create: compareTags.createRevision, mod: compareTags.modRevision };
 
@@ -81,9 +82,9 @@ const readRange = (reader: Reader): KeyRange => ({
 function readCompare(reader: Reader): Compare {
   const range = reader.message(compareTags.range, readRange);
   const relation = relations[reader.number(compareTags.relation)] ?? reader.reject('equal');
-  for (const target of numberTargets)
-    if (reader.isNext(operandTags[target]))
-      return { range, relation, target, operand: reader.number(operandTags[target]) };
+  const tag = reader.nextTag;
+  const target = numberTargets[tag - compareTags.version];
+  if (target !== undefined) return { range, relation, target, operand: reader.number(tag) };
   const operand = reader.binaryString(compareTags.value) ?? reader.reject('');
   return { range, relation, target: 'value', operand };
 }

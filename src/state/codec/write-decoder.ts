@@ -1,3 +1,4 @@
+import { readBinaryString } from '../../runtime/bytes.js';
 import { Hasher } from '../../runtime/hash.js';
 import { Reader } from '../../runtime/protobuf.js';
 import { hashBytes, type HashedBytes } from '../mvcc/version.js';
@@ -44,5 +45,5 @@ export function readBytes(reader: Reader, tag: number): HashedBytes {
   const start = reader.skip(tag);
   const { source, position: end } = reader;
   const { first, second } = new Hasher().groupsOf(source, start, end);
-  return { text: source.toString('latin1', start, end), first, second };
+  return { text: readBinaryString(source, start, end), first, second };
 }
