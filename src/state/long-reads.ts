@@ -11,21 +11,22 @@ import {
   type Outcome,
   type StoreRefusal,
   type Transaction,
+  type TransactionOperation,
   type TransactionReply,
 } from './mvcc/transaction.js';
 import type { Version } from './mvcc/version.js';
 import { RequestMemory } from './request-memory.js';
 
+const hasRange = ({ range }: { readonly range: KeyRange }): boolean => range.end !== undefined;
+
+const isLong = (operation: TransactionOperation): boolean =>
+  operation.kind === 'transaction'
+    ? readsRanges(operation.transaction)
+    : operation.kind !== 'put' && hasRange(operation);
+
 /** Whether a transaction reads, deletes or compares more than single keys, so that its work depends on the size of the store. */
 export const readsRanges = ({ compares, success, failure }: Transaction): boolean =>
-  compares.some(({ range }) => range.end !== undefined) ||
-  [success, failure].some((branch) =>
-    branch.some((operation) =>
-      operation.kind === 'transaction'
-        ? readsRanges(operation.transaction)
-        : operation.kind !== 'put' && operation.range.end !== undefined,
-    ),
-  );
+  compares.some(hasRange) || success.some(isLong) || failure.some(isLong);
 
 /** As `replyOf`, but reads the ranges in slices. Changes and compactions between the slices do not affect the result. */
 export async function replyInSlices(

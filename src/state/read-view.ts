@@ -5,7 +5,7 @@ import { initialAdministration, type Administration } from './administration.js'
 import { ReadAhead } from './mvcc/disk/read-ahead.js';
 import type { FollowedHistory } from './mvcc/followed-history.js';
 import type { StoreEvent } from './mvcc/history.js';
-import { evaluateInSlices, replyInSlices } from './long-reads.js';
+import { evaluateInSlices, readsRanges, replyInSlices } from './long-reads.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Leases } from './mvcc/leases.js';
 import type { VersionReader } from './mvcc/reader.js';
@@ -173,6 +173,7 @@ export class ReadView {
    * throws `TooManyKeys` for such a transaction, or undefined if the whole store fits.
    */
   memoryCheck(transaction: Transaction): (() => Promise<void>) | undefined {
+    if (!readsRanges(transaction)) return undefined;
     const { liveBytes = 0, keyCount = 0 } = this.source.versions ?? {};
     const memory = this.requestMemory();
     if (memory.limitBytes === Infinity) return undefined;

@@ -29,10 +29,14 @@ function decodeUnbounded(issued: Uint8Array): UnboundedCommand | undefined {
 
 const decodedAhead = new WeakMap<readonly Uint8Array[], Decoded>();
 
-export const decodeSlot = (commands: readonly Uint8Array[]): Decoded =>
-  decodedAhead.get(commands) ?? commands.map(decodeUnbounded);
+export function decodeSlot(commands: readonly Uint8Array[]): Decoded {
+  const decoded = decodedAhead.get(commands) ?? commands.map(decodeUnbounded);
+  // The collector would copy the commands of a remaining entry, although its key is garbage.
+  decodedAhead.delete(commands);
+  return decoded;
+}
 
-/** As `decodeSlot`, which will return the same result without decoding again. */
+/** As `decodeSlot`, whose next call returns the same result without decoding again. */
 export function decodeAhead(commands: readonly Uint8Array[]): Decoded {
   const decoded = decodeSlot(commands);
   decodedAhead.set(commands, decoded);

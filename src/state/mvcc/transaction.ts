@@ -182,7 +182,8 @@ export function refusalOfTaken(
   taken: readonly Taken[],
   admits?: Admission,
 ): StoreRefusal | undefined {
-  let [puts, putBytes] = [0, 0];
+  let puts = 0;
+  let putBytes = 0;
   for (const operation of taken) {
     const refusal = refusalOf(store, operation);
     if (refusal !== undefined) return refusal;
