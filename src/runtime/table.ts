@@ -1,4 +1,4 @@
-import { writeBinaryString } from './bytes.js';
+import { dataViewOf, readBinaryString, writeBinaryString } from './bytes.js';
 
 /** Keys have one code unit for each byte, and at most 1,978 of them. */
 export type Row = readonly [key: string, value: Buffer];
@@ -29,6 +29,8 @@ export interface Table {
   prefetch(key: string): Promise<void>;
   /** As `prefetch`, for the rows of a long read. It does not delay `prefetch`. */
   readAhead(keys: string[]): Promise<void>;
+  /** Memory of `partLimitBytes` with any content, which a commit to this table passes on without a copy. Undefined if none is left. */
+  takePart?(): Buffer | undefined;
   /** Atomic and durable. Reads can see the batch before this resolves. Calls must not overlap. @throws NoSpaceError */
   commit(batch: TableBatch): Promise<void>;
   /** Records damage that the caller has found, so that the file is not opened again. Returns the error to throw. */
@@ -76,27 +78,35 @@ export function* rowsOf(source: { readonly table: Table }, from: string, to: str
 const headBytes = 6;
 export const checksumBytes = 4;
 const deletion = -1;
-const partLimitBytes = 1024 * 1024;
+export const partLimitBytes = 1024 * 1024;
 
 /** Changes of a table, which take effect in order. They are packed, so that another thread can take them over. */
 export class TableBatch {
   bytes = 0;
   /** The buffer to which the last result of `reserve` refers. */
-  buffer = Buffer.alloc(0);
-  readonly #full: Buffer<ArrayBuffer>[] = [];
+  buffer: Buffer = Buffer.alloc(0);
+  /** The same bytes. The methods of a Buffer take several times as long to write a number. */
+  view = dataViewOf(this.buffer);
+  readonly #full: Buffer[] = [];
   #end = 0;
+
+  /** @param table makes a large batch cheaper, which must then be committed there */
+  constructor(private readonly table?: Table) {}
 
   /** Adds a put, and returns the offset in `buffer` at which the caller writes the value. */
   reserve(key: string, valueBytes: number): number {
     const bytes = headBytes + key.length + valueBytes + checksumBytes;
     if (this.#end + bytes > this.buffer.length) {
       if (this.#end > 0) this.#full.push(this.buffer.subarray(0, this.#end));
-      this.buffer = Buffer.alloc(Math.max(bytes, Math.min(1024 + this.bytes, partLimitBytes)));
+      const partBytes = Math.max(bytes, Math.min(1024 + this.bytes, partLimitBytes));
+      this.buffer =
+        (partBytes === partLimitBytes ? this.table?.takePart?.() : undefined) ?? Buffer.alloc(partBytes);
+      this.view = dataViewOf(this.buffer);
       this.#end = 0;
     }
     const start = this.#end;
-    this.buffer.writeUInt16LE(key.length, start);
-    this.buffer.writeInt32LE(valueBytes, start + 2);
+    this.view.setUint16(start, key.length, true);
+    this.view.setInt32(start + 2, valueBytes, true);
     writeBinaryString(this.buffer, key, start + headBytes);
     this.#end += bytes;
     this.bytes += bytes;
@@ -105,7 +115,7 @@ export class TableBatch {
 
   put(key: string, value: string | Uint8Array): void {
     const offset = this.reserve(key, value.length);
-    if (typeof value === 'string') this.buffer.write(value, offset, 'latin1');
+    if (typeof value === 'string') writeBinaryString(this.buffer, value, offset);
     else this.buffer.set(value, offset);
   }
 
@@ -113,7 +123,7 @@ export class TableBatch {
     this.reserve(key, deletion);
   }
 
-  parts(): Buffer<ArrayBuffer>[] {
+  parts(): Buffer[] {
     return this.#end === 0 ? [] : [...this.#full, this.buffer.subarray(0, this.#end)];
   }
 
@@ -122,6 +132,7 @@ export class TableBatch {
     const copy = new TableBatch();
     for (const part of this.parts()) copy.#full.push(Buffer.alloc(part.length, part));
     copy.buffer = copy.#full.pop() ?? copy.buffer;
+    copy.view = dataViewOf(copy.buffer);
     copy.#end = this.#end;
     copy.bytes = this.bytes;
     return copy;
@@ -130,12 +141,13 @@ export class TableBatch {
 
 /** Visits the changes in a part of a batch. A value ends with the room for its checksum, and is undefined in a deletion. */
 export function forEachChange(part: Buffer, visit: (key: string, value: Buffer | undefined) => void): void {
+  const view = dataViewOf(part);
   for (let start = 0; start < part.length;) {
-    const keyEnd = start + headBytes + part.readUInt16LE(start);
-    const valueBytes = part.readInt32LE(start + 2);
+    const keyEnd = start + headBytes + view.getUint16(start, true);
+    const valueBytes = view.getInt32(start + 2, true);
     const end = keyEnd + valueBytes + checksumBytes;
     visit(
-      part.toString('latin1', start + headBytes, keyEnd),
+      readBinaryString(part, start + headBytes, keyEnd),
       valueBytes === deletion ? undefined : part.subarray(keyEnd, end),
     );
     start = end;

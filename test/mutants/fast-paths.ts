@@ -66,6 +66,54 @@ export const fastPathMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'two-byte-number-read-as-one',
+    rule: 'only a number below 128 has one byte',
+    engine,
+    detectedBy: 'runtime/protobuf',
+    edits: [
+      { file: 'runtime/protobuf.js', find: 'value < 128 && position', replace: 'value <= 128 && position' },
+    ],
+  },
+  {
+    name: 'long-input-hashed-differently',
+    rule: 'R13: the hash of bytes does not depend on how they are read',
+    engine,
+    detectedBy: 'runtime/hash',
+    edits: [
+      {
+        file: 'runtime/hash.js',
+        find: 'view.getInt32(index, isLittleEndian)',
+        replace: 'view.getInt32(index, true)',
+      },
+    ],
+  },
+  {
+    name: 'batch-transferred-to-writer',
+    rule: 'a commit detaches no buffer',
+    engine,
+    detectedBy: 'replica/state-file/lmdb.real',
+    edits: [
+      {
+        file: 'nodejs/lmdb/writer-thread.js',
+        find: 'worker.postMessage(part);',
+        replace: 'worker.postMessage(part, part.buffer instanceof ArrayBuffer ? [part.buffer] : []);',
+      },
+    ],
+  },
+  {
+    name: 'shared-part-given-out-twice',
+    rule: 'the memory of a batch does not change until its commit has ended',
+    engine,
+    detectedBy: 'replica/state-file/lmdb.real',
+    edits: [
+      {
+        file: 'nodejs/lmdb/writer-thread.js',
+        find: 'this.#freeParts.pop()',
+        replace: 'this.#freeParts.at(-1)',
+      },
+    ],
+  },
+  {
     name: 'frequent-message-unchecked',
     rule: 'implausible numbers are refused in frequent messages too',
     engine,

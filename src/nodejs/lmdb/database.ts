@@ -52,8 +52,8 @@ export function openDatabase(path: string, readOnly: boolean): Database {
   return library().open<Buffer, string>({ ...options, encoding: 'binary' });
 }
 
-/** The parts of a batch, or null to exit. */
-export type WriterRequest = readonly Uint8Array[] | null;
+/** `commit` follows the parts of a batch. */
+export type WriterRequest = Uint8Array | 'commit' | 'exit';
 
 /** Null after a durable commit. A positive code is an errno, and a negative one is LMDB's own. */
 export type WriterResponse = { readonly code: number; readonly message: string } | null;

@@ -1,14 +1,13 @@
-import { once } from 'node:events';
 import { statSync, writeFileSync } from 'node:fs';
 import { stat, truncate } from 'node:fs/promises';
 import { constants } from 'node:os';
-import { Worker } from 'node:worker_threads';
 import { errorMessage } from '../../runtime/errors.js';
 import { checksumBytes, ReadExpired, TableDamage, type Table, type TableBatch } from '../../runtime/table.js';
 import { NoSpaceError, type TableOptions } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
-import { checksumOf, openDatabase, type Database, type WriterResponse } from './database.js';
+import { checksumOf, openDatabase, type Database } from './database.js';
 import { allocateLockFile, checkFile, damagedSuffix, isNearlyFull, lockSuffix } from './file-check.js';
+import { WriterThread } from './writer-thread.js';
 
 const pageLimitBytes = 256 * 1024;
 const readsPerSample = 256;
@@ -53,7 +52,7 @@ class LmdbTable implements Table {
   fileBytes: number;
   isCold = true;
   readonly lockSuffix = lockSuffix;
-  #writer: Worker | undefined;
+  readonly #writer: WriterThread;
   #committed: Promise<unknown> = Promise.resolve();
   #closed: Promise<void> | undefined;
   #reads = 0;
@@ -67,6 +66,7 @@ class LmdbTable implements Table {
     private readonly database: Database,
     private readonly options: TableOptions & { readonly readOnly: boolean },
   ) {
+    this.#writer = new WriterThread(path);
     this.fileBytes = statSync(path).size;
   }
 
@@ -129,6 +129,10 @@ class LmdbTable implements Table {
     }));
   }
 
+  takePart(): Buffer | undefined {
+    return this.#writer.takePart();
+  }
+
   commit(batch: TableBatch): Promise<void> {
     const committed = this.#commit(batch);
     this.#committed = committed.catch(() => undefined);
@@ -153,26 +157,13 @@ class LmdbTable implements Table {
 
   async #close(): Promise<void> {
     await Promise.all([this.#committed, this.#prefetched, this.#readAhead]);
-    if (this.#writer !== undefined) {
-      this.#writer.postMessage(null);
-      await once(this.#writer, 'exit');
-    }
+    await this.#writer.close();
     await this.database.close();
   }
 
   async #commit(batch: TableBatch): Promise<void> {
     if (this.#closed !== undefined) throw new ReadExpired();
-    // The flags of the process, such as --input-type, need not suit a worker.
-    this.#writer ??= new Worker(new URL('writer.js', import.meta.url), {
-      workerData: this.path,
-      execArgv: [],
-    }).once('exit', () => (this.#writer = undefined));
-    const parts = batch.parts();
-    this.#writer.postMessage(
-      parts,
-      parts.map(({ buffer }) => buffer),
-    );
-    const [failure] = (await once(this.#writer, 'message')) as [WriterResponse];
+    const failure = await this.#writer.commit(batch);
     this.database.resetReadTxn();
     this.fileBytes = await extend(this.path, this.database);
     if (failure === null) return;

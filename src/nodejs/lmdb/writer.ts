@@ -1,6 +1,7 @@
 import { writeSync } from 'node:fs';
 import { parentPort, workerData } from 'node:worker_threads';
-import { checksumBytes, forEachChange } from '../../runtime/table.js';
+import { bufferOf } from '../../runtime/bytes.js';
+import { checksumBytes, forEachChange, partLimitBytes } from '../../runtime/table.js';
 import { checksumOf, openDatabase, type WriterRequest, type WriterResponse } from './database.js';
 import { isNearlyFull } from './file-check.js';
 import { withoutShortWrites } from './short-writes.js';
@@ -20,11 +21,19 @@ function write(key: string, value: Buffer | undefined): void {
   database.putSync(key, value);
 }
 
+const copy = Buffer.allocUnsafeSlow(partLimitBytes);
+
+/** The library cannot read values from shared memory. The result is valid until the next call. */
+function unshared(part: Uint8Array): Buffer {
+  if (part.buffer instanceof ArrayBuffer) return bufferOf(part);
+  copy.set(part);
+  return copy.subarray(0, part.length);
+}
+
 function commit(parts: readonly Uint8Array[]): WriterResponse {
   try {
     database.transactionSync(() => {
-      for (const { buffer, byteOffset, length } of parts)
-        forEachChange(Buffer.from(buffer, byteOffset, length), write);
+      for (const part of parts) forEachChange(unshared(part), write);
     });
     return null;
   } catch (error) {
@@ -43,11 +52,15 @@ function endLibraryLine(): void {
   }
 }
 
+const received: Uint8Array[] = [];
+
 parentPort?.on('message', (request: WriterRequest) => {
-  if (request === null) void database.close().then(() => parentPort?.close());
+  if (request === 'exit') void database.close().then(() => parentPort?.close());
+  else if (request !== 'commit') received.push(request);
   else {
+    const parts = received.splice(0);
     const response = withoutShortWrites(
-      () => commit(request),
+      () => commit(parts),
       () => isNearlyFull(path),
     );
     parentPort?.postMessage(response);

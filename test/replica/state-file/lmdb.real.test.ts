@@ -27,7 +27,7 @@ describe('a table', () => {
       const model = new Map<string, string>();
       let table = await open(disk, true);
       for (let round = 1; round <= 20; round += 1) {
-        const batch = new TableBatch();
+        const batch = new TableBatch(table);
         for (let change = 0; change < 100; change += 1) {
           const bytes =
             change === 0 && round % 8 === 0 ? 10 * 2 ** 20 : [0, 1, 200, 5000, 70_000][random.below(7)];
@@ -55,6 +55,36 @@ describe('a table', () => {
       expect(() => table.get('a')).to.throw(ReadExpired);
     });
   }
+
+  it('of LMDB reuses the memory of a batch only after its commit, and detaches none', async () => {
+    const table = await open(nodeDisk(directory.path), true);
+    const valueOf = (name: string, row: number) => `${name} ${row} `.padEnd(100_000, name);
+    const fill = (name: string, rows: number) => {
+      const batch = new TableBatch(table);
+      for (let row = 0; row < rows; row += 1) batch.put(`${name} ${row}`, valueOf(name, row));
+      return batch;
+    };
+    // The last batch needs more parts than the table shares.
+    const rows = { a: 80, b: 80, c: 400 };
+    const first = fill('a', rows.a);
+    const parts = first.parts();
+    const committed = table.commit(first);
+    const second = fill('b', rows.b);
+    await committed;
+    const third = fill('c', rows.c);
+    await table.commit(second);
+    await table.commit(third);
+    const wrong = Object.entries(rows).flatMap(([name, count]) =>
+      Array.from({ length: count }, (_, row) => row).filter(
+        (row) => table.get(`${name} ${row}`)?.toString() !== valueOf(name, row),
+      ),
+    );
+    await table.close();
+
+    expect(wrong).to.deep.equal([]);
+    expect(third.parts().map(({ buffer }) => buffer)).to.include(parts.at(-1)!.buffer);
+    expect([...parts, ...third.parts()].filter(({ length }) => length === 0)).to.have.length(0);
+  });
 
   it('of LMDB holds a state under random commands', async () => {
     for (let run = 0; run < 2; run += 1)

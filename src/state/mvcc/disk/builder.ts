@@ -15,7 +15,7 @@ import { StoredVersions } from './stored-versions.js';
 export class TableBuilder extends StoreTally implements VersionSink {
   readonly stored: StoredVersions;
   readonly #chunks = [new Chunk(this.historyRevision)];
-  #batch = new TableBatch();
+  #batch: TableBatch;
   #nextNumber = 0;
   #changeCount = 0;
 
@@ -34,6 +34,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
       nextNumber: 0,
       swept: { modRevision: historyRevision, number: 0 },
     };
+    this.#batch = new TableBatch(table);
     this.stored = new StoredVersions(table, progress, historyRevision, limitBytes);
   }
 
@@ -78,7 +79,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
 
   async flush(): Promise<void> {
     const batch = this.#batch;
-    this.#batch = new TableBatch();
+    this.#batch = new TableBatch(this.stored.table);
     await this.stored.table.commit(batch);
   }
 

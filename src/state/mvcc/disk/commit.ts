@@ -19,7 +19,7 @@ interface Head extends Place {
 
 /** Brings a state file up to the present revision of its store. The store can change while the batch is encoded and written. */
 export class StoreCommit {
-  readonly batch = new TableBatch();
+  readonly batch: TableBatch;
   readonly #totals: StoreTotals;
   readonly #chunks: readonly Chunk[];
   readonly #adopted: readonly Version[];
@@ -33,6 +33,7 @@ export class StoreCommit {
     private readonly stored: StoredVersions,
     private readonly sweepLimit: number,
   ) {
+    this.batch = new TableBatch(stored.table);
     this.#totals = store.totals();
     // The last chunk goes on growing.
     this.#chunks = store.history

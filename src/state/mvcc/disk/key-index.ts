@@ -88,7 +88,7 @@ export class KeyIndex {
     const tail = entry.key.slice(startBytes);
     if (tail !== '') this.delete(batch, entry.key);
     const offset = batch.reserve(rowKeyOf(entry), tailOffset + tail.length);
-    writePlace(batch.buffer, offset, entry);
+    writePlace(batch.view, offset, entry);
     batch.buffer[offset + placeBytes] = Number(entry.isDeleted);
     if (tail !== '') batch.buffer.write(tail, offset + tailOffset, 'latin1');
   }

@@ -38,9 +38,9 @@ export function addressOf(revision: number, number = 0): string {
 
 export const placeBytes = 12;
 
-export function writePlace(bytes: Buffer, offset: number, place: Place | undefined): void {
-  bytes.writeDoubleLE(place?.modRevision ?? 0, offset);
-  bytes.writeUInt32LE(place?.number ?? 0, offset + 8);
+export function writePlace(view: DataView, offset: number, place: Place | undefined): void {
+  view.setFloat64(offset, place?.modRevision ?? 0, true);
+  view.setUint32(offset + 8, place?.number ?? 0, true);
 }
 
 export function readPlace(bytes: Buffer, offset: number): Place | undefined {

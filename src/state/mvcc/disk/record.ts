@@ -39,21 +39,21 @@ export function putRecord(batch: TableBatch, address: string, version: Version, 
     sections.records + address,
     at.key + key.length + lease.length + (origin ? originBytes : 0) + value.length,
   );
-  const { buffer } = batch;
-  buffer.writeInt32LE(version.first | 0, start + at.first);
-  buffer.writeInt32LE(version.second | 0, start + at.second);
-  buffer.writeInt32LE(version.valueFirst | 0, start + at.valueFirst);
-  buffer.writeInt32LE(version.valueSecond | 0, start + at.valueSecond);
-  buffer.writeDoubleLE(version.createRevision, start + at.createRevision);
-  buffer.writeDoubleLE(version.modRevision, start + at.modRevision);
-  buffer.writeDoubleLE(version.version, start + at.version);
-  buffer.writeUInt32LE(version.index, start + at.index);
-  writePlace(buffer, start + at.previous, links.previous);
-  writePlace(buffer, start + at.shortcut, links.shortcut);
-  buffer.writeUInt32LE(valueBytes, start + at.valueBytes);
-  buffer.writeUInt32LE(key.length, start + at.keyBytes);
+  const { buffer, view } = batch;
+  view.setInt32(start + at.first, version.first, true);
+  view.setInt32(start + at.second, version.second, true);
+  view.setInt32(start + at.valueFirst, version.valueFirst, true);
+  view.setInt32(start + at.valueSecond, version.valueSecond, true);
+  view.setFloat64(start + at.createRevision, version.createRevision, true);
+  view.setFloat64(start + at.modRevision, version.modRevision, true);
+  view.setFloat64(start + at.version, version.version, true);
+  view.setUint32(start + at.index, version.index, true);
+  writePlace(view, start + at.previous, links.previous);
+  writePlace(view, start + at.shortcut, links.shortcut);
+  view.setUint32(start + at.valueBytes, valueBytes, true);
+  view.setUint32(start + at.keyBytes, key.length, true);
   const originFlags = origin ? flags.hasOrigin | (origin.isFirst ? flags.isFirst : 0) : 0;
-  buffer.writeUInt8(lease.length | originFlags, start + at.leaseBytes);
+  view.setUint8(start + at.leaseBytes, lease.length | originFlags);
   const leaseEnd = writeBinaryString(buffer, key + lease, start + at.key);
   writeBinaryString(buffer, value, origin ? buffer.writeDoubleLE(origin.revision, leaseEnd) : leaseEnd);
 }
