@@ -10,6 +10,8 @@ export interface Options {
   readonly withPause: boolean;
   readonly rounds: number;
   readonly seconds: number;
+  /** See `isHeavyWrite`. */
+  readonly heavyWriteSeconds: number;
   /** In seconds since the start of the process. */
   readonly timeLimit?: number;
   readonly checkout: string;
@@ -22,7 +24,7 @@ export interface Options {
 }
 
 /** The flags as given. The defaults of the optional ones depend on `quick` and `summary`. */
-type Flags = Omit<Options, 'systems' | 'loads' | 'withPause' | 'seconds'> & {
+type Flags = Omit<Options, 'systems' | 'loads' | 'withPause' | 'seconds' | 'heavyWriteSeconds'> & {
   readonly quick: boolean;
   readonly summary: boolean;
   readonly keys: number;
@@ -119,7 +121,7 @@ export function parseOptions(commandArguments: readonly string[]): Options {
     .option('--rounds <count>', 'number of times each load is measured on each system', parseCount, 3)
     .option(
       '--seconds <count>',
-      'duration of each load (default: 3, or 2 with --quick or --summary)',
+      'duration of each load (default: 3, or 2 with --quick or --summary; 8 for many writes of one key at the leader, except with --quick)',
       parseCount,
     )
     .option(
@@ -146,5 +148,6 @@ export function parseOptions(commandArguments: readonly string[]): Options {
     ...selectLoads(flags),
     systems: flags.systems ?? (flags.summary ? ['omnipaxos-etcd', 'etcd-current'] : systemNames),
     seconds: flags.seconds ?? (flags.quick || flags.summary ? 2 : 3),
+    heavyWriteSeconds: flags.seconds ?? (flags.quick ? 2 : 8),
   };
 }

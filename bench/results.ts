@@ -42,6 +42,7 @@ export const Results = z.object({
   /** The number of completed rounds. */
   rounds: z.number(),
   seconds: z.number(),
+  heavyWriteSeconds: z.number().optional(),
   systems: z.array(SystemResults),
 });
 export type Results = z.infer<typeof Results>;

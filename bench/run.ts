@@ -68,6 +68,10 @@ async function measure(context: Context, load: Load, checkout: string | null): P
 
 const isSequential = (load: Load): boolean => load.kind === 'unary' && load.inFlight === 1;
 
+/** Synod commits such writes to its state file every few seconds, so a short load would contain either a whole commit or none. */
+const isHeavyWrite = (load: Load): boolean =>
+  load.kind === 'unary' && load.operation !== 'get' && load.target === 'leader' && load.inFlight >= 64;
+
 /** Lets Node.js optimize the code that the loads will run. */
 async function warm(context: Context, loads: readonly Load[]): Promise<void> {
   const begin = () => Promise.resolve();
@@ -96,6 +100,7 @@ export interface StageResult {
 
 export interface StagePlan extends Stage {
   readonly seconds: number;
+  readonly heavyWriteSeconds: number;
   readonly onSample: (load: Load, sample: Sample) => void;
 }
 
@@ -112,7 +117,8 @@ export async function runStage(workspace: Workspace, system: System, plan: Stage
     if (load.kind === 'unary') await untilIdle(() => cpuSecondsOf(cluster.processes));
     // Elections are possible under load.
     const leader = await cluster.leader();
-    const sample = await measure({ ...context, leader }, load, system.checkout);
+    const seconds = isHeavyWrite(load) ? plan.heavyWriteSeconds : plan.seconds;
+    const sample = await measure({ ...context, leader, seconds }, load, system.checkout);
     plan.onSample(load, sample);
     samples.push({ load, sample });
   }

@@ -83,7 +83,7 @@ function resultsOf(
 }
 
 async function measure(workspace: Workspace, options: Options): Promise<Results> {
-  const { rounds, seconds, timeLimit = Infinity, json } = options;
+  const { rounds, seconds, heavyWriteSeconds, timeLimit = Infinity, json } = options;
   const systems = selectSystems(workspace, options);
   const loads = selectLoads(systems, options);
   const subjects = systems.map((system): Subject => ({ system, rounds: [] }));
@@ -93,6 +93,7 @@ async function measure(workspace: Workspace, options: Options): Promise<Results>
     machine: describeMachine(),
     syncMs: measureSyncMs(workspace.directory),
     seconds,
+    heavyWriteSeconds,
   };
   const roundSeconds: number[] = [];
   const current = (): Results => ({
@@ -117,7 +118,12 @@ async function measure(workspace: Workspace, options: Options): Promise<Results>
         progress(
           `round ${round + 1} of ${rounds}, at ${process.uptime().toFixed(0)} s: ${subject.system.name}`,
         );
-        const result = await runStage(workspace, subject.system, { ...stage, seconds, onSample });
+        const result = await runStage(workspace, subject.system, {
+          ...stage,
+          seconds,
+          heavyWriteSeconds,
+          onSample,
+        });
         (subject.rounds[round] ??= []).push(result);
         // An error in the next stage must not lose these results.
         save();
