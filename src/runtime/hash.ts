@@ -199,7 +199,7 @@ export function hash64Bytes({ first, second }: Hash64): Uint8Array {
 export function hash64From(bytes: Uint8Array): Hash64 {
   if (bytes.length !== hash64Length)
     throw new RangeError(`a hash has ${bytes.length} bytes, not ${hash64Length}`);
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  const view = dataViewOf(bytes);
   return { first: view.getInt32(0), second: view.getInt32(4) };
 }
 

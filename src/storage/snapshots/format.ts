@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { Slot } from '../../replicated-log/ids.js';
+import { dataViewOf } from '../../runtime/bytes.js';
 import { StorageDamage } from '../errors.js';
 
 /** The header fills the first sector of a snapshot file. */
@@ -31,22 +32,19 @@ export const snapshotNumber = (through: Slot | undefined): number =>
 /** Inverse of `snapshotNumber`. */
 export const throughSlot = (number: number): Slot | undefined => (number === 0 ? undefined : number - 1);
 
-const viewOf = (bytes: Uint8Array): DataView =>
-  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-
 /** Stores the CRC-32 of the preceding bytes in the last four bytes. */
 function writeChecksum(bytes: Uint8Array): Uint8Array {
-  viewOf(bytes).setUint32(bytes.length - 4, crc32(bytes.subarray(0, -4)), true);
+  dataViewOf(bytes).setUint32(bytes.length - 4, crc32(bytes.subarray(0, -4)), true);
   return bytes;
 }
 
 const hasValidChecksum = (bytes: Uint8Array): boolean =>
-  viewOf(bytes).getUint32(bytes.length - 4, true) === crc32(bytes.subarray(0, -4));
+  dataViewOf(bytes).getUint32(bytes.length - 4, true) === crc32(bytes.subarray(0, -4));
 
 export function encodeHeader(number: number): Uint8Array {
   const bytes = new Uint8Array(headerBytes);
   bytes.set(magic);
-  const view = viewOf(bytes);
+  const view = dataViewOf(bytes);
   view.setUint32(8, formatVersion, true);
   view.setBigUint64(16, BigInt(number), true);
   return writeChecksum(bytes);
@@ -62,7 +60,7 @@ export function decodeHeader(bytes: Uint8Array, file: string): number {
     );
   }
   if (!hasValidChecksum(bytes)) throw snapshotDamage(file, 0, 'header checksum mismatch');
-  const view = viewOf(bytes);
+  const view = dataViewOf(bytes);
   const version = view.getUint32(8, true);
   if (version !== formatVersion) {
     const problem = `the format version is ${version}, but this version of Synod reads only version ${formatVersion}`;
@@ -83,7 +81,7 @@ export interface ChunkHeader {
 
 export function encodeChunkHeader({ length, number, contentCrc }: ChunkHeader): Uint8Array {
   const bytes = new Uint8Array(chunkHeaderBytes);
-  const view = viewOf(bytes);
+  const view = dataViewOf(bytes);
   view.setUint32(0, length, true);
   view.setUint32(4, number, true);
   view.setUint32(8, contentCrc, true);
@@ -93,7 +91,7 @@ export function encodeChunkHeader({ length, number, contentCrc }: ChunkHeader): 
 /** Returns `undefined` if the checksum is wrong. */
 export function decodeChunkHeader(bytes: Uint8Array): ChunkHeader | undefined {
   if (!hasValidChecksum(bytes)) return undefined;
-  const view = viewOf(bytes);
+  const view = dataViewOf(bytes);
   return {
     length: view.getUint32(0, true),
     number: view.getUint32(4, true),
@@ -102,7 +100,7 @@ export function decodeChunkHeader(bytes: Uint8Array): ChunkHeader | undefined {
 }
 
 /** Chunks are never empty, so a length of zero marks the footer. */
-export const isFooter = (bytes: Uint8Array): boolean => viewOf(bytes).getUint32(0, true) === 0;
+export const isFooter = (bytes: Uint8Array): boolean => dataViewOf(bytes).getUint32(0, true) === 0;
 
 /** Totals over all chunks, stored in the footer. */
 export interface ChunkTotals {
@@ -116,7 +114,7 @@ export const emptyTotals: ChunkTotals = { chunks: 0, contentBytes: 0, crc: 0 };
 
 export function addChunk(totals: ChunkTotals, { length, contentCrc }: ChunkHeader): ChunkTotals {
   const bytes = new Uint8Array(4);
-  viewOf(bytes).setUint32(0, contentCrc, true);
+  dataViewOf(bytes).setUint32(0, contentCrc, true);
   return {
     chunks: totals.chunks + 1,
     contentBytes: totals.contentBytes + length,
@@ -127,7 +125,7 @@ export function addChunk(totals: ChunkTotals, { length, contentCrc }: ChunkHeade
 /** Readers compute the footer from the chunks and compare. */
 export function encodeFooter({ chunks, contentBytes, crc }: ChunkTotals): Uint8Array {
   const bytes = new Uint8Array(footerBytes);
-  const view = viewOf(bytes);
+  const view = dataViewOf(bytes);
   view.setUint32(4, chunks, true);
   view.setBigUint64(8, BigInt(contentBytes), true);
   view.setUint32(16, crc, true);
