@@ -4,14 +4,19 @@ import { argumentTags, commandTags, enterWrite } from './codec/encoded-write.js'
 import { withoutIssuer } from './codec/issuer.js';
 import { utf8Of } from './codec/write-decoder.js';
 import type { VersionedStore } from './mvcc/store.js';
-import type { Transaction } from './mvcc/transaction.js';
+import type { Transaction, TransactionOperation } from './mvcc/transaction.js';
 import { decodeAhead, type UnboundedCommand } from './unbounded-commands.js';
 
 type Load = (key: string, needsValue: boolean) => void;
 
 function loadTransaction({ compares, success, failure }: Transaction, load: Load): void {
   for (const { range, target } of compares) load(range.key, target === 'value');
-  for (const operation of success.concat(failure)) {
+  loadOperations(success, load);
+  loadOperations(failure, load);
+}
+
+function loadOperations(operations: readonly TransactionOperation[], load: Load): void {
+  for (const operation of operations) {
     if (operation.kind === 'transaction') loadTransaction(operation.transaction, load);
     else if (operation.kind === 'put')
       load(operation.key, operation.value === undefined || operation.keepsLease);
@@ -50,7 +55,11 @@ export function prefetchSlot(
   if (store?.reader.isCold !== true) return undefined;
   const decoded = decodeAhead(commands);
   const loads: Promise<void>[] = [];
+  let lastKey: string | undefined;
   const load: Load = (key, needsValue) => {
+    // A transaction usually names one key several times.
+    if (key === lastKey && !needsValue) return;
+    lastKey = key;
     const loading = store.prefetch(key, needsValue);
     if (loading !== undefined) loads.push(loading);
   };

@@ -114,6 +114,15 @@ export const fastPathMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'repeated-key-without-value',
+    rule: 'a prefetch loads each value that its slot needs',
+    engine,
+    detectedBy: 'replica/state-file/cold-reads',
+    edits: [
+      { file: 'state/slot-prefetch.js', find: 'key === lastKey && !needsValue', replace: 'key === lastKey' },
+    ],
+  },
+  {
     name: 'frequent-message-unchecked',
     rule: 'implausible numbers are refused in frequent messages too',
     engine,

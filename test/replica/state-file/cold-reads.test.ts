@@ -84,6 +84,19 @@ describe('a state file outside the page cache', () => {
     expect([...cached].map((key) => key[0])).to.deep.equal(['k', 'r']);
   });
 
+  it('loads a long value that a slot needs just after it has named the key', async () => {
+    const { pair, cached } = await coldState();
+    const range = oneKey('long');
+    const compares = [
+      { range, relation: 'equal', target: 'version', operand: 1 },
+      { range, relation: 'equal', target: 'value', operand: 'other' },
+    ] as const;
+    await pair.state.prefetch([
+      pair.issue({ kind: 'transaction', transaction: { compares, success: [putting('long')], failure: [] } }),
+    ]);
+    expect([...cached].map((key) => key[0])).to.deep.equal(['k', 'r', 'v']);
+  });
+
   it('reads a key once, and not its long value, for a put that compares its revision', async () => {
     const cold = await coldState();
     const { pair } = cold;
