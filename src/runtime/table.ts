@@ -1,4 +1,4 @@
-import { dataViewOf, readBinaryString, writeBinaryString } from './bytes.js';
+import { dataViewOf, writeBinaryString } from './bytes.js';
 
 /** Keys have one code unit for each byte, and at most 1,978 of them. */
 export type Row = readonly [key: string, value: Buffer];
@@ -139,17 +139,20 @@ export class TableBatch {
   }
 }
 
-/** Visits the changes in a part of a batch. A value ends with the room for its checksum, and is undefined in a deletion. */
-export function forEachChange(part: Buffer, visit: (key: string, value: Buffer | undefined) => void): void {
+/**
+ * Visits the changes in a part of a batch by their offsets, because a string and a view would cost as much as storing the row. The value
+ * follows the key, and ends with the room for its checksum. A deletion has no `valueEnd`.
+ */
+export function forEachChange(
+  part: Buffer,
+  visit: (keyStart: number, keyEnd: number, valueEnd: number | undefined) => void,
+): void {
   const view = dataViewOf(part);
   for (let start = 0; start < part.length;) {
     const keyEnd = start + headBytes + view.getUint16(start, true);
     const valueBytes = view.getInt32(start + 2, true);
     const end = keyEnd + valueBytes + checksumBytes;
-    visit(
-      readBinaryString(part, start + headBytes, keyEnd),
-      valueBytes === deletion ? undefined : part.subarray(keyEnd, end),
-    );
+    visit(start + headBytes, keyEnd, valueBytes === deletion ? undefined : end);
     start = end;
   }
 }

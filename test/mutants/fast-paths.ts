@@ -114,6 +114,19 @@ export const fastPathMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'spare-writer-keeps-file',
+    rule: 'a worker that passes to another table closes its file',
+    engine,
+    detectedBy: 'replica/state-file/lmdb.real',
+    edits: [
+      {
+        file: 'nodejs/lmdb/writer-thread.js',
+        find: "worker.postMessage('close');\n        await once(worker, 'message');",
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'repeated-key-without-value',
     rule: 'a prefetch loads each value that its slot needs',
     engine,

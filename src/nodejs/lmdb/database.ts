@@ -39,9 +39,11 @@ export const checksumOf = (key: string, value: Buffer): number =>
     ? shortCrc32.buf(value, shortCrc32.bstr(key)) >>> 0
     : crc32(value, shortCrc32.bstr(key) >>> 0);
 
-export function openDatabase(path: string, readOnly: boolean): Database {
+/** @param writeKey replaces the encoding of keys */
+export function openDatabase(path: string, readOnly: boolean, writeKey = keyEncoder.writeKey): Database {
   const options = {
-    ...{ path, readOnly, noSubdir: true, permissionsMode: 0o600, keyEncoder, encoder },
+    ...{ path, readOnly, noSubdir: true, permissionsMode: 0o600 },
+    ...{ keyEncoder: { ...keyEncoder, writeKey }, encoder },
     // Otherwise a commit would return before it is durable.
     overlappingSync: false,
     // In a file that exceeds the memory, reading ahead evicts more than it finds.
@@ -52,8 +54,8 @@ export function openDatabase(path: string, readOnly: boolean): Database {
   return library().open<Buffer, string>({ ...options, encoding: 'binary' });
 }
 
-/** `commit` follows the parts of a batch. */
-export type WriterRequest = Uint8Array | 'commit' | 'exit';
+/** A path commits the parts of a batch that came before it. The file stays open until `close`, which is answered like a commit. */
+export type WriterRequest = Uint8Array | { readonly path: string } | 'close' | 'exit';
 
 /** Null after a durable commit. A positive code is an errno, and a negative one is LMDB's own. */
 export type WriterResponse = { readonly code: number; readonly message: string } | null;

@@ -52,7 +52,7 @@ class LmdbTable implements Table {
   fileBytes: number;
   isCold = true;
   readonly lockSuffix = lockSuffix;
-  readonly #writer: WriterThread;
+  readonly #writer = WriterThread.take();
   #committed: Promise<unknown> = Promise.resolve();
   #closed: Promise<void> | undefined;
   #reads = 0;
@@ -66,7 +66,6 @@ class LmdbTable implements Table {
     private readonly database: Database,
     private readonly options: TableOptions & { readonly readOnly: boolean },
   ) {
-    this.#writer = new WriterThread(path);
     this.fileBytes = statSync(path).size;
   }
 
@@ -130,7 +129,8 @@ class LmdbTable implements Table {
   }
 
   takePart(): Buffer | undefined {
-    return this.#writer.takePart();
+    // The writer of a closed table can belong to another one.
+    return this.#closed === undefined ? this.#writer.takePart() : undefined;
   }
 
   commit(batch: TableBatch): Promise<void> {
@@ -157,13 +157,13 @@ class LmdbTable implements Table {
 
   async #close(): Promise<void> {
     await Promise.all([this.#committed, this.#prefetched, this.#readAhead]);
-    await this.#writer.close();
+    await this.#writer.release();
     await this.database.close();
   }
 
   async #commit(batch: TableBatch): Promise<void> {
     if (this.#closed !== undefined) throw new ReadExpired();
-    const failure = await this.#writer.commit(batch);
+    const failure = await this.#writer.commit(this.path, batch);
     this.database.resetReadTxn();
     this.fileBytes = await extend(this.path, this.database);
     if (failure === null) return;

@@ -4,8 +4,13 @@ import { Worker } from 'node:worker_threads';
 import { partLimitBytes, type TableBatch } from '../../runtime/table.js';
 import type { WriterRequest, WriterResponse } from './database.js';
 
-/** Enough for a usual commit. Shared parts stay until the table closes, because the collector does not count their size. */
+/** Enough for a usual commit. Shared parts stay until the worker exits, because the collector does not count their size. */
 const sharedPartLimit = 24;
+/** A complete file is closed, renamed and opened again within this time. */
+const spareMs = 5000;
+
+/** The writers of closed tables, with the timers that end them. A new worker costs as much CPU time as a usual commit. */
+const spares = new Map<WriterThread, NodeJS.Timeout>();
 
 /**
  * Passes batches to the worker of writer.ts, in shared memory or as copies. A transfer would detach their buffers. After the first detached
@@ -16,7 +21,15 @@ export class WriterThread {
   #sharedCount = 0;
   readonly #freeParts: SharedArrayBuffer[] = [];
 
-  constructor(private readonly path: string) {}
+  /** Returns a writer for one table, which must `release` it. */
+  static take(): WriterThread {
+    for (const [spare, timer] of spares) {
+      clearTimeout(timer);
+      spares.delete(spare);
+      return spare;
+    }
+    return new WriterThread();
+  }
 
   /** See `Table.takePart`. */
   takePart(): Buffer | undefined {
@@ -27,14 +40,14 @@ export class WriterThread {
     return Buffer.from(new SharedArrayBuffer(partLimitBytes));
   }
 
-  async commit(batch: TableBatch): Promise<WriterResponse> {
+  async commit(path: string, batch: TableBatch): Promise<WriterResponse> {
     // The flags of the process, such as --input-type, need not suit a worker.
     const worker = (this.#worker ??= new Worker(new URL('writer.js', import.meta.url), {
-      workerData: this.path,
       execArgv: [],
-    }).once('exit', () => (this.#worker = undefined)));
+    }).once('error', () => (this.#worker = undefined)));
+    worker.ref();
     const parts = batch.parts();
-    const [[response]] = (await Promise.all([once(worker, 'message'), send(worker, parts)])) as [
+    const [[response]] = (await Promise.all([once(worker, 'message'), send(worker, path, parts)])) as [
       [WriterResponse],
       unknown,
     ];
@@ -42,20 +55,31 @@ export class WriterThread {
     return response;
   }
 
-  /** No commit may be running. */
-  async close(): Promise<void> {
-    this.#freeParts.length = 0;
-    if (this.#worker === undefined) return;
-    this.#worker.postMessage('exit' satisfies WriterRequest);
-    await once(this.#worker, 'exit');
+  /** Closes the file. No commit may be running. */
+  async release(): Promise<void> {
+    const worker = this.#worker;
+    if (worker === undefined) return;
+    worker.ref();
+    worker.postMessage('close' satisfies WriterRequest);
+    await once(worker, 'message');
+    // A spare must not delay the exit of the process.
+    worker.unref();
+    // A batch that was never committed keeps its parts.
+    this.#sharedCount = this.#freeParts.length;
+    const exit = (): void => {
+      spares.delete(this);
+      this.#freeParts.length = 0;
+      worker.postMessage('exit' satisfies WriterRequest);
+    };
+    spares.set(this, setTimeout(exit, spareMs).unref());
   }
 }
 
-async function send(worker: Worker, parts: readonly Buffer[]): Promise<void> {
+async function send(worker: Worker, path: string, parts: readonly Buffer[]): Promise<void> {
   for (const part of parts) {
     worker.postMessage(part satisfies WriterRequest);
     // Many long copies in one turn would delay heartbeats.
     if (part.buffer instanceof ArrayBuffer && part.length >= partLimitBytes / 2) await nextTurn();
   }
-  worker.postMessage('commit' satisfies WriterRequest);
+  worker.postMessage({ path } satisfies WriterRequest);
 }

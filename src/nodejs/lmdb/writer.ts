@@ -1,39 +1,59 @@
 import { writeSync } from 'node:fs';
-import { parentPort, workerData } from 'node:worker_threads';
-import { bufferOf } from '../../runtime/bytes.js';
+import { parentPort } from 'node:worker_threads';
+import { crc32 } from 'node:zlib';
+import { bufferOf, dataViewOf } from '../../runtime/bytes.js';
 import { checksumBytes, forEachChange, partLimitBytes } from '../../runtime/table.js';
-import { checksumOf, openDatabase, type WriterRequest, type WriterResponse } from './database.js';
+import { openDatabase, type Database, type WriterRequest, type WriterResponse } from './database.js';
 import { isNearlyFull } from './file-check.js';
 import { withoutShortWrites } from './short-writes.js';
 
 // This worker commits batches. The library's asynchronous writes would need all puts of a commit in one turn of the main thread.
 
-const path = String(workerData);
-const database = openDatabase(path, false);
+/** The library stores the bytes from `start` to `end` of a buffer that has these properties. They count from the start of its memory. */
+type Window = Buffer & { start: number; end: number };
 
-function write(key: string, value: Buffer | undefined): void {
-  if (value === undefined) {
-    database.removeSync(key);
-    return;
-  }
-  const length = value.length - checksumBytes;
-  value.writeUInt32LE(checksumOf(key, value.subarray(0, length)), length);
-  database.putSync(key, value);
+const windowOf = (bytes: Uint8Array): Window =>
+  Object.assign(Buffer.from(bytes.buffer), { start: 0, end: 0 });
+
+const copy = windowOf(Buffer.allocUnsafeSlow(partLimitBytes));
+/** The change that is being written. Its key ends where its value starts. */
+const change = { window: copy, keyStart: 0 };
+/** Stands for the key of `change` in calls of the library. */
+const presentKey = '';
+
+function writeKey(_key: unknown, target: Buffer, start: number): number {
+  const { window, keyStart } = change;
+  const length = window.start - keyStart;
+  for (let index = 0; index < length; index += 1) target[start + index] = window[keyStart + index] ?? 0;
+  return start + length;
 }
 
-const copy = Buffer.allocUnsafeSlow(partLimitBytes);
-
-/** The library cannot read values from shared memory. The result is valid until the next call. */
-function unshared(part: Uint8Array): Buffer {
-  if (part.buffer instanceof ArrayBuffer) return bufferOf(part);
-  copy.set(part);
-  return copy.subarray(0, part.length);
+function writePart(database: Database, part: Uint8Array): void {
+  // The library cannot read values from shared memory.
+  const isShared = part.buffer instanceof SharedArrayBuffer;
+  if (isShared) copy.set(part, part.byteOffset);
+  const window = (change.window = isShared ? copy : windowOf(part));
+  const [{ buffer }, view, offset] = [window, dataViewOf(window), part.byteOffset];
+  forEachChange(bufferOf(part), (keyStart, keyEnd, valueEnd) => {
+    change.keyStart = offset + keyStart;
+    window.start = offset + keyEnd;
+    if (valueEnd === undefined) {
+      database.removeSync(presentKey);
+      return;
+    }
+    window.end = offset + valueEnd;
+    // This equals `checksumOf`, because the value follows the key.
+    const row = new Uint8Array(buffer, change.keyStart, valueEnd - checksumBytes - keyStart);
+    view.setUint32(window.end - checksumBytes, crc32(row), true);
+    database.putSync(presentKey, window);
+  });
+  change.window = copy;
 }
 
-function commit(parts: readonly Uint8Array[]): WriterResponse {
+function commit(database: Database, parts: readonly Uint8Array[]): WriterResponse {
   try {
     database.transactionSync(() => {
-      for (const part of parts) forEachChange(unshared(part), write);
+      for (const part of parts) writePart(database, part);
     });
     return null;
   } catch (error) {
@@ -53,16 +73,25 @@ function endLibraryLine(): void {
 }
 
 const received: Uint8Array[] = [];
+let opened: Database | undefined;
+
+async function closeFile(): Promise<void> {
+  await opened?.close();
+  opened = undefined;
+  parentPort?.postMessage(null satisfies WriterResponse);
+}
+
+function commitReceived(path: string): WriterResponse {
+  const [database, parts] = [(opened ??= openDatabase(path, false, writeKey)), received.splice(0)];
+  return withoutShortWrites(
+    () => commit(database, parts),
+    () => isNearlyFull(path),
+  );
+}
 
 parentPort?.on('message', (request: WriterRequest) => {
-  if (request === 'exit') void database.close().then(() => parentPort?.close());
-  else if (request !== 'commit') received.push(request);
-  else {
-    const parts = received.splice(0);
-    const response = withoutShortWrites(
-      () => commit(parts),
-      () => isNearlyFull(path),
-    );
-    parentPort?.postMessage(response);
-  }
+  if (request === 'exit') parentPort?.close();
+  else if (request === 'close') void closeFile();
+  else if (request instanceof Uint8Array) received.push(request);
+  else parentPort?.postMessage(commitReceived(request.path));
 });

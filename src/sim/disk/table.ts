@@ -97,9 +97,11 @@ export class SimulatedTable implements Table {
 
   #apply(frame: Buffer): void {
     this.fileBytes += frame.length;
-    forEachChange(frame.subarray(headBytes), (key, value) => {
-      if (value === undefined) this.#rows.delete(key);
-      else this.#rows.set(key, value.subarray(0, -checksumBytes));
+    const part = frame.subarray(headBytes);
+    forEachChange(part, (keyStart, keyEnd, valueEnd) => {
+      const key = part.toString('latin1', keyStart, keyEnd);
+      if (valueEnd === undefined) this.#rows.delete(key);
+      else this.#rows.set(key, part.subarray(keyEnd, valueEnd - checksumBytes));
     });
   }
 }

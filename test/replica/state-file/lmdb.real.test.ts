@@ -1,4 +1,5 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { spawnSync } from 'node:child_process';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { openDirectory } from '../../../src/nodejs/directory.js';
@@ -84,6 +85,61 @@ describe('a table', () => {
     expect(wrong).to.deep.equal([]);
     expect(third.parts().map(({ buffer }) => buffer)).to.include(parts.at(-1)!.buffer);
     expect([...parts, ...third.parts()].filter(({ length }) => length === 0)).to.have.length(0);
+  });
+
+  it('of LMDB takes over the worker of a closed table, but not its file', async () => {
+    const disk = nodeDisk(directory.path);
+    const openNamed = (name: string, create: boolean) =>
+      disk.openTable!(name, { create, onDamage: () => undefined });
+    const names = ['first', 'second', 'third'];
+    let started = 0;
+    const count = () => (started += 1);
+    for (const name of names) {
+      const [table, batch] = [await openNamed(name, true), new TableBatch()];
+      batch.put(name, 'value');
+      await table.commit(batch);
+      await table.close();
+      if (name === 'first') process.on('worker', count);
+    }
+    process.off('worker', count);
+    const keys = [];
+    for (const name of names) {
+      const table = await openNamed(name, false);
+      keys.push(Array.from(rowsOf({ table }, 'a', 'z'), ([key]) => key));
+      await table.close();
+    }
+
+    expect(keys).to.deep.equal(names.map((name) => [name]));
+    expect(started).to.equal(0);
+  });
+
+  it('of LMDB closes after its worker has failed', async () => {
+    const path = join(directory.path, 'table');
+    const table = await open(nodeDisk(directory.path), true);
+    await rm(path);
+    await mkdir(path);
+    expect(await table.commit(new TableBatch()).catch((error: unknown) => error)).to.be.instanceOf(Error);
+    await table.close();
+    expect(() => table.get('a')).to.throw(ReadExpired);
+  });
+
+  it('of LMDB lets the process exit once it is closed', () => {
+    const from = (path: string) => JSON.stringify(new URL(`../../../src/${path}.js`, import.meta.url).href);
+    const program = `
+      import { openLmdbTable } from ${from('nodejs/lmdb/table')};
+      import { TableBatch } from ${from('runtime/table')};
+      process.on('worker', (worker) => worker.once('exit', () => console.log('the process waited')));
+      const table = await openLmdbTable('table', { create: true, readOnly: false, onDamage() {} });
+      await table.commit(new TableBatch());
+      await table.close();
+      console.log('closed');`;
+    const { status, stdout } = spawnSync(process.execPath, ['--input-type=module', '--eval', program], {
+      cwd: directory.path,
+      encoding: 'utf8',
+      timeout: 20_000,
+    });
+
+    expect([status, stdout]).to.deep.equal([0, 'closed\n']);
   });
 
   it('of LMDB holds a state under random commands', async () => {
