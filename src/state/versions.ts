@@ -23,6 +23,8 @@ export interface StateVersion {
   readonly hasLargeStores: boolean;
   /** Keys can be divided among groups, and a request id is recorded with its key. */
   readonly hasShards: boolean;
+  /** `synod etcd` keeps its files below `member/`, where earlier releases do not look for them. */
+  readonly hasMemberDirectory: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -44,6 +46,7 @@ const initial: StateVersion = {
   hasAdministration: false,
   hasLargeStores: false,
   hasShards: false,
+  hasMemberDirectory: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -96,6 +99,8 @@ const withLargeStores: StateVersion = { ...withAdministration, number: 8, hasLar
 
 const withShards: StateVersion = { ...withLargeStores, number: 9, hasShards: true };
 
+const withMemberDirectory: StateVersion = { ...withShards, number: 10, hasMemberDirectory: true };
+
 const all = [
   initial,
   withWriteHashes,
@@ -106,10 +111,11 @@ const all = [
   withAdministration,
   withLargeStores,
   withShards,
+  withMemberDirectory,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withShards;
+export const latestVersion = withMemberDirectory;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;
