@@ -178,7 +178,7 @@ export interface RestoreOptions extends LoadOptions {
   /** All members of the new cluster, this one included. */
   readonly peers: readonly MemberOption[];
   readonly engine: string;
-  /** Added to the revision, the same for all members. Default: 10^9, and 0 for a file that etcd wrote. Only 0 keeps the history. */
+  /** Added to the revision, the same for all members. Default: 1,024 × 10^9, and 0 for a file that etcd wrote. Only 0 keeps the history. */
   readonly bumpRevision?: number | undefined;
   /** Clusters that are restored with different tokens reject each other's members. */
   readonly clusterToken?: string;

@@ -73,8 +73,11 @@ export const describeSessionParameters = (parameters: SessionParameters): string
   `${parameters.sessionLimit} sessions, ${parameters.repliesLimitBytes} bytes of replies, ` +
   `${parameters.sessionRepliesLimitBytes} bytes per session, window ${parameters.sequenceWindow}`;
 
-/** A restore adds this to the revision, because the old cluster may have issued revisions after the backup. */
-export const defaultRevisionBump = 1e9;
+/**
+ * A restore adds this to the revision, because the old cluster may have issued revisions after the backup. It covers 10^9 writes of a
+ * cluster with shards, where each takes up to 1,024 revisions. No file shows that its cluster stayed without shards after it was saved.
+ */
+export const defaultRevisionBump = 1024e9;
 
 /** The highest revision with which a restored cluster can begin. It leaves as many exact numbers for later writes. */
 export const restoredRevisionLimit = 2 ** 52;

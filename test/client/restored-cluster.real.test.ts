@@ -84,7 +84,7 @@ describe('revisions and watches after a restore', () => {
     const second = await start('second');
     const after = await clerk.lock('lock');
     expect(after.fence).to.be.above(before.fence);
-    expect([restored, after.fence]).to.deep.equal([saved + 1e9, saved + 1e9 + 1]);
+    expect([restored, after.fence]).to.deep.equal([saved + 1024e9, saved + 1024e9 + 1]);
     await after.release();
     const last = await put(clerk, 'later');
     await stop(second);
@@ -116,7 +116,7 @@ describe('revisions and watches after a restore', () => {
     await synod('member', 'salvage', at('file'), '--data-dir', at('first'));
     await restore('file', 'second');
     await start('second');
-    expect(await put(newClerk(), 'new')).to.equal(last + 1e9 + 1);
+    expect(await put(newClerk(), 'new')).to.equal(last + 1024e9 + 1);
   });
 
   it('keeps the revision and the history with --bump-revision 0', async () => {

@@ -60,7 +60,7 @@ describe('snapshots pass between etcd and Synod', () => {
     await asRoot(KVService.put, put('shop/a', 'from etcd'));
     await asRoot(KVService.compact, { revision: 42n, physical: true });
     expect(await Promise.all([backup, await save(etcd.address)].map(restoredRevision))).to.deep.equal([
-      1e9 + 41,
+      1024e9 + 41,
       42,
     ]);
     for (const [file, format] of [

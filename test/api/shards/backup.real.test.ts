@@ -84,6 +84,21 @@ describe('a backup of several groups', () => {
     ).finally(() => directory.remove());
   });
 
+  it('restores above the revisions of 10^9 later writes by default', () =>
+    withGroups(async (groups, at) => {
+      const write = async () => Number((await at(2).put(put('t/a/1', ''))).header!.revision);
+      const [first, second] = [await write(), await write()];
+      for (const format of ['synod', 'etcd']) {
+        const path = join(groups.directory, format);
+        await synod(groups, 'snapshot', 'save', path, '--format', format);
+        const { revision } = await restoreSnapshot({
+          ...{ path, dataDirectory: `${path}-restored`, engine: 'omnipaxos' },
+          ...{ id: 1, peers: [{ id: 1, address: '127.0.0.1:1' }] },
+        });
+        expect(revision, format).to.be.at.least(second + 1e9 * (second - first));
+      }
+    }));
+
   it('replaces a lost group, which keeps only its own keys and continues above its revisions', () =>
     withGroups(async (groups, at) => {
       const [clerk, path] = [groups.clerk(), join(groups.directory, 'backup')];

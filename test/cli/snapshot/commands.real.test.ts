@@ -288,7 +288,7 @@ describe('synod snapshot', () => {
         return JSON.parse(stdout) as { clusterId: string };
       };
       const first = await restored('1');
-      expect(await restored('2', '--bump-revision', '1000000000')).to.deep.equal(first);
+      expect(await restored('2', '--bump-revision', '1024000000000')).to.deep.equal(first);
       const others = [
         await restored('2', '--bump-revision', '0'),
         await restored('2', '--bump-revision', '7'),
