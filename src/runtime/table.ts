@@ -6,6 +6,8 @@ export type Row = readonly [key: string, value: Buffer];
 /** An ordered map of bytes in a file. Reads throw `TableDamage` instead of returning a row that was not written. */
 export interface Table {
   readonly fileBytes: number;
+  /** The part of the file that holds no rows. */
+  readonly unusedBytes: number;
   /** Names the lock file of the table, if it has one. */
   readonly lockSuffix?: string;
   /** Whether recent reads had to wait for the disk. */

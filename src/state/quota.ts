@@ -59,7 +59,7 @@ const alarmLimit = 64;
 
 interface StoreSize {
   readonly liveBytes: number;
-  readonly historyQuotaBytes?: number;
+  readonly historyQuotaBytes: number;
   readonly keyCount: number;
   readonly leases: { readonly size: number };
 }
@@ -68,7 +68,7 @@ interface StoreSize {
 export const usedBytes = (store: StoreSize | undefined): number =>
   store === undefined
     ? 0
-    : store.liveBytes + (store.historyQuotaBytes ?? 0) + entryBytes * (store.keyCount + store.leases.size);
+    : store.liveBytes + store.historyQuotaBytes + entryBytes * (store.keyCount + store.leases.size);
 
 export const hasAlarm = ({ isFull, alarms }: ClusterLimits): boolean => isFull || alarms.length > 0;
 

@@ -120,6 +120,16 @@ export class ReadView {
     return this.#pin().historyBytes;
   }
 
+  /** The part of the history that counts against the quota. */
+  get historyQuotaBytes(): number {
+    return this.#pin().historyQuotaBytes;
+  }
+
+  /** What a defragmentation would free. It differs between replicas. */
+  get reclaimableBytes(): number {
+    return this.#pin().stored?.reclaimableBytes ?? 0;
+  }
+
   /** Bytes of the current keys and values. */
   get liveBytes(): number {
     return this.#pin().liveBytes;

@@ -19,6 +19,7 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { Hasher } from '../../runtime/hash.js';
+import { usedBytes } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
 import type { Caller } from '../caller.js';
 import { isLearner } from './cluster.js';
@@ -44,10 +45,16 @@ export function leaderOf({ id, leader, peers, serving }: ReplicaStatus): number 
   return peers.find((peer) => peer.id === id || (peer.lastHeardMsAgo ?? Infinity) <= contactLimitMs)?.id;
 }
 
-/** Data on disk, or of a replica in memory, its log, keys and history. */
-function dataBytes({ storage, log }: ReplicaStatus, view: ReadView): number {
-  if (storage !== undefined) return storage.logBytes + storage.snapshotBytes;
-  return log.heldBytes + (view.isAvailable ? view.liveBytes + view.historyBytes : 0);
+/**
+ * The two sizes of etcd's database. Tools compare them with the quota and with each other, so the size in use is what counts against
+ * the quota, and the total adds what a defragmentation would free. Neither is 0, because tools divide by them.
+ */
+export function databaseSize(view: ReadView, quotaBytes: number): { totalBytes: number; inUseBytes: number } {
+  if (!view.isAvailable) return { totalBytes: 1, inUseBytes: 1 };
+  const inUseBytes = Math.max(1, usedBytes(view));
+  // Unused space never causes the alarm, so it must not make the quota look exceeded.
+  const roomBytes = quotaBytes > 0 ? Math.max(0, quotaBytes - inUseBytes) : Infinity;
+  return { totalBytes: inUseBytes + Math.min(view.reclaimableBytes, roomBytes), inUseBytes };
 }
 
 /** What etcd reports when its quota is disabled. */
@@ -78,13 +85,12 @@ export class MaintenanceApi {
     const header = this.#headers.current;
     const leader = leaderOf(status);
     const quotaBytes = this.backend.space.limits?.quotaBytes ?? 0;
-    // The size is never 0, because etcdctl divides by it.
-    const size = BigInt(Math.max(1, dataBytes(status, this.backend.view())));
+    const { totalBytes, inUseBytes } = databaseSize(this.backend.view(), quotaBytes);
     return {
       header,
       version: apiVersion,
-      dbSize: size,
-      dbSizeInUse: size,
+      dbSize: BigInt(totalBytes),
+      dbSizeInUse: BigInt(inUseBytes),
       dbSizeQuota: quotaBytes > 0 ? BigInt(quotaBytes) : noQuota,
       leader: leader === undefined ? 0n : memberNumber(status.clusterId, leader),
       raftIndex: indexOf(status.log.max),

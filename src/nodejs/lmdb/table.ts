@@ -40,6 +40,14 @@ function mappedBytes(database: Database): number {
   return (lastPageNumber + 1) * pageSize;
 }
 
+function usedBytes(database: Database): number {
+  const stats = database.getStats() as Record<
+    'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages',
+    number
+  >;
+  return (stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages) * stats.pageSize;
+}
+
 /** LMDB does not write free pages at the end. If a used one was cut off, reading it must fail without SIGBUS. Returns the size. */
 async function extend(path: string, database: Database): Promise<number> {
   const [{ size }, bytes] = [await stat(path), mappedBytes(database)];
@@ -50,6 +58,7 @@ async function extend(path: string, database: Database): Promise<number> {
 /** Reads through the memory map on this thread, and commits on another. */
 class LmdbTable implements Table {
   fileBytes: number;
+  #usedBytes: number;
   isCold = true;
   readonly lockSuffix = lockSuffix;
   readonly #writer = WriterThread.take();
@@ -67,6 +76,11 @@ class LmdbTable implements Table {
     private readonly options: TableOptions & { readonly readOnly: boolean },
   ) {
     this.fileBytes = statSync(path).size;
+    this.#usedBytes = usedBytes(database);
+  }
+
+  get unusedBytes(): number {
+    return Math.max(0, this.fileBytes - this.#usedBytes);
   }
 
   get(key: string): Buffer | undefined {
@@ -166,6 +180,7 @@ class LmdbTable implements Table {
     const failure = await this.#writer.commit(this.path, batch);
     this.database.resetReadTxn();
     this.fileBytes = await extend(this.path, this.database);
+    this.#usedBytes = usedBytes(this.database);
     if (failure === null) return;
     const { code, message } = failure;
     if (damageCodes.includes(code)) throw this.damaged(message);

@@ -1,11 +1,10 @@
 import { getHeapStatistics } from 'node:v8';
 import { isLearner } from '../../api/etcd/cluster.js';
 import { memberNumber } from '../../api/etcd/header.js';
-import { apiVersion, leaderOf } from '../../api/etcd/maintenance.js';
+import { apiVersion, databaseSize, leaderOf } from '../../api/etcd/maintenance.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { ByteCounter } from '../../rpc/byte-counter.js';
-import { usedBytes } from '../../state/quota.js';
 import type { CallCounters } from './call-counters.js';
 import { counter, gauge, histogram, type Family, type Labels } from './families.js';
 import type { LogTimes } from './log-times.js';
@@ -17,6 +16,7 @@ export interface EtcdMetricSources {
   readonly times: LogTimes;
   readonly watches: number | undefined;
   readonly peers: PeerCounters;
+  readonly disk: { readonly freeBytes: number; readonly sizeBytes: number } | undefined;
   readonly bytes: Readonly<Record<'clients' | 'peers', ByteCounter>>;
 }
 
@@ -65,26 +65,36 @@ function serverMetrics(status: ReplicaStatus, { calls, peers }: EtcdMetricSource
   ];
 }
 
-function storeMetrics({ keyCount }: ReplicaStatus, { replica, times, watches }: EtcdMetricSources): Family[] {
+function storeMetrics({ keyCount }: ReplicaStatus, sources: EtcdMetricSources): Family[] {
+  const { replica, times, watches, disk } = sources;
   const view = replica.view();
   const store = view.isAvailable ? view : undefined;
   const quotaBytes = replica.space.limits?.quotaBytes ?? 0;
-  // The alerts divide by the size and by the quota, so neither is ever 0.
-  const sizeBytes = Math.max(1, usedBytes(store));
+  const { totalBytes, inUseBytes } = databaseSize(view, quotaBytes);
+  // The alerts divide by the quota, so the place of the store stands in for a missing one.
+  const capacityBytes = store?.history.hasStateFile ? disk?.sizeBytes : getHeapStatistics().heap_size_limit;
   return [
     gauge(
       'etcd_server_quota_backend_bytes',
-      'Quota, or without one the heap size limit.',
-      quotaBytes || getHeapStatistics().heap_size_limit,
+      'Quota, or without one the size of the disk or heap that holds the store.',
+      quotaBytes || capacityBytes,
     ),
-    gauge('etcd_mvcc_db_total_size_in_bytes', 'Size that counts against the quota.', sizeBytes),
-    gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'Size that counts against the quota.', sizeBytes),
+    gauge(
+      'etcd_mvcc_db_total_size_in_bytes',
+      'Size in use, plus what a defragmentation would free.',
+      totalBytes,
+    ),
+    gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'Size that counts against the quota.', inUseBytes),
     gauge('etcd_debugging_mvcc_keys_total', 'Number of keys.', keyCount),
     gauge('etcd_debugging_mvcc_current_revision', 'Current revision of the store.', store?.revision),
     gauge('etcd_debugging_mvcc_compact_revision', 'Revision of the last compaction.', store?.compactRevision),
     gauge('etcd_debugging_mvcc_watcher_total', 'Number of client watches on this replica.', watches),
     histogram('etcd_disk_wal_fsync_duration_seconds', 'Time to write and sync a log frame.', times.syncMs),
-    histogram('etcd_disk_backend_commit_duration_seconds', 'Time to apply a batch.', times.applyMs),
+    histogram(
+      'etcd_disk_backend_commit_duration_seconds',
+      'Time to commit to the state file.',
+      times.stateCommitMs,
+    ),
   ];
 }
 

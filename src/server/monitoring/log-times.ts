@@ -43,10 +43,12 @@ export class LogTimes implements LogObserver {
   readonly agreeMs = new Histogram();
   readonly applyMs = new Histogram();
   readonly syncMs = new Histogram();
+  readonly stateCommitMs = new Histogram();
   readonly batchCommands = new Histogram([1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024]);
   readonly #lastApply = { slot: 0, startMs: 0, endMs: 0 };
   #lastSync: Interval = { startMs: 0, endMs: 0 };
   #syncStartMs: number | undefined;
+  #commitStartMs = 0;
 
   /** Age of the running sync. A disk that hangs adds nothing to `syncMs`. */
   get runningSyncMs(): number {
@@ -70,9 +72,11 @@ export class LogTimes implements LogObserver {
     this.batchCommands.record(commands);
   }
 
-  /** Receives the named points of the write-ahead log, which writes one frame at a time. */
+  /** Receives the named points of the storage, which writes one frame of the log and one commit of the state file at a time. */
   onStorageEvent(event: string): void {
     if (event === 'frame-begun') this.#syncStartMs = performance.now();
+    else if (event === 'state-commit-begun') this.#commitStartMs = performance.now();
+    else if (event === 'state-committed') this.stateCommitMs.record(performance.now() - this.#commitStartMs);
     else if (event === 'frame-synced' && this.#syncStartMs !== undefined) {
       this.#lastSync = { startMs: this.#syncStartMs, endMs: performance.now() };
       this.#syncStartMs = undefined;

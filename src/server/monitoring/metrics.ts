@@ -18,7 +18,6 @@ export interface MetricSources extends EtcdMetricSources {
   readonly feed?: { readonly heldMs: number } | undefined;
   readonly backups: Backups | undefined;
   readonly tls: Pick<ReplicaTls, 'clients' | 'peers'>;
-  readonly disk: { readonly freeBytes: number; readonly sizeBytes: number } | undefined;
 }
 
 /** The present metrics in the text format of Prometheus. */

@@ -40,6 +40,12 @@ export class SimulatedTable implements Table {
     return table;
   }
 
+  get unusedBytes(): number {
+    let bytes = this.fileBytes;
+    for (const [key, value] of this.#rows.entries()) bytes -= key.length + value.length;
+    return bytes;
+  }
+
   get isCold(): boolean {
     return this.fileBytes % 2 === 0;
   }

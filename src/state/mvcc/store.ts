@@ -443,7 +443,8 @@ export class VersionedStore implements StoreCounters {
   }
 
   #release(chunks: readonly Chunk[]): void {
-    for (const { released, releasedVersions, tombstones } of chunks) {
+    for (const { released, releasedVersions, tombstones, bytes } of chunks) {
+      this.stored?.countCompacted(this.historyRevision, bytes);
       this.#sum.subtract(released);
       this.#versionCount -= releasedVersions;
       if (tombstones.length > 0) this.#dropped.push(tombstones);

@@ -7,6 +7,7 @@ import { MaintenanceApi } from '../../../src/api/etcd/maintenance.js';
 import type { ReplicaStatus } from '../../../src/replica/status.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { CallError } from '../../../src/rpc/call-error.js';
+import { untilCompacted } from '../../../src/state/mvcc/history.js';
 import { restored } from '../../state/mvcc/restored.js';
 import { rejection } from '../../support/rejection.js';
 import { seed } from '../../support/run-settings.js';
@@ -39,11 +40,13 @@ describe('the Maintenance service', () => {
     expect(dbSize()).to.be.above(0);
   });
 
-  it('counts the keys and the history of a replica in memory', () => {
+  it('reports what counts against the quota, which includes a history that is kept until it is compacted', () => {
     const value = 'x'.repeat(100_000);
     store.put(['a', value], ['b', value]);
-    expect(dbSize()).to.be.within(200_000, 201_000);
     store.put(['a', value]);
+    store.put(['a', value]);
+    expect(dbSize()).to.be.within(200_000, 201_000);
+    store.versions.raiseHistoryLimit(untilCompacted);
     const withHistory = dbSize();
     expect(withHistory).to.be.within(300_000, 301_000);
     store.versions = restored(store.versions);

@@ -63,7 +63,7 @@ export class StoreCommit {
 
   /** To be called when the batch is committed, and not during a draft. */
   complete(): void {
-    this.stored.progress = this.#progress;
+    this.stored.advance(this.#progress);
     this.store.evict(this.stored);
   }
 

@@ -31,6 +31,8 @@ export class StoredVersions implements LongValues {
   neededRevision: () => number = () => this.floor;
   #held = Infinity;
   #heldBefore = Infinity;
+  /** The size of the compacted history whose records are not deleted yet, by the revision before which it ends. */
+  readonly #unsweptBytes = new Map<number, number>();
   /** A transaction looks up its key several times. */
   #last: { readonly key: string; readonly version: StoredVersion | undefined } | undefined;
 
@@ -68,6 +70,25 @@ export class StoredVersions implements LongValues {
   /** How far the floor can rise now. */
   get unneededBelow(): number {
     return Math.max(this.floor, Math.min(this.neededRevision(), this.#held, this.#heldBefore));
+  }
+
+  /** Approximately what a defragmentation would free. Compacted records count at once, although later commits delete them. */
+  get reclaimableBytes(): number {
+    let bytes = this.table.unusedBytes;
+    for (const unswept of this.#unsweptBytes.values()) bytes += unswept;
+    return Math.min(bytes, this.table.fileBytes);
+  }
+
+  /** To be called for history that the store has dropped. */
+  countCompacted(endRevision: number, bytes: number): void {
+    this.#unsweptBytes.set(endRevision, bytes + (this.#unsweptBytes.get(endRevision) ?? 0));
+  }
+
+  /** To be called after each commit. */
+  advance(progress: FileProgress): void {
+    this.progress = progress;
+    for (const revision of this.#unsweptBytes.keys())
+      if (revision <= progress.swept.modRevision) this.#unsweptBytes.delete(revision);
   }
 
   /** Must be called for each key of a commit, while its version in memory still hides the stored one. */
