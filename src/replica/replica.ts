@@ -22,7 +22,7 @@ import { KeyValueFrontend } from './frontend.js';
 import { Handover } from './handover.js';
 import { LeaseExpiry } from './lease-expiry.js';
 import { maintainLimits, requestLimitsOf } from './limits.js';
-import { VotingAdmission } from './membership/admission.js';
+import { RemovedFromCluster, VotingAdmission } from './membership/admission.js';
 import { HelloProtocol, type Hello } from './membership/handshake.js';
 import { linksToMembers } from './membership/links.js';
 import { engineJournal, MembershipStore } from './membership/membership-store.js';
@@ -76,6 +76,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly #membership: MembershipManager;
   readonly #closing = new AbortController();
   #isSuspended = false;
+  #isRemoved = false;
 
   /**
    * Recovers a replica from its data directory. The replica sends no messages before `start`.
@@ -172,6 +173,7 @@ export class Replica<Opened extends Engine = Engine> {
       ...{ ...shared, ...turns, settings },
       ...{ engine: this.#engineName, initialStateVersion: initialStateVersionOf(settings) },
       ...{ closing: this.#closing.signal, onRemoved: this.fail },
+      isRemoved: () => this.#isRemoved,
       isDiskFull: (id) => this.#isDiskFull(id),
       unreachableReason: (id) => this.helloProtocol.unreachableReason(id),
     });
@@ -188,6 +190,7 @@ export class Replica<Opened extends Engine = Engine> {
       voteGuard: this.#voteGuard,
       isConfirmed: hasJoined(settings) || membershipStore?.isConfirmed === true,
       recoveredLsn: directory?.recovered.lastLsn ?? 0,
+      expectsRemoval: () => this.memberOperations.expectsRemoval,
       recordConfirmation: async () => membershipStore?.recordConfirmation(),
       onSuspended: this.#suspend,
       onFailure: this.fail,
@@ -365,6 +368,7 @@ export class Replica<Opened extends Engine = Engine> {
   /** Stops this replica after a fatal error. */
   readonly fail = (error: unknown): void => {
     if (this.#closing.signal.aborted) return;
+    this.#isRemoved = error instanceof RemovedFromCluster;
     this.#settings.logger.error('replica-stopped', 'stopping: continuing could corrupt state', {
       error: String(error),
     });

@@ -99,7 +99,9 @@ export interface ServiceBackend {
   /** Hash of the addresses of all members for clients, as far as they are known; 0 if clients cannot ask for them. */
   readonly membersHash: number;
   /** Changes the members. Undefined for an engine whose view service names the servers. */
-  readonly memberOperations: Pick<MemberOperations, 'change' | 'announce' | 'setPolicy'> | undefined;
+  readonly memberOperations:
+    | Pick<MemberOperations, 'change' | 'begin' | 'announce' | 'setPolicy'>
+    | undefined;
   readonly space: Space;
   readonly requestLimits: RequestLimits;
   /** Reported by the health service. */

@@ -51,6 +51,19 @@ export const membershipMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'change-returns-when-accepted',
+    rule: 'R18: a call that removes voters returns only when they are not needed any more',
+    engine: 'omnipaxos',
+    changesMembers: true,
+    edits: [
+      {
+        file: 'replica/membership/operations.js',
+        find: 'const epoch = await this.begin(change, signal);',
+        replace: 'const epoch = await this.begin(change, signal); if (epoch) return epoch;',
+      },
+    ],
+  },
+  {
     name: 'promise-ahead-of-the-epoch',
     rule: 'R20: a replica promises nothing in an epoch before it has everything that was decided before',
     engine: 'omnipaxos',

@@ -84,6 +84,25 @@ describe('A replica that joins a cluster', () => {
     }
   });
 
+  it('can be destroyed as soon as it has responded to its own removal', async () => {
+    const founders = await open(startLocalCluster(1));
+    const second = await joining(peersOf(founders), join(directory.path, 'data'));
+    const [atFirst, atSecond] = [new EtcdClient(founders.endpoints[0]!), new EtcdClient(second.address)];
+    try {
+      const [first, { ID } = expect.fail()] = (await atFirst.memberList({ linearizable: true })).members;
+      await until('the replica has caught up', hangLimitMs, () =>
+        atFirst.memberPromote({ ID }).catch(() => undefined),
+      );
+      const { members } = await atSecond.memberRemove({ ID });
+      await second.close();
+      expect(members).to.deep.equal([first]);
+      expect((await atFirst.memberList({ linearizable: true })).members).to.deep.equal([first]);
+    } finally {
+      atFirst.close();
+      atSecond.close();
+    }
+  });
+
   it('takes the id that a client of etcd has added, and votes once it has caught up', async () => {
     const founders = await open(startLocalCluster(1));
     const address = `127.0.0.1:${(await freePorts(1))[0]}`;

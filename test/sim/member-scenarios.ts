@@ -54,7 +54,7 @@ export async function change(
   const request = { add: ids(add), remove: ids(remove) };
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await cluster.run(cluster.replica(at).memberOperations.change(request, never));
+      return await cluster.run(cluster.replica(at).memberOperations.begin(request, never));
     } catch (error) {
       if (!(error instanceof CallError) || attempt === 50) throw error;
       await cluster.pass(200);
@@ -216,7 +216,7 @@ async function harmfulRequests(engine: EngineName, seed: number): Promise<void> 
   for (const machine of [3, 4]) cluster.crash(machine);
   for (const request of requests) {
     await cluster.pass(2000);
-    await cluster.run(Promise.allSettled([cluster.replica(1).memberOperations.change(request, never)]));
+    await cluster.run(Promise.allSettled([cluster.replica(1).memberOperations.begin(request, never)]));
   }
   await cluster.pass(3000);
   await expectService(cluster);

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { ClusterApi } from '../../src/api/etcd/cluster.js';
+import { memberNumber } from '../../src/api/etcd/header.js';
 import type { EngineName } from '../../src/replica/engine.js';
 import { defaultLogLimits } from '../../src/replica/snapshots/compactor.js';
 import { replicaId } from '../../src/replicated-log/ids.js';
@@ -57,6 +59,46 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
     it('releases no disk before the new voters have synced theirs', () =>
       memberScenarios['power-cut-during-handover'](engine, 1));
 
+    for (const [name, at, removed] of [
+      ['a voter that removes itself', 2, 2],
+      ['another voter', 1, 2],
+      ['a learner that removes itself', 4, 4],
+    ] as const) {
+      it(`survives the loss of ${name} when the call returns, and is in every list`, async () => {
+        const cluster = await withLearners(engine, 1);
+        // With two voters, each is needed. The monitor of Paxos cannot follow the single one that would be left.
+        if (engine === 'omnipaxos') await settled(cluster, 1, await change(cluster, 1, [], [3]));
+        await cluster.pass(1000);
+        const left = cluster.replica(1).membership.replicas.length - 1;
+        const apiAt = (machine: number) =>
+          new ClusterApi(cluster.replica(machine), { clients: 'http', peers: 'http' });
+        const ID = memberNumber(cluster.replica(1).identity.clusterId, idOn(cluster, removed));
+        const { members } = await cluster.run(apiAt(at).memberRemove({ ID }, never), 3000);
+        if (cluster.machine(removed).process !== undefined) cluster.crash(removed);
+        expect(members.map((member) => member.ID))
+          .to.have.lengthOf(left)
+          .and.not.include(ID);
+        if (at !== removed)
+          for (const machine of [1, 4, 5])
+            expect(cluster.replica(machine).status().peers).to.have.lengthOf(left);
+        cluster.crash(1);
+        cluster.boot(1);
+        await expectService(cluster);
+      });
+    }
+
+    it('has an unknown outcome if the caller gives up before it is complete', async () => {
+      const cluster = await withLearners(engine, 1);
+      cluster.isolate(4);
+      const deadline = new AbortController();
+      cluster.clock.timer(3000, () => deadline.abort());
+      const request = { add: [idOn(cluster, 4)], remove: [2, 3].map(replicaId) };
+      const call = cluster.replica(1).memberOperations.change(request, deadline.signal);
+      expect((await rejection(cluster.run(call), CallError)).reason).to.equal('OUTCOME_UNKNOWN');
+      cluster.heal();
+      await expectService(cluster);
+    });
+
     it('is refused if it would cost the majority', () => memberScenarios['harmful-requests'](engine, 1));
 
     it('turns clients away from a voter before it stops', async () => {
@@ -77,7 +119,7 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
       await cluster.pass(3000);
       const remove = (...ids: number[]) =>
         cluster.run(
-          cluster.replica(1).memberOperations.change({ add: [], remove: ids.map(replicaId) }, never),
+          cluster.replica(1).memberOperations.begin({ add: [], remove: ids.map(replicaId) }, never),
         );
       const { reason, message } = await rejection(remove(3), CallError);
       expect([reason, message]).to.deep.equal([

@@ -34,8 +34,9 @@ export function adminMethods(replica: Pick<ServiceBackend, 'save' | 'memberOpera
       for await (const { through, chunk } of replica.save(signal))
         yield { through, chunk: chunkToWire(chunk) };
     }),
-    unary(members.change, forAdmins, async ({ add, remove }, { signal }) => {
-      const epoch = await operations().change({ add: checkedIds(add), remove: checkedIds(remove) }, signal);
+    unary(members.change, forAdmins, async ({ add, remove, returnWhenAccepted }, { signal }) => {
+      const change = { add: checkedIds(add), remove: checkedIds(remove) };
+      const epoch = await operations()[returnWhenAccepted === true ? 'begin' : 'change'](change, signal);
       return { epoch: epoch.number, firstSlot: epoch.firstSlot, voters: [...epoch.voters] };
     }),
     unary(members.setPolicy, forAdmins, async ({ replaceAfterMs }, { signal }) => {

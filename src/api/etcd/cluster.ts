@@ -84,7 +84,9 @@ export class ClusterApi {
   }
 
   async memberRemove({ ID }: Pick<Member, 'ID'>, signal: CancelSignal): Promise<Answer> {
-    return await this.#change({ add: [], remove: [this.#find(ID).id] }, signal);
+    const { header, members } = await this.#change({ add: [], remove: [this.#find(ID).id] }, signal);
+    // A replica that has removed itself stops with the members from before.
+    return { header, members: members.filter((member) => member.ID !== ID) };
   }
 
   /** The members that this replica knows. */

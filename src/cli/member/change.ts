@@ -103,7 +103,8 @@ async function requestChange(
 ): Promise<ChangeResponse | 'accepted-before' | 'not-ready' | 'no-answer'> {
   const answer = await callAnyReplica(
     definition.change,
-    { add: [...add], remove: [...remove] },
+    // The command follows the change itself, to report each step.
+    { add: [...add], remove: [...remove], returnWhenAccepted: true },
     flags,
     terminal,
   );

@@ -40,6 +40,7 @@ export function membersIn(statuses: readonly EndpointStatus[]): MembersReport | 
     .toSorted(
       (one, other) =>
         (other.voters?.epoch ?? 0) - (one.voters?.epoch ?? 0) ||
+        Number(other.voters?.settled ?? false) - Number(one.voters?.settled ?? false) ||
         Number(other.serving) - Number(one.serving) ||
         (other.applied ?? -1) - (one.applied ?? -1),
     );

@@ -61,6 +61,8 @@ export interface VotingAdmissionOptions {
   readonly isConfirmed: boolean;
   /** The last log sequence number at recovery; 0 for a new log or none. */
   readonly recoveredLsn: number;
+  /** Whether a caller waits for the removal of this replica. The report of one peer then suffices. */
+  readonly expectsRemoval?: () => boolean;
   /** Persists that a majority of the peers has recorded this incarnation. Voting starts after that. */
   readonly recordConfirmation: () => Promise<void>;
   /**
@@ -138,9 +140,10 @@ export class VotingAdmission {
     if (this.#hasFailed) return;
     const reports = (this.#removedBy.get(peer) ?? 0) + 1;
     this.#removedBy.set(peer, reports);
-    const { peers } = this.#options.registry;
-    if (this.#removedBy.size >= majorityOf(peers.length) || reports >= removalReports)
-      this.#fail(new RemovedFromCluster(reason));
+    const { registry, expectsRemoval } = this.#options;
+    const isConfirmed =
+      this.#removedBy.size >= majorityOf(registry.peers.length) || reports >= removalReports;
+    if (isConfirmed || expectsRemoval?.() === true) this.#fail(new RemovedFromCluster(reason));
   }
 
   /** Called when a peer has refused this replica as one of another cluster. */

@@ -87,7 +87,7 @@ export class AutomaticChanges {
     const { operations, logger, closing } = this.#options;
     this.#isProposing = true;
     // A refused change is proposed again while it is due.
-    const epoch = await operations.change(change, closing).catch(() => undefined);
+    const epoch = await operations.begin(change, closing).catch(() => undefined);
     this.#isProposing = false;
     if (epoch !== undefined) logger.info('voters-changed', 'changed the voters automatically', { ...change });
   }

@@ -44,6 +44,8 @@ export interface MembershipManagerOptions {
   readonly unreachableReason: (id: ReplicaId) => string;
   readonly clock: Clock;
   readonly closing: CancelSignal;
+  /** Whether this replica has stopped because the cluster has removed it. */
+  readonly isRemoved: () => boolean;
   /** Called when this replica is no longer a member. */
   readonly onRemoved: (error: RemovedFromCluster) => void;
 }
@@ -80,6 +82,9 @@ export class MembershipManager {
       readBarrier: (signal) => log.readBarrier(signal),
       identity: { clusterId, engine, sessionParameters, initialStateVersion, founders },
       silentAfterMs: 2 * helloIntervalMs,
+      isRemoved: options.isRemoved,
+      clock: options.clock,
+      closing,
     });
     this.#changes = new MembershipChanges({
       ...options,

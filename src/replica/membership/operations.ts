@@ -1,20 +1,21 @@
 import type { Result } from '../../state/operation.js';
-import type { Incarnation, ReplicaId, Slot } from '../../replicated-log/ids.js';
+import type { Incarnation, ReplicaId } from '../../replicated-log/ids.js';
 import {
   changeDistanceSlots,
   includesMajority,
   isSettled,
   latestEpoch,
+  neededReplicas,
   type Epoch,
   type MemberCommand,
   type MemberRefusal,
-  type Membership,
 } from '../../replicated-log/membership.js';
 import { memberCommandProblem } from '../../replicated-log/membership-check.js';
-import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { Member } from '../../replicated-log/peer-registry.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { invalidArgument, logCallError, wrongCluster } from '../call-errors.js';
+import { Completion, type CompletionOptions } from './completion.js';
 import type { ClusterIdentity } from './handshake.js';
 
 /** What a replica needs to take part in a cluster that it has joined. */
@@ -35,21 +36,15 @@ export interface VoterChange {
   readonly remove: readonly ReplicaId[];
 }
 
-export interface MemberOperationsOptions {
-  readonly registry: PeerRegistry;
-  readonly membership: () => Membership;
+export interface MemberOperationsOptions extends CompletionOptions {
   /** Whether all members can apply the commands for the membership (R14). */
   readonly isAvailable: () => boolean;
-  /** Replicas that have applied this slot know the present members. */
-  readonly changedAt: () => Slot;
   readonly propose: (command: MemberCommand, signal: CancelSignal) => Promise<Result>;
   readonly readBarrier: (signal: CancelSignal) => Promise<void>;
   readonly identity: Omit<JoinedCluster, 'replica' | 'members'>;
   readonly isDiskFull: (id: ReplicaId) => boolean;
   /** Empty unless a running replica cannot be called. */
   readonly unreachableReason: (id: ReplicaId) => string;
-  /** A replica without contact for longer than this is silent. */
-  readonly silentAfterMs: number;
 }
 
 /** A directory that has joined before, and the cluster that it belongs to. */
@@ -87,15 +82,32 @@ const noMajority = (): CallError =>
     message: 'not executed: this replica has no contact with a majority of the voters',
   });
 
+const notComplete = (): CallError =>
+  new CallError({
+    code: 'UNAVAILABLE',
+    reason: 'OUTCOME_UNKNOWN',
+    message:
+      'the membership change was accepted, but is not known to be complete; keep all replicas until `synod member list` shows that it is',
+  });
+
 const named = (ids: readonly ReplicaId[]): string =>
   `replica${ids.length === 1 ? '' : 's'} ${ids.join(' and ')}`;
 
 /** Changes the members for operators and for new replicas. Refuses what would cost the cluster its majority (R18). */
 export class MemberOperations {
   readonly #options: MemberOperationsOptions;
+  readonly #completion: Completion;
+  /** Calls in progress that remove this replica. */
+  #ownRemovals = 0;
 
   constructor(options: MemberOperationsOptions) {
     this.#options = options;
+    this.#completion = new Completion(options);
+  }
+
+  /** Whether a caller waits for the removal of this replica. */
+  get expectsRemoval(): boolean {
+    return this.#ownRemovals > 0;
   }
 
   /**
@@ -142,11 +154,34 @@ export class MemberOperations {
     return { ...identity, replica, members: registry.members };
   }
 
+  /** Changes the voters in one step, and returns when the removed replicas are not needed any more (R18). @throws CallError */
+  async change(change: VoterChange, signal: CancelSignal): Promise<Epoch> {
+    const { registry, membership } = this.#options;
+    const before = latestEpoch(membership());
+    const isOwnRemoval = change.remove.includes(registry.me);
+    const leavesAtOnce = isOwnRemoval && !neededReplicas(membership()).includes(registry.me);
+    if (isOwnRemoval) this.#ownRemovals += 1;
+    try {
+      const epoch = await this.begin(change, signal);
+      if (!(await this.#completion.settled(epoch, leavesAtOnce, signal))) throw notComplete();
+      await this.#completion.spread(signal);
+      return epoch;
+    } catch (error) {
+      // A learner is cut off by the very command that removes it, so it never gets the result of its proposal.
+      const isOnlyLearner = leavesAtOnce && change.add.length === 0 && change.remove.length === 1;
+      const isUnknown = error instanceof CallError && error.reason === 'OUTCOME_UNKNOWN';
+      if (isOnlyLearner && isUnknown && (await this.#completion.removed(signal))) return before;
+      throw error;
+    } finally {
+      if (isOwnRemoval) this.#ownRemovals -= 1;
+    }
+  }
+
   /**
-   * Changes the voters in one step. The first slot that the new ones decide follows a little later, and the replicas carry the change to
-   * its end by themselves. Returns the new epoch. @throws CallError
+   * As `change`, but returns as soon as the change is accepted. The first slot that the new voters decide follows a little later, and
+   * the replicas carry the change to its end by themselves. The former voters are needed until then. @throws CallError
    */
-  async change({ add, remove }: VoterChange, signal: CancelSignal): Promise<Epoch> {
+  async begin({ add, remove }: VoterChange, signal: CancelSignal): Promise<Epoch> {
     const { membership, readBarrier } = this.#options;
     // Another replica may have reported the end of the last change already.
     if (!isSettled(membership())) await readBarrier(signal).catch(() => Promise.reject(noMajority()));
@@ -165,6 +200,7 @@ export class MemberOperations {
   ): Promise<ReplicaId> {
     const result = await this.#propose({ kind: 'announce', ...replica }, signal);
     if (result.kind !== 'registered') throw new Error(`an announcement returned ${result.kind}`);
+    await this.#completion.spread(signal);
     return result.id;
   }
 

@@ -10,6 +10,8 @@ import { replicaOf, type Host } from './voting-host.js';
 const intervalMs = 200;
 /** The monitor of Paxos takes values from Accept messages, which a single voter does not send. */
 const fewestVoters = 2;
+/** Other operators wipe a released disk at one of so many looks. Until then its replica may run without the news of its removal. */
+const looksUntilWipe = 15;
 
 export interface MemberChangesOptions {
   readonly simulation: Simulation;
@@ -22,19 +24,18 @@ export interface MemberChangesOptions {
 
 /**
  * Careless operators. They ask any replica to add, remove and exchange voters, also several at once, and rely on its refusals. They wipe
- * each disk that the cluster has released, and start a new learner on it.
+ * the disk of each removed replica, and start a new learner on it. Hasty ones do so at the moment at which their call returns.
  */
 export class MemberChanges {
   readonly #options: MemberChangesOptions;
   readonly #random: Random;
   readonly #ended = new Cancellation();
-  /** A released disk is wiped at one of so many looks. Until then its replica may run without the news of its removal. */
-  readonly #looksUntilWipe: number;
+  readonly #isHasty: boolean;
 
   constructor(options: MemberChangesOptions) {
     this.#options = options;
     this.#random = options.simulation.randomFor('member changes');
-    this.#looksUntilWipe = this.#random.below(2) === 0 ? 1 : 15;
+    this.#isHasty = this.#random.below(2) === 0;
     if (this.#random.below(3) === 0) this.#ask((replica) => this.#joinWithoutStart(replica));
     this.#look();
   }
@@ -48,7 +49,7 @@ export class MemberChanges {
     const { simulation, hosts, isReleased, rejoin } = this.#options;
     for (const host of hosts) {
       if (host.replacement !== undefined || !isReleased(host.id)) continue;
-      if (this.#ended.aborted || this.#random.below(this.#looksUntilWipe) === 0) rejoin(host);
+      if (this.#ended.aborted || this.#random.below(looksUntilWipe) === 0) rejoin(host);
     }
     for (let requests = this.#random.below(3); requests > 0 && !this.#ended.aborted; requests -= 1)
       this.#ask((replica) => this.#change(replica));
@@ -74,7 +75,19 @@ export class MemberChanges {
     // A request that waits for the change before could leave too few voters.
     if (!isSettled(membership) || change.add.length + change.remove.length === 0) return;
     await memberOperations.change(change, this.#ended);
-    this.#options.simulation.counters.add('changes of the voters');
+    const { counters, time } = this.#options.simulation;
+    counters.add('changes of the voters');
+    // The replica that has responded may be among the removed ones, so its event ends first.
+    if (this.#isHasty) time.schedule(time.nowMs, () => this.#wipe(change.remove));
+  }
+
+  #wipe(removed: readonly ReplicaId[]): void {
+    const { simulation, hosts, rejoin } = this.#options;
+    for (const host of hosts) {
+      if (host.replacement !== undefined || !removed.includes(host.id)) continue;
+      simulation.counters.add('replicas lost at the response to their removal');
+      rejoin(host);
+    }
   }
 
   #draw(membership: Membership): VoterChange {

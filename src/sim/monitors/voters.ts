@@ -43,7 +43,7 @@ export class Voters {
     return this.#isSettled;
   }
 
-  /** Whether a settled change has removed this voter. */
+  /** Whether a change has removed this learner, or a settled one this voter. */
   isReleased(replica: ReplicaId): boolean {
     return this.#released.has(replica);
   }
@@ -76,6 +76,7 @@ export class Voters {
     { add, remove }: { readonly add: readonly ReplicaId[]; readonly remove: readonly ReplicaId[] },
   ): void {
     const before = this.#periods.at(-1)?.voters ?? [];
+    for (const id of remove) if (!before.includes(id)) this.#released.add(id);
     const voters = [...before, ...add].filter((id) => !remove.includes(id));
     if (voters.length === before.length && voters.every((id) => before.includes(id))) return;
     if (!this.#isSettled)

@@ -28,6 +28,11 @@ export interface ChangeRequest {
   add: number[];
   /** Ids of voters and learners that leave the cluster. */
   remove: number[];
+  /**
+   * Returns as soon as the change is accepted. The removed replicas are needed until
+   * InspectService reports that the voters are settled.
+   */
+  returnWhenAccepted?: boolean | undefined;
 }
 
 export interface ChangeResponse {
@@ -51,7 +56,7 @@ export interface SetPolicyResponse {
 }
 
 function createBaseChangeRequest(): ChangeRequest {
-  return { add: [], remove: [] };
+  return { add: [], remove: [], returnWhenAccepted: undefined };
 }
 
 export const ChangeRequest: MessageFns<ChangeRequest> = {
@@ -69,6 +74,9 @@ export const ChangeRequest: MessageFns<ChangeRequest> = {
         writer.uint64(v);
       }
       writer.join();
+    }
+    if (message.returnWhenAccepted !== undefined) {
+      writer.uint32(24).bool(message.returnWhenAccepted);
     }
     return writer;
   },
@@ -121,6 +129,14 @@ export const ChangeRequest: MessageFns<ChangeRequest> = {
             }
 
             break;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.returnWhenAccepted = reader.bool();
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -305,8 +321,9 @@ export const SetPolicyResponse: MessageFns<SetPolicyResponse> = {
 export type MembersServiceService = typeof MembersServiceService;
 export const MembersServiceService = {
   /**
-   * Change promotes learners and removes replicas in one step. The cluster completes
-   * the change automatically.
+   * Change promotes learners and removes replicas in one step. It returns when the
+   * change is complete, so that the removed replicas are not needed any more. The
+   * cluster completes an accepted change even if the call is cancelled.
    */
   change: {
     path: "/synod.members.v1.MembersService/Change" as const,
@@ -331,8 +348,9 @@ export const MembersServiceService = {
 
 export interface MembersServiceServer extends UntypedServiceImplementation {
   /**
-   * Change promotes learners and removes replicas in one step. The cluster completes
-   * the change automatically.
+   * Change promotes learners and removes replicas in one step. It returns when the
+   * change is complete, so that the removed replicas are not needed any more. The
+   * cluster completes an accepted change even if the call is cancelled.
    */
   change: handleUnaryCall<ChangeRequest, ChangeResponse>;
   /** SetPolicy sets when the cluster replaces a lost voter automatically. */
@@ -341,8 +359,9 @@ export interface MembersServiceServer extends UntypedServiceImplementation {
 
 export interface MembersServiceClient extends Client {
   /**
-   * Change promotes learners and removes replicas in one step. The cluster completes
-   * the change automatically.
+   * Change promotes learners and removes replicas in one step. It returns when the
+   * change is complete, so that the removed replicas are not needed any more. The
+   * cluster completes an accepted change even if the call is cancelled.
    */
   change(
     request: ChangeRequest,
