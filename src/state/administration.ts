@@ -1,4 +1,4 @@
-import { grantsOf, initialAuth, type Auth } from './auth/auth.js';
+import { formerWriteGrant, grantsOf, initialAuth, type Auth } from './auth/auth.js';
 import { canWithdraw, changeAuth, type AuthChange } from './auth/changes.js';
 import type { ImportedChange } from './mvcc/import.js';
 import { oneKey } from './mvcc/key-range.js';
@@ -7,6 +7,7 @@ import type { VersionedStore } from './mvcc/store.js';
 import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { Sharding } from './shards/messages.js';
+import type { StateVersion } from './versions.js';
 
 /** The part of the replicated state that decides who may use which keys of the store, from state version 7 on. Immutable. */
 export interface Administration {
@@ -69,11 +70,14 @@ export function leaseDenial(
   { user }: Issuer,
   operation: StoreOperation,
   { leases }: VersionedStore,
+  version: StateVersion,
 ): { readonly kind: 'stored'; readonly outcome: StoreRefusal } | undefined {
   if (user === '') return undefined;
-  const { write, isAdmin } = grantsOf(auth, user);
-  if (isAdmin) return undefined;
-  for (const id of new Set(leasesOf(operation)))
+  const grants = grantsOf(auth, user);
+  const ids = leasesOf(operation);
+  if (grants.isAdmin || ids.length === 0) return undefined;
+  const write = version.ignoresEmptyPermissionKeys ? grants.write : formerWriteGrant(auth, user);
+  for (const id of new Set(ids))
     for (const key of leases.keys(id))
       if (!write.covers(oneKey(key))) return { kind: 'stored', outcome: 'permission-denied' };
   return undefined;

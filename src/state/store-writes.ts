@@ -132,6 +132,6 @@ export class StoreWrites {
     const { administration } = this.state;
     if (operation.kind === 'transaction' && readsLostHistory(administration.sharding, operation.transaction))
       return { kind: 'stored', outcome: 'revision-compacted' };
-    return leaseDenial(administration, issuerOf(issued), operation, store);
+    return leaseDenial(administration, issuerOf(issued), operation, store, this.state.version);
   }
 }

@@ -25,6 +25,8 @@ export interface StateVersion {
   readonly hasShards: boolean;
   /** `synod etcd` keeps its files below `member/`, where earlier releases do not look for them. */
   readonly hasMemberDirectory: boolean;
+  /** A permission with an empty key does not allow a logged write to use the keys of a lease. */
+  readonly ignoresEmptyPermissionKeys: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -47,6 +49,7 @@ const initial: StateVersion = {
   hasLargeStores: false,
   hasShards: false,
   hasMemberDirectory: false,
+  ignoresEmptyPermissionKeys: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -99,7 +102,12 @@ const withLargeStores: StateVersion = { ...withAdministration, number: 8, hasLar
 
 const withShards: StateVersion = { ...withLargeStores, number: 9, hasShards: true };
 
-const withMemberDirectory: StateVersion = { ...withShards, number: 10, hasMemberDirectory: true };
+const withMemberDirectory: StateVersion = {
+  ...withShards,
+  number: 10,
+  hasMemberDirectory: true,
+  ignoresEmptyPermissionKeys: true,
+};
 
 const all = [
   initial,

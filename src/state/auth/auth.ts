@@ -62,21 +62,39 @@ export const rootPermission: Permission = { type: permissionTypes.both, key: '',
 
 const knownGrants = new WeakMap<Auth, Map<StoredUser | undefined, Grants>>();
 
-/** A user that does not exist may use no key. */
+/**
+ * A user that does not exist may use no key. An import can bring permissions with an empty key. They grant nothing, as in etcd, which
+ * sorts that key behind all others.
+ */
 export function grantsOf(auth: Auth, name: string): Grants {
   const user = auth.users.get(name);
   const known = knownGrants.get(auth) ?? new Map<StoredUser | undefined, Grants>();
   const found = known.get(user);
   if (found !== undefined) return found;
-  const roles = user?.roles ?? [];
-  const isAdmin = roles.includes(root);
-  const permissions = isAdmin ? [rootPermission] : roles.flatMap((role) => auth.roles.get(role) ?? []);
-  const keysFor = (use: number): KeySet =>
-    new KeySet(permissions.filter(({ type }) => type === use || type === permissionTypes.both));
-  const grants = { read: keysFor(permissionTypes.read), write: keysFor(permissionTypes.write), isAdmin };
+  const isAdmin = user?.roles.includes(root) ?? false;
+  const permissions = isAdmin ? [rootPermission] : permissionsOf(auth, name).filter(({ key }) => key !== '');
+  const grants = {
+    read: keysFor(permissions, permissionTypes.read),
+    write: keysFor(permissions, permissionTypes.write),
+    isAdmin,
+  };
   knownGrants.set(auth, known.set(user, grants));
   return grants;
 }
+
+/** The keys that a user may write by the rule before `ignoresEmptyPermissionKeys`, in which an empty key is the first of all. */
+export function formerWriteGrant(auth: Auth, name: string): KeySet {
+  const permissions = permissionsOf(auth, name);
+  return permissions.some(({ key }) => key === '')
+    ? keysFor(permissions, permissionTypes.write)
+    : grantsOf(auth, name).write;
+}
+
+const permissionsOf = ({ users, roles }: Auth, name: string): Permission[] =>
+  users.get(name)?.roles.flatMap((role) => roles.get(role) ?? []) ?? [];
+
+const keysFor = (permissions: readonly Permission[], use: number): KeySet =>
+  new KeySet(permissions.filter(({ type }) => type === use || type === permissionTypes.both));
 
 /** The entries of users or roles in the order of their names. */
 export const byName = <Value>(entries: ReadonlyMap<string, Value>): [string, Value][] =>
