@@ -1,7 +1,8 @@
 import { AccessControl } from '../api/access/access-control.js';
 import { openAccessFile } from '../api/access/access-file.js';
 import { StoredUsers } from '../api/access/stored-users.js';
-import { SimpleTokens, type Tokens } from '../api/access/tokens.js';
+import { acceptingLaterRevisions, SimpleTokens, type Tokens } from '../api/access/tokens.js';
+import { authErrors } from '../api/etcd/errors.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
@@ -13,14 +14,28 @@ import { checkPositive, OptionsError } from './members.js';
 
 export type AccessFor = (replica: ServiceBackend) => AccessControl;
 
-/** Returns undefined for simple tokens. @throws OptionsError */
-async function jwtOf(setting: string): Promise<Tokens | undefined> {
+/** As in etcd, an empty type of tokens leaves only certificates to identify users. */
+const noTokens: Tokens = {
+  areBoundToRevision: false,
+  issue: () => Promise.reject(authErrors.wrongPassword()),
+  verifier: () => () => undefined,
+};
+
+/** Returns undefined for an engine without users. */
+type TokensFor = (replica: ServiceBackend) => Tokens | undefined;
+
+/** @throws OptionsError */
+async function openTokens(setting: string, ttlMs: number): Promise<TokensFor> {
+  if (setting === '') return () => noTokens;
   const [type, ...options] = setting.split(',');
-  if (type === 'simple') return undefined;
+  if (type === 'simple')
+    return ({ loggedIn }) => loggedIn && new SimpleTokens(loggedIn, ttlMs, realClock, realRandom);
   if (type !== 'jwt') throw new OptionsError(`the type of auth tokens is "${type}"; expected simple or jwt`);
-  return (await import('./jwt.js')).openJwt(options).catch((error: unknown) => {
+  const jwt = await (await import('./jwt.js')).openJwt(options).catch((error: unknown) => {
     throw new OptionsError(`cannot use JWT for auth tokens: ${errorMessage(error)}`);
   });
+  if (!jwt.areIssuedElsewhere) return () => jwt;
+  return (replica) => acceptingLaterRevisions(jwt, () => replica.view().administration.auth.revision);
 }
 
 /** Reads the files that access control needs, before the replica exists. @throws AccessFileError, OptionsError */
@@ -31,10 +46,9 @@ export async function openAccess(config: NodeConfig): Promise<AccessFor> {
   if (!Number.isInteger(bcryptCost) || bcryptCost < lowest || bcryptCost > highest)
     throw new OptionsError(`the cost of bcrypt must be from ${lowest} to ${highest}, not ${bcryptCost}`);
   const file = access === undefined ? undefined : await openAccessFile(access, logger);
-  const jwt = await jwtOf(authToken);
+  const tokensFor = await openTokens(authToken, ttlMs);
   return (replica) => {
-    const tokens =
-      replica.loggedIn && (jwt ?? new SimpleTokens(replica.loggedIn, ttlMs, realClock, realRandom));
+    const tokens = replica.loggedIn && tokensFor(replica);
     return new AccessControl(
       file,
       tokens && new StoredUsers(replica, tokens, new BcryptPasswords(bcryptCost)),

@@ -23,7 +23,13 @@ const algorithms = [
   'EdDSA',
 ] as const;
 
-const claims = z.object({ username: z.string(), revision: z.int().nonnegative(), exp: z.number() });
+/** Another issuer may claim a revision beyond the safe integers, such as the greatest one of 64 bits. */
+const claims = z.object({ username: z.string(), revision: z.number().nonnegative(), exp: z.number() });
+
+export interface JsonWebTokens extends Tokens {
+  /** Whether this replica has only the public key, so that another party issues the tokens. */
+  readonly areIssuedElsewhere: boolean;
+}
 
 /** Returns the keys to sign and to verify. A replica with only the public key accepts the tokens of others. */
 async function readKeys(
@@ -43,7 +49,7 @@ async function readKeys(
 }
 
 /** JSON Web Tokens with the claims of etcd. @param list etcd's options, such as `sign-method=RS256` @throws Error */
-export async function openJwt(list: readonly string[]): Promise<Tokens> {
+export async function openJwt(list: readonly string[]): Promise<JsonWebTokens> {
   const options = new Map(
     list.map((option) => {
       const [, name, value] = /^(sign-method|pub-key|priv-key|ttl)=(.+)$/.exec(option) ?? [];
@@ -75,5 +81,5 @@ export async function openJwt(list: readonly string[]): Promise<Tokens> {
       : Promise.resolve(
           sign({ username: shownName(user), revision, exp: Math.ceil((Date.now() + ttlMs) / 1000) }),
         );
-  return { areBoundToRevision: true, issue, verifier };
+  return { areBoundToRevision: true, areIssuedElsewhere: sign === undefined, issue, verifier };
 }

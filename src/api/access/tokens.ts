@@ -18,6 +18,22 @@ export interface Tokens {
   verifier(token: string): () => Claim | undefined;
 }
 
+/**
+ * Takes a token of a later revision for one of the current revision. A party outside the cluster cannot know the revision, and claims
+ * one that is far ahead. Tokens that replicas issue must not get this: one that is ahead was issued before a restore.
+ */
+export const acceptingLaterRevisions = (tokens: Tokens, currentRevision: () => number): Tokens => ({
+  areBoundToRevision: tokens.areBoundToRevision,
+  issue: (claim, announce) => tokens.issue(claim, announce),
+  verifier(token) {
+    const verify = tokens.verifier(token);
+    return () => {
+      const claim = verify();
+      return claim && { user: claim.user, revision: Math.min(claim.revision, currentRevision()) };
+    };
+  },
+});
+
 /** Above it, the oldest tokens are dropped, and their clients log in again. */
 const tokenLimit = 100_000;
 
