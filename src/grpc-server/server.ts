@@ -30,6 +30,14 @@ export interface GrpcServerOptions extends Partial<ConnectionLimits> {
   readonly onHandlerError?: (error: unknown, path: string) => void;
 }
 
+/** What a connection can be restricted to. `http` stands for all requests that are not gRPC. */
+export type Traffic = 'grpc' | 'http';
+
+const onlyServes: Record<Traffic, CallStatus> = {
+  grpc: { code: statusCode.unimplemented, message: 'this address serves only gRPC' },
+  http: { code: statusCode.unimplemented, message: 'this address serves only HTTP, not gRPC' },
+};
+
 const mebibyte = 1024 * 1024;
 
 const defaultLimits = {
@@ -108,8 +116,9 @@ export class GrpcServer {
   /**
    * Serves one connection. The socket belongs to the server from now on.
    * @param refusal the status of all its calls, for a client that may not call anything
+   * @param only refuses the other kind of requests
    */
-  accept(socket: Duplex, refusal?: CallStatus): void {
+  accept(socket: Duplex, refusal?: CallStatus, only?: Traffic): void {
     if (this.closing !== undefined || !this.makeRoom()) {
       socket.destroy();
       return;
@@ -118,7 +127,7 @@ export class GrpcServer {
     socket.once('close', () => (this.openSockets -= 1));
     const connection = new Connection(
       socket,
-      (request) => (refusal === undefined ? this.route(request) : this.refusing(request, refusal)),
+      (request) => (refusal === undefined ? this.route(request, only) : this.refusing(request, refusal)),
       this.limits,
       new StreamTable(this.limits.maxCallBytes, this.callMemory),
       this.backlog,
@@ -128,7 +137,7 @@ export class GrpcServer {
         if (error !== undefined) this.options.onConnectionError?.(error);
         if (this.connections.size === 0) this.onAllClosed?.();
       },
-      this.http1For(refusal),
+      this.http1For(refusal ?? (only === 'grpc' ? onlyServes.grpc : undefined)),
     );
     this.connections.add(connection);
   }
@@ -189,12 +198,14 @@ export class GrpcServer {
     clearTimeout(force);
   }
 
-  private route(request: HttpRequest | undefined): OpenStream {
+  private route(request: HttpRequest | undefined, only: Traffic | undefined): OpenStream {
     if (request === undefined)
       return this.failing({ code: statusCode.resourceExhausted, message: 'the metadata exceeds the limit' });
     const { method, path, fields, contentLength } = request;
     const metadata = new ReceivedMetadata(fields, request.authority);
-    if (!isGrpc(metadata.get('content-type'))) return this.routePlain(request);
+    const traffic = isGrpc(metadata.get('content-type')) ? 'grpc' : 'http';
+    if (only !== undefined && traffic !== only) return this.refusing(request, onlyServes[only]);
+    if (traffic === 'http') return this.routePlain(request);
     if (method !== 'POST')
       return responding(request, () => textPage(405, 'This server speaks gRPC: the method must be POST.'));
     const handler = this.handlers.get(path);

@@ -7,7 +7,7 @@ import type { TLSSocket } from 'node:tls';
 import type { CallObserver, InjectFault, MethodHandler } from '../grpc-server/call.js';
 import type { HttpApi } from '../grpc-server/http-exchange.js';
 import type { PageAt } from '../grpc-server/plain-response.js';
-import { GrpcServer } from '../grpc-server/server.js';
+import { GrpcServer, type Traffic } from '../grpc-server/server.js';
 import { statusCode } from '../grpc-server/status-code.js';
 import { errorMessage } from '../runtime/errors.js';
 import { CredentialsError } from '../tls/credentials.js';
@@ -163,14 +163,15 @@ export class Server {
   /**
    * Starts to serve on an address. Port 0 selects a free port, which the returned address contains. Replaces the socket file of
    * a killed process.
+   * @param only refuses the other kind of requests at this address
    * @throws ListenError
    * @throws CredentialsError
    */
-  async listen(address: Address, tls?: ListenerTls): Promise<Address> {
+  async listen(address: Address, tls?: ListenerTls, only?: Traffic): Promise<Address> {
     try {
-      if (address.kind === 'tcp') return { ...address, port: await this.#listenAtHost(address, tls) };
+      if (address.kind === 'tcp') return { ...address, port: await this.#listenAtHost(address, tls, only) };
       await removeStaleSocket(address);
-      await this.#bind(await this.#createListener(tls), { path: address.path });
+      await this.#bind(await this.#createListener(tls, only), { path: address.path });
       return address;
     } catch (error) {
       if (error instanceof CredentialsError) throw error;
@@ -189,12 +190,13 @@ export class Server {
   async #listenAtHost(
     { host, port }: { readonly host: string; readonly port: number },
     tls: ListenerTls | undefined,
+    only: Traffic | undefined,
   ): Promise<number> {
     let first: NetServer | undefined;
     let boundPort = port;
     let failure: unknown;
     for (const options of await socketsOf(host)) {
-      const listener = first === undefined ? await this.#createListener(tls) : passingTo(first);
+      const listener = first === undefined ? await this.#createListener(tls, only) : passingTo(first);
       try {
         boundPort = await this.#bind(listener, { ...options, port: boundPort });
         first ??= listener;
@@ -207,9 +209,11 @@ export class Server {
     return boundPort;
   }
 
-  async #createListener(tls: ListenerTls | undefined): Promise<NetServer> {
-    if (tls === undefined) return createServer({ noDelay: true }, (socket) => this.#accept(socket));
-    const listener = await createTlsListener(tls, (socket, refusal) => this.#acceptSecured(socket, refusal));
+  async #createListener(tls: ListenerTls | undefined, only: Traffic | undefined): Promise<NetServer> {
+    if (tls === undefined) return createServer({ noDelay: true }, (socket) => this.#accept(socket, only));
+    const listener = await createTlsListener(tls, (socket, refusal) =>
+      this.#acceptSecured(socket, refusal, only),
+    );
     limitHandshakes(listener, this.#handshakes);
     return listener;
   }
@@ -225,15 +229,15 @@ export class Server {
     return typeof bound === 'object' && bound !== null ? bound.port : 0;
   }
 
-  #accept(socket: Socket): void {
+  #accept(socket: Socket, only: Traffic | undefined): void {
     this.bytes.add(socket);
-    this.#grpc.accept(socket);
+    this.#grpc.accept(socket, undefined, only);
   }
 
   /** All calls of a refused client fail with the reason. Most clients show nothing of a connection that closes at once. */
-  #acceptSecured(socket: TLSSocket, refusal: string | undefined): void {
+  #acceptSecured(socket: TLSSocket, refusal: string | undefined, only: Traffic | undefined): void {
     if (refusal === undefined) {
-      this.#accept(socket);
+      this.#accept(socket, only);
       return;
     }
     this.#grpc.accept(socket, { code: statusCode.unavailable, message: `TLS: ${refusal}` });

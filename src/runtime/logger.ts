@@ -19,6 +19,7 @@ export type LogEvent =
   | 'etcd-settings-unknown'
   | 'etcd-v2-unavailable'
   | 'peer-trust-wide'
+  | 'peer-services-open'
   | 'listener-insecure'
   | 'notify-failed'
   | 'traces-dropped'

@@ -37,8 +37,8 @@ import type { EtcdTrust } from './tls.js';
 
 /** An address beside the first one for clients and for peers. */
 export interface FurtherListener {
-  /** `metrics` has only the pages for probes and scrapers. */
-  readonly use: 'clients' | 'peers' | 'metrics';
+  /** `metrics` has only the pages for probes and scrapers. `http` takes all requests but gRPC away from the listeners for clients. */
+  readonly use: 'clients' | 'http' | 'peers' | 'metrics';
   readonly address: Address;
   readonly hasTls: boolean;
 }
@@ -52,6 +52,8 @@ export interface NodeConfig extends Given<NodeOptions>, Given<LoginOptions>, Dir
   /** Whether `tls` applies to further listeners only. */
   readonly isFirstListenerPlain?: boolean;
   readonly furtherListeners?: readonly FurtherListener[];
+  /** Whether HTTP gives no access to keys, through the JSON gateway or the live page. */
+  readonly isGatewayOff?: boolean;
   readonly etcdTrust?: EtcdTrust;
   readonly listings?: MemberSettings['listings'];
   readonly roundTimeoutMs: number;

@@ -39,7 +39,10 @@ const votersToWire = ({ ids, leaving, isSettled, ...voters }: VotersStatus): Vot
   settled: isSettled,
 });
 
-export const statusToWire = (status: ReplicaStatus, version: string): Omit<GetStatusResponse, 'activity'> => {
+export const statusToWire = (
+  status: ReplicaStatus,
+  version: string,
+): Omit<GetStatusResponse, 'activity' | 'peerServicesOpen'> => {
   const refused = (cause: Parameters<typeof status.refusals.get>[0]) => status.refusals.get(cause) ?? 0;
   const { log } = status;
   return {

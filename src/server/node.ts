@@ -19,6 +19,8 @@ import { openTls, type ReplicaTls } from './tls.js';
 /** Probes and scrapers need few, and must not use up the descriptors of the process. */
 const metricsConnections = 64;
 
+const authCheckMs = 250;
+
 /** What a node needs to know about its replica. */
 export interface HostedReplica {
   readonly backend: ServiceBackend;
@@ -36,6 +38,7 @@ export class Node {
   readonly channels: PeerChannels;
   readonly #metricsServer = new Server();
   #access: AccessControl | undefined;
+  #authCheck: NodeJS.Timeout | undefined;
   #stopHealth: (() => void) | undefined;
 
   private constructor(
@@ -73,7 +76,8 @@ export class Node {
    * @throws ListenError, CredentialsError
    */
   async serve(replica: HostedReplica): Promise<ListenAddresses> {
-    const { listeners, logger } = this.config;
+    const { listeners, furtherListeners = [], logger } = this.config;
+    const ofClients = furtherListeners.some(({ use }) => use === 'http') ? 'grpc' : undefined;
     const healths = await this.#addServices(replica.backend);
     // Peers record this incarnation as soon as they can connect, so their listener is last. A replica in memory that failed afterwards
     // could not start again.
@@ -82,12 +86,18 @@ export class Node {
       (await this.clientServer.listen(
         listeners.clients,
         this.config.isFirstListenerPlain ? undefined : this.tls.clients,
+        ofClients,
       ));
     replica.onClientsListening?.(clients);
-    const servers = { clients: this.clientServer, peers: this.peerServer, metrics: this.#metricsServer };
-    for (const { use, address, hasTls } of this.config.furtherListeners ?? [])
-      await servers[use].listen(address, hasTls ? this.tls[use === 'peers' ? use : 'clients'] : undefined);
-    const peers = listeners.peers && (await this.peerServer.listen(listeners.peers, this.tls.peers));
+    for (const { use, address, hasTls } of furtherListeners) {
+      const tls = hasTls ? this.tls[use === 'peers' ? use : 'clients'] : undefined;
+      if (use === 'metrics') await this.#metricsServer.listen(address, tls);
+      else if (use === 'peers') await this.peerServer.listen(address, tls, ofClients);
+      else await this.clientServer.listen(address, tls, use === 'http' ? use : ofClients);
+    }
+    const peers =
+      listeners.peers && (await this.peerServer.listen(listeners.peers, this.tls.peers, ofClients));
+    if (listeners.shared !== undefined) this.#warnOfOpenPeerServices(replica.backend);
     this.#stopHealth = publishHealth(replica.backend, replica.heartbeatIntervalMs, healths, logger);
     return listenAddresses({ clients, peers });
   }
@@ -95,6 +105,7 @@ export class Node {
   /** Closes the replica before the listeners, so that the requests in progress still get a response. */
   async close(closeReplica: () => Promise<void> | undefined): Promise<void> {
     this.#stopHealth?.();
+    clearInterval(this.#authCheck);
     this.#access?.file?.close();
     await closeReplica();
     this.channels.retain([]);
@@ -102,6 +113,26 @@ export class Node {
       [this.clientServer, this.peerServer, this.#metricsServer].map((server) => server.close(closeGraceMs)),
     );
     await this.monitoring.close();
+  }
+
+  /** Peers are trusted without a user, so a client that can call their services bypasses authentication. */
+  #arePeerServicesOpen(backend: ServiceBackend): boolean {
+    return this.config.listeners.shared !== undefined && backend.view().administration.auth.isEnabled;
+  }
+
+  /** Authentication can be enabled at any time, through any replica, and also arrives with a snapshot. */
+  #warnOfOpenPeerServices(backend: ServiceBackend): void {
+    let wereOpen = false;
+    this.#authCheck = setInterval(() => {
+      const areOpen = this.#arePeerServicesOpen(backend);
+      if (areOpen && !wereOpen)
+        this.config.logger.warn(
+          'peer-services-open',
+          'authentication is enabled, but the peer services share a port with clients and need no user; ' +
+            'give clients another address with --listen, and protect the peer address with peer TLS or a firewall',
+        );
+      wereOpen = areOpen;
+    }, authCheckMs).unref();
   }
 
   /** Returns the health services that must report whether the replica is serving. */
@@ -117,7 +148,12 @@ export class Node {
       dataDirectory,
       channelTo,
       connectToGroup: groupConnector(() => peerInterceptors?.(0), tls.toPeers),
-      isOff: hasInterceptors(config),
+      offReason: config.isGatewayOff
+        ? 'the gateway is disabled'
+        : hasInterceptors(config)
+          ? 'this replica has server interceptors'
+          : undefined,
+      arePeerServicesOpen: () => this.#arePeerServicesOpen(backend),
     };
     const health = await serveClientServices(clientServer, backend, config, monitoring, access, tls, page);
     const { services } = peerServer;

@@ -2,7 +2,15 @@ import { areLinked, hasFullDisk, isCatchingUp, leaderOf, type MemberState } from
 
 /** What is wrong in a cluster that serves, and what to do. */
 export interface Finding {
-  readonly state: 'down' | 'unreachable' | 'cut-off' | 'disk-full' | 'catching-up' | 'trouble' | 'link-cut';
+  readonly state:
+    | 'down'
+    | 'unreachable'
+    | 'cut-off'
+    | 'disk-full'
+    | 'catching-up'
+    | 'trouble'
+    | 'link-cut'
+    | 'peer-services-open';
   readonly detail: string;
 }
 
@@ -113,6 +121,15 @@ const catchingUp: Check = (members) => {
   return { state: 'catching-up', detail: `${subject(found, 'is', 'are')} catching up. No action is needed.` };
 };
 
+const peerServicesOpen: Check = (members) => {
+  const found = members.filter(({ report }) => report?.peerServicesOpen);
+  if (found.length === 0) return undefined;
+  const fact = `${subject(found, 'offers', 'offer')} the peer services, which need no user, on a port for clients.`;
+  const advice =
+    'Give clients another address with `--listen`, and protect the peer address with peer TLS or a firewall.';
+  return { state: 'peer-services-open', detail: `${fact} ${advice}` };
+};
+
 /** The worst finding. Those of voters come before those of learners. */
 export function worstFinding(all: readonly MemberState[]): Finding | undefined {
   for (const isVoter of [true, false]) {
@@ -122,5 +139,5 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
       if (finding !== undefined) return finding;
     }
   }
-  return undefined;
+  return peerServicesOpen(all, all);
 }

@@ -78,6 +78,7 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     view: view ? viewReport(view) : null,
     voters: voters ? votersReport(voters) : null,
     digest: message.digest,
+    peerServicesOpen: message.peerServicesOpen,
   };
 }
 

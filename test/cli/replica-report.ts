@@ -64,5 +64,6 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
     nextId: 4,
   },
   digest: 'ab',
+  peerServicesOpen: false,
   ...changes,
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, sign } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AuthService, KVService } from '../../gen/etcdserverpb/rpc.js';
@@ -7,10 +7,12 @@ import { hashToken } from '../../src/api/access/policy.js';
 import { Clerk } from '../../src/client/clerk.js';
 import { ClerkError } from '../../src/client/errors.js';
 import { openJwt } from '../../src/server/jwt.js';
+import { silentLogger } from '../../src/runtime/logger.js';
 import { failure, range } from '../api/etcd/etcd-client.js';
 import { runCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { freePorts } from '../support/free-ports.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -129,6 +131,59 @@ describe('users of the Auth API', () => {
       async () => (await read()).includes('permission denied') || undefined,
     );
   });
+
+  for (const isShared of [true, false])
+    it(`are ${isShared ? '' : 'not '}warned of peer services if clients ${isShared ? 'share' : 'do not share'} their port`, async () => {
+      const warnings: string[] = [];
+      const address = await start({
+        logger: { ...silentLogger, warn: (event) => warnings.push(event) },
+        ...(!isShared && { listen: `127.0.0.1:${(await freePorts(1))[0]}` }),
+      });
+      const login = ['--user', 'shop', '--password-file', await saved('password', passwordOf('shop'))];
+      await enableAuth(callAt(address));
+      const { stdout } = await runCommand(['status', '--endpoints', address, '--timeout', '2m', ...login]);
+      expect(stdout.includes('peer services')).to.equal(isShared);
+      expect(stdout.includes('No action is needed')).to.equal(!isShared);
+      const isLogged = () => warnings.includes('peer-services-open');
+      await until('the log agrees', hangLimitMs, () => isLogged() === isShared || undefined);
+    });
+
+  it('cannot log in if the type of tokens is empty', async () => {
+    const address = await start({ authToken: '' });
+    await enableAuth(callAt(address));
+    expect(await failure(loggedIn(address, 'root'))).to.include('invalid user ID or password');
+  });
+
+  for (const keys of ['pub-key', 'priv-key'] as const)
+    it(`${keys === 'pub-key' ? 'may' : 'may not'} use a token of a later revision with ${keys}`, async () => {
+      const { publicKey, privateKey } = generateKeyPairSync('ed25519');
+      const pem =
+        keys === 'pub-key'
+          ? publicKey.export({ type: 'spki', format: 'pem' })
+          : privateKey.export({ type: 'pkcs8', format: 'pem' });
+      const address = await start({ authToken: `jwt,sign-method=EdDSA,${keys}=${await saved('key', pem)}` });
+      await enableAuth(callAt(address));
+      const as = (username: string, revision: number, exp = 2 ** 33) => {
+        const text = [{ alg: 'EdDSA' }, { username, revision, exp }]
+          .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+          .join('.');
+        return callAt(address, `${text}.${sign(null, Buffer.from(text), privateKey).toString('base64url')}`);
+      };
+      const get = (call: ReturnType<typeof as>, key = 'shop/a') => failure(call(KVService.range, range(key)));
+      for (const revision of [1e6, 2 ** 63])
+        expect(await get(as('shop', revision))).to.include(
+          keys === 'pub-key' ? 'no error' : 'invalid auth token',
+        );
+      if (keys === 'priv-key') return;
+      const [shop, root] = [as('shop', 1e6), as('root', 1e6)];
+      expect(await get(shop, 'other')).to.include('permission denied');
+      expect(await get(as('shop', 1e6, 1))).to.include('invalid auth token');
+      expect(await get(as('shop', 1))).to.include('invalid auth token');
+      await root(AuthService.userRevokeRole, { name: 'shop', role: 'shop' });
+      expect(await get(shop)).to.include('permission denied');
+      await root(AuthService.userDelete, { name: 'shop' });
+      expect(await get(shop)).to.include('invalid auth token');
+    });
 
   it('get JSON Web Tokens with each kind of key, which cannot be changed and expire', async () => {
     const keys = {

@@ -105,6 +105,9 @@ export function problemsOf(status: EndpointStatus): string[] {
   const name = status.id === 0 ? `server ${status.address}` : `replica ${status.id}`;
   return [
     ...(status.trouble === '' ? [] : [`${name}: ${status.trouble}`]),
+    ...(status.peerServicesOpen
+      ? [`${name}: clients can bypass authentication through the peer services`]
+      : []),
     ...(counts.length === 0 ? [] : [`${name} rejected messages: ${counts.join(', ')}`]),
     ...status.peers
       .filter(({ refusal }) => refusal !== '')

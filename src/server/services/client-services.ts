@@ -75,7 +75,11 @@ export async function serveClientServices(
     watches: watchSettings = {},
     maxRequestBytes,
     listings,
-  }: { readonly logger: Logger } & Pick<EtcdSettings, 'watches' | 'maxRequestBytes' | 'listings'>,
+    isGatewayOff = false,
+  }: { readonly logger: Logger; readonly isGatewayOff?: boolean } & Pick<
+    EtcdSettings,
+    'watches' | 'maxRequestBytes' | 'listings'
+  >,
   monitoring: Monitoring,
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
@@ -125,7 +129,7 @@ export async function serveClientServices(
     page,
     () =>
       monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count, feed: watches?.routed }),
-    gateway,
+    isGatewayOff ? undefined : gateway,
   );
   pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);
   access?.file?.watch();

@@ -20,8 +20,9 @@ export interface PageSetting {
   /** Opens a channel to another replica. @param id 0 for primary/backup */
   readonly channelTo: (peerAddress: string, id: number) => Client;
   readonly dataDirectory?: string | undefined;
-  /** The page reads and writes keys without gRPC, so it would bypass server interceptors that authorize calls. */
-  readonly isOff: boolean;
+  /** The page reads and writes keys without gRPC, so it would bypass server interceptors, or a disabled gateway. */
+  readonly offReason: string | undefined;
+  readonly arePeerServicesOpen: () => boolean;
 }
 
 export interface PageOptions extends PageSetting {
@@ -124,6 +125,7 @@ export function statusAndPage(options: PageOptions): {
   const { replica } = options;
   const ownStatus = ({ activityFromSecond: from }: GetStatusRequest): GetStatusResponse => ({
     ...statusToWire(replica.status(), version),
+    peerServicesOpen: options.arePeerServicesOpen(),
     activity: from === undefined ? undefined : recorder.activity(from),
   });
   return { status: ownStatus, page: pageOf(options, ownStatus, recorder.log) };
@@ -135,11 +137,11 @@ function pageOf(
   log: EventLog,
 ): RequestListener {
   const { replica, access, table, channelTo } = options;
-  if (options.isOff)
+  if (options.offReason !== undefined)
     return (_request, response) =>
       response
         .writeHead(403, { 'content-type': 'text/plain' })
-        .end('The page is disabled because this replica has server interceptors.\n');
+        .end(`The page is disabled because ${options.offReason}.\n`);
   let site: Promise<RequestListener> | undefined;
   return (request, response) => {
     site ??= import('../../page/replica-site.js').then(({ replicaSite }) =>

@@ -82,7 +82,14 @@ export interface GetStatusResponse {
     | Voters
     | undefined;
   /** Absent unless it was requested. */
-  activity: Activity | undefined;
+  activity:
+    | Activity
+    | undefined;
+  /**
+   * Whether authentication is enabled while the peer services, which need no user,
+   * share a port with clients.
+   */
+  peerServicesOpen: boolean;
 }
 
 /** Activity is the recent load of a replica, and the resources that it uses. */
@@ -343,6 +350,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     peerAddress: "",
     voters: undefined,
     activity: undefined,
+    peerServicesOpen: false,
   };
 }
 
@@ -419,6 +427,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.activity !== undefined) {
       Activity.encode(message.activity, writer.uint32(194).fork()).join();
+    }
+    if (message.peerServicesOpen !== false) {
+      writer.uint32(200).bool(message.peerServicesOpen);
     }
     return writer;
   },
@@ -626,6 +637,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.activity = Activity.decode(reader, reader.uint32());
+            continue;
+          }
+          case 25: {
+            if (tag !== 200) {
+              break;
+            }
+
+            message.peerServicesOpen = reader.bool();
             continue;
           }
         }
