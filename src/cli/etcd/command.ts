@@ -20,11 +20,16 @@ import { restrictTls, trustOf } from './tls.js';
 const pollMs = 100;
 
 function logDifferences(settings: Settings, config: ReplicaConfig, logger: Logger): void {
-  const { ignored, unknown } = settings;
-  if (ignored.length > 0)
-    logger.info('etcd-flags-ignored', 'ignoring settings that do not apply to Synod', {
-      flags: ignored.join(),
-    });
+  const { replaced, unknown } = settings;
+  if (replaced.size > 0)
+    logger.warn(
+      'etcd-flags-ignored',
+      'some settings do not apply as given; each is listed with what holds instead',
+      {
+        flags: [...replaced.keys()].join(),
+        ...Object.fromEntries(replaced),
+      },
+    );
   if (unknown.length > 0)
     logger.warn('etcd-settings-unknown', 'ignoring unknown settings', { names: unknown.join() });
   if (settings.isOn('enable-v2'))
@@ -71,8 +76,17 @@ export async function etcdCommand(
     return exitCodes.done;
   }
   const level =
-    settings.parsed('log-level', oneOf('debug', 'info', 'warn', 'error', 'dpanic', 'panic', 'fatal')) ??
-    'info';
+    settings.parsed('log-level', (text) =>
+      oneOf(
+        'debug',
+        'info',
+        'warn',
+        'error',
+        'dpanic',
+        'panic',
+        'fatal',
+      )(text.toLowerCase().replace('warning', 'warn')),
+    ) ?? 'info';
   restrictTls(settings);
   const config = await configOf(settings).catch((error: unknown) => {
     throw error instanceof RangeError ? wrongUsage(error.message) : startFailure(error);

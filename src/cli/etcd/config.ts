@@ -10,7 +10,12 @@ import { formatAddress, parseAddress } from '../../rpc/address.js';
 import { parseGoDuration } from '../../runtime/go-duration.js';
 import type { BackupOptions } from '../../server/backups.js';
 import { replicaConfig, type FurtherListener, type ReplicaConfig } from '../../server/config.js';
-import { defaultBackups, highestRequestLimits, lowestRequestLimits } from '../../server/defaults.js';
+import {
+  bcryptCosts,
+  defaultBackups,
+  highestRequestLimits,
+  lowestRequestLimits,
+} from '../../server/defaults.js';
 import type { Given } from '../../server/members.js';
 import type { JoinClusterOptions, StartReplicaOptions } from '../../server/options.js';
 import { directoryRefused, wrongUsage } from '../errors.js';
@@ -34,6 +39,8 @@ import { clientTlsOf, peerTlsOf, trustOf } from './tls.js';
 const hourMs = 3_600_000;
 /** As in etcd. */
 const electionTimeoutLimitMs = 50_000;
+/** Above any disk, and low enough for sums of sizes to stay exact. */
+const quotaLimitBytes = 1e15;
 
 export const oneOf =
   (...choices: string[]) =>
@@ -42,14 +49,33 @@ export const oneOf =
     throw new RangeError(`Expected one of ${choices.join(', ')}`);
   };
 
+/** Go and YAML also accept `1_000` and `0x10`, and Helm writes large numbers as `8.589934592e+09`. */
+function parseWhole(text: string): number {
+  const value = /^[+-]?\d/.test(text) ? Number(text.replaceAll('_', '')) : NaN;
+  if (Number.isInteger(value)) return value;
+  throw new RangeError('Expected a whole number');
+}
+
+const parseCount =
+  (lowest: number, highest?: number) =>
+  (text: string): number =>
+    integer(lowest, highest)(String(parseWhole(text)));
+
 function compactionOf(settings: Settings): CompactionPolicy | undefined {
   const isByRevision = settings.parsed('auto-compaction-mode', oneOf('periodic', 'revision')) === 'revision';
-  const parsePeriod = (text: string): number =>
-    /^\d+$/.test(text) ? Number(text) * hourMs : parseGoDuration(text);
-  const retention =
-    settings.parsed('auto-compaction-retention', isByRevision ? integer(0) : parsePeriod) ?? 0;
-  if (retention === 0) return undefined;
-  return isByRevision ? { revisions: retention } : { retentionMs: retention };
+  return settings.parsed('auto-compaction-retention', (text) => {
+    const isCount = /^\d+$/.test(text);
+    const retention = isCount ? Number(text) : parseGoDuration(text);
+    if (retention === 0) return undefined;
+    if (!isByRevision) return { retentionMs: isCount ? retention * hourMs : retention };
+    if (isCount) return { revisions: retention };
+    // etcd keeps as many revisions as the duration has nanoseconds, which in practice is all of them.
+    settings.replaced.set(
+      'auto-compaction-retention',
+      'the history is not compacted, because a duration needs --auto-compaction-mode=periodic',
+    );
+    return undefined;
+  });
 }
 
 function backupsOf(settings: Settings): BackupOptions | undefined {
@@ -68,22 +94,42 @@ function backupsOf(settings: Settings): BackupOptions | undefined {
 }
 
 function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | 'peerAddress'>> {
+  const replace = (name: string, value: number, instead: string): number => {
+    settings.replaced.set(name, instead);
+    return value;
+  };
+  const clamped = (name: string, lowest: number, highest: number): number | undefined =>
+    settings.parsed(name, (text) => {
+      const given = parseWhole(text);
+      const value = Math.min(Math.max(given, lowest), highest);
+      return value === given ? value : replace(name, value, `the nearest possible value applies: ${value}`);
+    });
   const limit = (name: string, unit: 'bytes' | 'operations'): number | undefined =>
-    settings.parsed(name, integer(lowestRequestLimits[unit], highestRequestLimits[unit]));
+    clamped(name, lowestRequestLimits[unit], highestRequestLimits[unit]);
   const interval = (name: string): number | undefined =>
-    settings.parsed(name, (text) => Math.min(parseGoDuration(text), 24 * hourMs) || undefined);
+    settings.parsed(name, (text) => {
+      const givenMs = parseGoDuration(text);
+      return givenMs > 24 * hourMs
+        ? replace(name, 24 * hourMs, 'the longest interval applies: 24h')
+        : givenMs || undefined;
+    });
+  const quotaBytes = clamped('quota-backend-bytes', -Infinity, quotaLimitBytes);
   return {
-    electionTimeoutMs: settings.parsed('election-timeout', integer(1, electionTimeoutLimitMs)),
+    electionTimeoutMs: settings.parsed('election-timeout', parseCount(1, electionTimeoutLimitMs)),
     watchProgressIntervalMs:
       interval('watch-progress-notify-interval') ?? interval('experimental-watch-progress-notify-interval'),
-    quotaBytes: settings.parsed('quota-backend-bytes', (text) =>
-      /^-\d+$/.test(text) ? -1 : integer(0)(text),
-    ),
+    quotaBytes: quotaBytes && Math.max(quotaBytes, -1),
     maxRequestBytes: limit('max-request-bytes', 'bytes'),
     maxTxnOps: limit('max-txn-ops', 'operations'),
-    authToken: settings.text('auth-token'),
-    authTokenTtlMs: settings.parsed('auth-token-ttl', (text) => 1000 * integer(0)(text) || undefined),
-    bcryptCost: settings.parsed('bcrypt-cost', integer(0)),
+    authToken: settings.isEmpty('auth-token') ? '' : settings.text('auth-token'),
+    authTokenTtlMs: settings.parsed('auth-token-ttl', (text) => 1000 * parseCount(0)(text) || undefined),
+    bcryptCost: settings.parsed('bcrypt-cost', (text) => {
+      const [cost, { lowest, usual, highest }] = [parseWhole(text), bcryptCosts];
+      // As in etcd. The nearest cost would be the weakest, or take days.
+      return cost >= lowest && cost <= highest
+        ? cost
+        : replace('bcrypt-cost', usual, `the default applies: ${usual}`);
+    }),
     keepHistory: true,
     holdStateVersion: settings.isOn('hold-state-version'),
     rebuild: settings.isOn('rebuild'),
@@ -156,7 +202,8 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
   const listeners = (use: FurtherListener['use'], list: readonly Url[]): FurtherListener[] =>
     list.map(({ address, hasTls }) => ({ use, address: parseAddress(address), hasTls }));
   const further = [
-    ...listeners('clients', [...clients, ...urls('listen-client-http-urls')]),
+    ...listeners('clients', clients),
+    ...listeners('http', urls('listen-client-http-urls')),
     ...listeners('metrics', urls('listen-metrics-urls')),
   ];
   const members = initialMembers(settings);
@@ -179,6 +226,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
     ...config,
     isFirstListenerPlain: !client.hasTls,
     furtherListeners: [...further, ...listeners('peers', peers)],
+    isGatewayOff: settings.text('enable-grpc-gateway') !== undefined && !settings.isOn('enable-grpc-gateway'),
     etcdTrust: trustOf(settings),
     listings: listings.set(formatAddress(config.peerAddress), own),
     compaction: compactionOf(settings),

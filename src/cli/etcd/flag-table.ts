@@ -11,20 +11,66 @@ export const mappedFlags = words(`
   peer-cert-allowed-cn peer-cert-allowed-hostname tls-min-version tls-max-version cipher-suites
   election-timeout watch-progress-notify-interval experimental-watch-progress-notify-interval
   auto-compaction-mode auto-compaction-retention quota-backend-bytes max-request-bytes max-txn-ops
-  auth-token auth-token-ttl bcrypt-cost log-level
+  auth-token auth-token-ttl bcrypt-cost log-level enable-grpc-gateway
   backup-dir backup-interval backup-keep hold-state-version rebuild`);
 
-const ignoredFlags = words(`
-  heartbeat-interval snapshot-count snapshot-catchup-entries max-snapshots max-wals memory-mlock
-  max-concurrent-streams max-learners feature-gates pre-vote initial-election-tick-advance
-  strict-reconfig-check enable-pprof enable-grpc-gateway enable-v2 v2-deprecation metrics cors debug
-  logger log-outputs log-output log-format log-package-levels enable-log-rotation log-rotation-config-json
-  enable-distributed-tracing corrupt-check-time compact-hash-check-time downgrade-check-time
-  bootstrap-defrag-threshold-megabytes self-signed-cert-validity peer-skip-client-san-verification
-  client-cert-file client-key-file`);
+/** Flags that only tune etcd, or ask for what Synod always does. A name that ends with a dash stands for all that begin with it. */
+const replacements: readonly (readonly [names: string, instead: string])[] = [
+  ['wal-dir', 'the log is in the data directory; to use that disk, put --data-dir on it'],
+  ['unsafe-no-fsync', 'every write is synced'],
+  [
+    'heartbeat-interval pre-vote initial-election-tick-advance',
+    'heartbeats and elections follow from --election-timeout alone',
+  ],
+  [
+    'snapshot-count snapshot-catchup-entries max-snapshots max-wals',
+    'snapshots follow the size of the log, and old files are deleted; --backup-dir keeps backups',
+  ],
+  [
+    'backend- compaction- memory-mlock bootstrap-defrag-threshold-megabytes txn-mode-write-with-shared-buffer stop-grpc-service-on-defrag',
+    'the store has no such setting, and serves during compaction and defragmentation',
+  ],
+  [
+    'max-concurrent-streams grpc- socket- raft-',
+    'connections have fixed timeouts, and the calls of a client are limited by their memory',
+  ],
+  ['max-learners', 'a cluster can have 64 members, learners included'],
+  ['strict-reconfig-check', 'a change of members that would cost the majority is always refused'],
+  [
+    'initial-corrupt-check corrupt-check-time compact-hash-check-',
+    'members always verify the checksums of what they read, and compare digests of their states',
+  ],
+  [
+    'enable-lease-checkpoint enable-lease-checkpoint-persist',
+    'leases keep their age unless all members restart',
+  ],
+  ['feature-gates', 'there are no feature gates; checks for corruption are always on'],
+  ['cors', 'the gateway rejects all web pages'],
+  ['client-cert-file client-key-file', 'the gateway calls the API directly, and needs no certificate'],
+  [
+    'peer-skip-client-san-verification',
+    'the address that a peer connects from is never compared with its certificate',
+  ],
+  ['enable-v2 enable-v2v3 v2-deprecation', 'only the v3 API is served'],
+  [
+    'debug logger log-outputs log-output log-format log-package-levels enable-log-rotation log-rotation-config-json warning-',
+    'the log is JSON on standard error, filtered by --log-level',
+  ],
+  [
+    'metrics enable-pprof enable-distributed-tracing distributed-tracing-',
+    '/metrics always has all metrics, and there are no profiles or traces',
+  ],
+  ['self-signed-cert-validity downgrade-check-time discovery- proxy-', 'it tunes a feature that Synod lacks'],
+];
 
-const ignoredGroups =
-  /^(experimental|backend|grpc-keepalive|socket|raft|compaction|warning|distributed-tracing|discovery|proxy)-/;
+/** What holds instead of a flag that has no effect; undefined for all other flags. */
+export function replacementOf(flag: string): string | undefined {
+  if (mappedFlags.has(flag) || refusedFlags.has(flag)) return undefined;
+  const name = flag.replace(/^experimental-/, '');
+  const matches = (entry: string): boolean => (entry.endsWith('-') ? name.startsWith(entry) : name === entry);
+  const found = replacements.find(([names]) => names.split(' ').some(matches));
+  return found?.[1] ?? (name === flag ? undefined : 'it has no effect');
+}
 
 const listMembers = 'list the members in --initial-cluster';
 const issueCertificates = 'issue certificates with `synod certs`';
@@ -46,12 +92,7 @@ export const refusedFlags: ReadonlyMap<string, string> = new Map([
   ['peer-client-key-file', oneCertificate],
   ['host-whitelist', 'the gateway rejects all web pages; omit the flag'],
   ['proxy', 'point the clients at the replicas'],
-  ['wal-dir', 'the log is part of the data directory; put --data-dir on that disk'],
-  ['unsafe-no-fsync', 'every write is synced; for tests, use `synod serve --in-memory`'],
 ]);
-
-/** The values with which a refused flag has no effect in etcd. */
-export const isOff = (value: string): boolean => /^(|false|f|0|off|\*)$/i.test(value);
 
 const switches = words(`
   version client-cert-auth peer-client-cert-auth hold-state-version rebuild force-new-cluster auto-tls
@@ -60,5 +101,13 @@ const switches = words(`
 /** Whether a flag never takes the next argument as its value. */
 export const isSwitch = (name: string): boolean => switches.has(name) || name.startsWith('enable-');
 
+/** Whether a refused flag has no effect in etcd with this value. */
+export function isOff(name: string, value: string): boolean {
+  if (isSwitch(name)) return /^(|false|f|0|no|n|off)$/i.test(value);
+  return (
+    value === '' || (name === 'proxy' && value === 'off') || (name === 'host-whitelist' && value === '*')
+  );
+}
+
 export const isKnown = (name: string): boolean =>
-  mappedFlags.has(name) || refusedFlags.has(name) || ignoredFlags.has(name) || ignoredGroups.test(name);
+  mappedFlags.has(name) || refusedFlags.has(name) || replacementOf(name) !== undefined;

@@ -5,16 +5,19 @@ import { errorMessage } from '../../runtime/errors.js';
 import { decodeText } from '../../runtime/text.js';
 import { wrongUsage } from '../errors.js';
 import { describeSystemError } from '../format.js';
-import { isKnown, isOff, isSwitch, mappedFlags, refusedFlags } from './flag-table.js';
+import { isKnown, isOff, isSwitch, mappedFlags, refusedFlags, replacementOf } from './flag-table.js';
 
 function parseSwitch(text: string): boolean {
-  if (/^(true|t|1|yes|on)$/i.test(text)) return true;
-  if (/^(false|f|0|no|off)$/i.test(text)) return false;
+  if (/^(true|t|1|yes|y|on)$/i.test(text)) return true;
+  if (/^(false|f|0|no|n|off)$/i.test(text)) return false;
   throw new RangeError('Expected true or false');
 }
 
 /** The settings of etcd by the names of their flags. An empty value counts as absent. All methods throw `CommandFailure`. */
 export class Settings {
+  /** The settings that do not apply as given, each with what holds instead. It grows as the settings are read. */
+  readonly replaced = new Map<string, string>();
+
   /** @param unknown variables and keys of the file, which are no error in etcd */
   constructor(
     private readonly values: ReadonlyMap<string, string>,
@@ -22,12 +25,16 @@ export class Settings {
   ) {
     for (const [name, value] of values) {
       const remedy = refusedFlags.get(name);
-      if (remedy !== undefined && !isOff(value)) throw wrongUsage(`--${name} is not supported: ${remedy}`);
+      if (remedy !== undefined && !isOff(name, value))
+        throw wrongUsage(`--${name} is not supported: ${remedy}`);
+      const instead = replacementOf(name);
+      if (instead !== undefined && value !== '') this.replaced.set(name, instead);
     }
   }
 
-  get ignored(): string[] {
-    return [...this.values.keys()].filter((name) => !mappedFlags.has(name) && !refusedFlags.has(name));
+  /** Whether a setting is present, with an empty value. */
+  isEmpty(name: string): boolean {
+    return this.values.get(name) === '';
   }
 
   text(name: string): string | undefined {
@@ -61,6 +68,8 @@ function parseFlags(commandLine: readonly string[]): Map<string, string> {
   const rest = [...commandLine];
   for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
     const [, name, attached] = /^--?([^=]+)(?:=(.*))?$/s.exec(word) ?? [];
+    if (word === 'gateway' || word === 'grpc-proxy')
+      throw wrongUsage(`etcd ${word} is not supported: point the clients at the members`);
     if (name === undefined) throw wrongUsage(`unexpected argument ${JSON.stringify(word)}`);
     if (!isKnown(name)) throw wrongUsage(`unknown flag --${name}`);
     // The groups of ignored flags have both kinds.
@@ -72,13 +81,31 @@ function parseFlags(commandLine: readonly string[]): Map<string, string> {
   return values;
 }
 
-const value = z.union([z.string(), z.array(z.string()).transform((items) => items.join(','))]);
-const document = z.record(z.string(), z.union([value, z.record(z.string(), value)]));
+interface Section {
+  readonly [key: string]: string | null | string[] | Section;
+}
 
-/** The flag for a key below `client-transport-security` or `peer-transport-security`. */
-function nestedName(section: string, key: string): string {
-  const side = /^(client|peer)-transport-security$/.exec(section)?.[1];
-  if (side === undefined) return `${section}.${key}`;
+const section: z.ZodType<Section> = z.lazy(() =>
+  z.record(z.string(), z.union([z.string(), z.null(), z.array(z.string()), section])),
+);
+
+/** Lists the values by their paths, such as `a.b`. As in etcd, the case of a key does not matter. */
+const flattened = (content: Section, prefix = ''): [path: string, text: string][] =>
+  Object.entries(content).flatMap(([key, given]): [string, string][] => {
+    const path = prefix + key.toLowerCase();
+    if (given === null) return [];
+    if (typeof given === 'string') return [[path, given]];
+    return Array.isArray(given) ? [[path, given.join(',')]] : flattened(given, `${path}.`);
+  });
+
+/** The flag for a path in the file. */
+function flagAt(path: string): string {
+  // etcd has no key for a revocation list, but accepts the name of its field in Go.
+  const [, side, key] =
+    /^(client|peer)-transport-security\.(.+)$/.exec(
+      path.replace(/tlsinfo\.crlfile$/, '-transport-security.crl-file'),
+    ) ?? [];
+  if (key === undefined) return path.replace(/^discovery-config\./, 'discovery-');
   if (key.startsWith('allowed-')) return `${side}-cert-${key}`;
   return side === 'peer' || key === 'crl-file' ? `${side}-${key}` : key;
 }
@@ -87,25 +114,27 @@ async function fromFile(path: string): Promise<Settings> {
   let content: unknown;
   try {
     // Every value stays text, so that a name such as 007 is not changed.
-    content = parse(decodeText(await readFile(path)), { schema: 'failsafe', logLevel: 'error' });
+    content = parse(decodeText(await readFile(path)), {
+      schema: 'failsafe',
+      customTags: ['null'],
+      merge: true,
+      logLevel: 'error',
+    });
   } catch (error) {
     throw wrongUsage(`${path}: ${describeSystemError(error).split('\n')[0]}`);
   }
-  const { data, error } = document.safeParse(content);
+  const { data, error } = section.safeParse(content);
   if (data === undefined)
     throw wrongUsage(
       `${[path, ...(error.issues[0]?.path ?? [])].join(': ')}: expected settings of the form "name: value"`,
     );
-  const entries = Object.entries(data)
-    .flatMap(([name, given]): [string, string][] =>
-      typeof given === 'string'
-        ? [[name, given]]
-        : Object.entries(given).map(([key, text]) => [nestedName(name, key), text]),
-    )
-    .filter(([, text]) => !['', '~', 'null'].includes(text))
-    .map(([name, text]): [string, string] => [
-      name,
-      name.endsWith('notify-interval') && /^\d+$/.test(text) ? `${text}ns` : text,
+  const entries = flattened(data)
+    .filter(([key, text]) => text !== '' || key === 'auth-token')
+    // etcd reads the settings of TLS only from their sections, so a key of the same name outside must not override them.
+    .sort(([one], [other]) => Number(one.includes('.')) - Number(other.includes('.')))
+    .map(([key, text]): [string, string] => [
+      flagAt(key),
+      key.endsWith('notify-interval') && /^[\d.]+(e\+?\d+)?$/.test(text) ? `${Number(text)}ns` : text,
     ]);
   const unknown = entries.map(([name]) => name).filter((name) => !isKnown(name));
   if (unknown.includes('client-cert-allowed-cn'))
@@ -119,7 +148,8 @@ export async function readSettings(
   environment: NodeJS.ProcessEnv,
 ): Promise<Settings> {
   const values = parseFlags(commandLine);
-  if (values.has('version')) return new Settings(values);
+  const version = new Settings(new Map([['version', values.get('version') ?? '']]));
+  if (version.isOn('version')) return version;
   const path = values.get('config-file') ?? environment['ETCD_CONFIG_FILE'] ?? '';
   if (path !== '') return fromFile(path);
   const unknown: string[] = [];

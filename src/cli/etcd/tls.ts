@@ -15,6 +15,12 @@ export function clientTlsOf(settings: Settings): ServerTls {
 
 /** @throws CommandFailure */
 export function peerTlsOf(settings: Settings): PeerTls {
+  for (const name of ['peer-skip-client-san-verification', 'experimental-peer-skip-client-san-verification'])
+    if (settings.text(name) !== undefined && !settings.isOn(name))
+      throw wrongUsage(
+        `--${name}=false is not supported: the address that a peer connects from is not checked; ` +
+          'omit it, and restrict peers with --peer-cert-allowed-cn or --peer-cert-allowed-hostname',
+      );
   const [cert, key, ca] = ['cert-file', 'key-file', 'trusted-ca-file'].map((name) =>
     settings.text(`peer-${name}`),
   );
@@ -40,15 +46,26 @@ function parseVersion(text: string): SecureVersion {
 }
 
 /** Translates Go's name of a cipher suite into that of OpenSSL. */
-function parseCipher(text: string): string {
-  const name = text.includes('_WITH_')
+const openSslName = (text: string): string =>
+  text.includes('_WITH_')
     ? text
         .replace(/^TLS_(RSA_)?|WITH_|CBC_|(?<=POLY1305)_SHA256/g, '')
         .replace('AES_', 'AES')
         .replaceAll('_', '-')
     : text;
-  if (tls.getCiphers().includes(name.toLowerCase())) return name;
-  throw new RangeError(`The cipher suite ${text} is not available`);
+
+/** Published lists name suites that OpenSSL has dropped. Leaving them out only narrows what is allowed. */
+function ciphersOf(settings: Settings): string[] | undefined {
+  const isAvailable = (text: string): boolean => tls.getCiphers().includes(openSslName(text).toLowerCase());
+  return settings.parsed('cipher-suites', (list) => {
+    const names = list.split(',').map((name) => name.trim());
+    const missing = names.filter((name) => !isAvailable(name));
+    const fatal = missing.find((name) => missing.length === names.length || !/_(RC4|3DES)_/.test(name));
+    if (fatal !== undefined) throw new RangeError(`The cipher suite ${fatal} is not available`);
+    if (missing.length > 0)
+      settings.replaced.set('cipher-suites', `the list applies without ${missing.join()}`);
+    return names.filter(isAvailable).map(openSslName);
+  });
 }
 
 /** Applies versions and cipher suites to all connections of this process. @throws CommandFailure */
@@ -57,7 +74,7 @@ export function restrictTls(settings: Settings): void {
   tls.DEFAULT_MAX_VERSION = settings.parsed('tls-max-version', parseVersion) ?? tls.DEFAULT_MAX_VERSION;
   if (tls.DEFAULT_MIN_VERSION > tls.DEFAULT_MAX_VERSION)
     throw wrongUsage('--tls-min-version is above --tls-max-version');
-  const ciphers = settings.list('cipher-suites', parseCipher);
+  const ciphers = ciphersOf(settings);
   // As in Go, the list does not restrict TLS 1.3.
   const ofLatest = tls.DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_'));
   if (ciphers !== undefined) tls.DEFAULT_CIPHERS = [...new Set([...ofLatest, ...ciphers])].join(':');
