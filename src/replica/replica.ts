@@ -315,6 +315,17 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#state.snapshot().view;
   }
 
+  localStateToSave(): StateView | undefined {
+    if (!this.snapshotProvider.hasUsableState || this.versions === undefined) return undefined;
+    this.group.checkWhole();
+    this.#settings.logger.warn(
+      'snapshot-may-be-stale',
+      'sending the local state as a snapshot, because no majority has confirmed it; it may lack acknowledged writes',
+      { revision: this.versions.revision },
+    );
+    return this.#state.snapshot().view;
+  }
+
   get stateFile(): SnapshotManager['keeper'] {
     return this.#snapshots.keeper;
   }

@@ -75,8 +75,10 @@ export interface ServiceBackend {
   readonly frontend: Frontend;
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   save(signal: CancelSignal): AsyncIterable<TransferChunk>;
-  /** As `save`, for other formats. This and the next five are absent if the engine has no etcd API. */
+  /** As `save`, for other formats. This and the next six are absent if the engine has no etcd API. */
   stateToSave?(signal: CancelSignal): Promise<StateView>;
+  /** As `stateToSave`, but possibly without acknowledged writes, which it logs. Undefined if the replica has no usable state. */
+  localStateToSave?(): StateView | undefined;
   readonly stateFile?: { defragment(): Promise<void> } | undefined;
   readonly group?: LocalGroup;
   readonly loggedIn?: Listeners<[Login]>;

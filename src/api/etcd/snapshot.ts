@@ -2,21 +2,29 @@ import { createHash } from 'node:crypto';
 import type { SnapshotResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { etcdFile } from '../../etcd-data/export.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import type { CancelSignal } from '../../runtime/cancellation.js';
+import { LogError } from '../../replicated-log/errors.js';
+import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
+import type { StateView } from '../../state/snapshot/writer.js';
 import { closedForImport } from '../caller.js';
 import { apiVersion } from './maintenance.js';
 import type { TransferChunk } from '../../replica/snapshots/transfer.js';
 import { SnapshotEncoder } from '../../storage/snapshots/encoder.js';
 import { hashPadding } from '../../storage/snapshots/format.js';
 
+type Source = Pick<ServiceBackend, 'save' | 'stateToSave' | 'localStateToSave'>;
+
+/** Outlasts an election, and ends before the 5 s that scripts often give etcdctl. */
+const barrierLimitMs = 3000;
+const retryMs = 100;
+
 /** The state in etcd's format. Before state version 4 it has no revisions, and is sent in Synod's format. */
 export async function* etcdSnapshot(
-  replica: Pick<ServiceBackend, 'save' | 'stateToSave'>,
+  replica: Source,
   signal: CancelSignal,
   clock: Clock,
 ): AsyncGenerator<SnapshotResponse> {
-  const state = await replica.stateToSave?.(signal);
+  const state = await latestState(replica, signal, clock);
   if (state?.store.versions === undefined) {
     yield* ownSnapshot(replica.save(signal));
     return;
@@ -24,6 +32,38 @@ export async function* etcdSnapshot(
   if (state.administration.isImporting) throw closedForImport();
   for await (const { bytes, remainingBytes } of etcdFile(state, clock))
     yield { ...responseWith(bytes), remainingBytes: BigInt(remainingBytes) };
+}
+
+/**
+ * The state with every acknowledged write, or the local one if no majority confirms it in time. etcd always sends its local state, and its
+ * runbooks rely on that to save the last member of a cluster. @throws LogError
+ */
+async function latestState(
+  replica: Source,
+  signal: CancelSignal,
+  clock: Clock,
+): Promise<StateView | undefined> {
+  const waiting = new Cancellation();
+  const giveUp = (): void => waiting.abort();
+  const timer = clock.timer(barrierLimitMs, giveUp);
+  signal.addEventListener('abort', giveUp);
+  try {
+    for (;;) {
+      try {
+        return await replica.stateToSave?.(waiting);
+      } catch (error) {
+        if (!(error instanceof LogError) || error.failure.kind === 'closed') throw error;
+        if (!waiting.aborted) await clock.sleep(retryMs, waiting);
+        if (!waiting.aborted) continue;
+        const local = signal.aborted ? undefined : replica.localStateToSave?.();
+        if (local === undefined) throw error;
+        return local;
+      }
+    }
+  } finally {
+    timer.cancel();
+    signal.removeEventListener('abort', giveUp);
+  }
 }
 
 /**

@@ -115,6 +115,12 @@ export class SnapshotProvider {
     this.#options = options;
   }
 
+  /** Whether the replica has a state that no peer disputes (R13). */
+  get hasUsableState(): boolean {
+    const { state, refusalReason } = this.#options;
+    return state.applied !== undefined && refusalReason() === undefined;
+  }
+
   /** Peers that receive a snapshot, or catch up after one, need the log after these slots. */
   activeTransferSlots(): Slot[] {
     this.#removeExpired();
