@@ -43,6 +43,7 @@ export type LogEvent =
   | 'shard-moved'
   | 'shard-move-cancelled'
   | 'shard-task-failed'
+  | 'group-replaced'
   | 'divergence-undecided'
   | 'snapshot-written'
   | 'snapshot-fetched'

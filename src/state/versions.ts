@@ -27,6 +27,8 @@ export interface StateVersion {
   readonly hasMemberDirectory: boolean;
   /** A permission with an empty key does not allow a logged write to use the keys of a lease. */
   readonly ignoresEmptyPermissionKeys: boolean;
+  /** A snapshot names its cluster, and a restored cluster must have that origin to replace a lost group. */
+  readonly hasOrigins: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -50,6 +52,7 @@ const initial: StateVersion = {
   hasShards: false,
   hasMemberDirectory: false,
   ignoresEmptyPermissionKeys: false,
+  hasOrigins: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -106,6 +109,7 @@ const withMemberDirectory: StateVersion = {
   ...withShards,
   number: 10,
   hasMemberDirectory: true,
+  hasOrigins: true,
   ignoresEmptyPermissionKeys: true,
 };
 
