@@ -14,6 +14,7 @@ import { PeerConnections } from './connections.js';
 import { OmnipaxosCore, type Leadership } from './core.js';
 import { messageProblem, type MessageChecksOptions } from './message-checks.js';
 import type { ClientMessage, Message, OmnipaxosRecord, Outgoing } from './messages.js';
+import { PendingVotes } from './pending-votes.js';
 import type { RecoveredOmnipaxos } from './recovery.js';
 import { RoundLength } from './round-length.js';
 import type { Exchange, OmnipaxosLink } from './service.js';
@@ -68,6 +69,7 @@ export class OmnipaxosPeer {
   readonly #clock: Clock;
   readonly #ticker: Ticker;
   readonly #roundLength: RoundLength;
+  readonly #pendingVotes: PendingVotes;
   readonly #trace: Trace;
   readonly #onFatalError: (error: unknown) => void;
   readonly #unapplied: Map<Slot, Uint8Array>;
@@ -120,6 +122,7 @@ export class OmnipaxosPeer {
     this.#reportedDecidedEnd = this.decidedEnd;
     this.#durablyDecidedEnd = this.decidedEnd;
     this.#roundLength = new RoundLength({ ...options, patience: registry.patience });
+    this.#pendingVotes = new PendingVotes(clock);
     this.#connections = new PeerConnections({
       registry,
       links,
@@ -343,6 +346,9 @@ export class OmnipaxosPeer {
     if (message.kind === 'heartbeat') this.#roundLength.onHeartbeat(peer, message.round);
     traceReceived(this.#trace, message);
     this.#run(() => this.#core.receive(peer, message));
+    if (message.kind !== 'heartbeat-request') return;
+    const repeated = this.#pendingVotes.repetitionFor(peer, this.#core.phase);
+    if (repeated !== undefined) this.#connections.send(peer, repeated);
   }
 
   /** Counts an election timeout. @param stallMs how late it is */
@@ -398,10 +404,14 @@ export class OmnipaxosPeer {
     const { decidedEnd } = this;
     const points = writePointsOf(records, this.#core.phase);
     if (points !== undefined) this.#trace(points.appended, {});
+    for (const outgoing of afterSync) this.#pendingVotes.onHeld(outgoing);
     write
       .then(() => {
         if (points !== undefined) this.#trace(points.synced, {});
-        for (const outgoing of afterSync) this.#dispatch(outgoing);
+        for (const outgoing of afterSync) {
+          this.#pendingVotes.onReleased(outgoing);
+          this.#dispatch(outgoing);
+        }
         if (!records.some(({ kind }) => kind === 'decided') || decidedEnd <= this.#durablyDecidedEnd) return;
         this.#durablyDecidedEnd = decidedEnd;
         this.#trace('decided-synced', { through: decidedEnd - 1 });
