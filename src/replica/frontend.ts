@@ -61,6 +61,10 @@ const lacksLeader = (error: unknown): boolean =>
 const isRenewalLost = (error: unknown): boolean =>
   lacksLeader(error) || (error instanceof LogError && error.failure.kind === 'outcome-unknown');
 
+/** A client that can retry a write is better served by an early error, after which it uses another replica. */
+const outcomeWaitMsOf = ({ waitsForLeader }: Origin): number =>
+  waitsForLeader === true ? leaderWaitLimitMs : 0;
+
 /** Admits the requests of clients in turn, gives each write a session, and proposes it. A read waits for a read barrier. */
 export class KeyValueFrontend implements Frontend {
   readonly #options: KeyValueFrontendOptions;
@@ -87,15 +91,30 @@ export class KeyValueFrontend implements Frontend {
     return this.#inTurn(
       origin,
       bytes,
-      () => this.#propose(proposal, origin.signal),
+      () => this.#propose(proposal, origin.signal, outcomeWaitMsOf(origin)),
       throwIfRefused,
       isRetryable,
     );
   }
 
   read(isSerializable: boolean, origin: Origin): Promise<ReadView> {
+    // Without a leader, the turns can be taken for seconds by writes that wait for their outcome.
+    if (isSerializable && this.#options.hasLeader?.() === false) return this.#readAtOnce(origin);
     const barrier = () => (isSerializable ? Promise.resolve() : this.#log.readBarrier(origin.signal));
     return this.#inTurn(origin, 0, barrier, this.#options.view);
+  }
+
+  #readAtOnce({ clusterId }: Origin): Promise<ReadView> {
+    return Promise.resolve().then(() => {
+      this.#checkServes(clusterId);
+      return this.#options.view();
+    });
+  }
+
+  #checkServes(clusterId: string | undefined): void {
+    if (this.#options.isLeaving?.() === true) throw leavingCluster();
+    const own = this.#options.clusterId();
+    if (clusterId !== undefined && own !== undefined && clusterId !== own) throw wrongCluster(own, clusterId);
   }
 
   get(operation: GetOperation, origin: Origin): Promise<Result> {
@@ -116,10 +135,7 @@ export class KeyValueFrontend implements Frontend {
   ): Promise<Response> {
     let endMs: number | undefined;
     for (;;) {
-      if (this.#options.isLeaving?.() === true) throw leavingCluster();
-      const own = this.#options.clusterId();
-      if (clusterId !== undefined && own !== undefined && clusterId !== own)
-        throw wrongCluster(own, clusterId);
+      this.#checkServes(clusterId);
       if (!this.#queue.tryStart()) await this.#queue.wait(client, bytes, signal);
       let failure: unknown;
       try {
@@ -135,25 +151,29 @@ export class KeyValueFrontend implements Frontend {
     }
   }
 
-  #propose(proposal: Proposal, signal: CancelSignal): Promise<Result> {
+  #propose(proposal: Proposal, signal: CancelSignal, outcomeWaitMs: number): Promise<Result> {
     switch (proposal.kind) {
       case 'write':
-        return this.#write(proposal, signal);
+        return this.#write(proposal, signal, outcomeWaitMs);
       case 'open-session':
         return this.#log.propose(encodeCommand(openSessionCommand(this.#options.random)), signal);
       case 'close-session':
       case 'set-alarm':
       case 'log-in':
       case 'import':
-        return this.#log.propose(encodeCommand(proposal), signal);
+        return this.#log.propose(encodeCommand(proposal), signal, outcomeWaitMs);
       case 'renew-lease':
         return this.#renewLease(proposal.id, signal);
     }
   }
 
-  #write({ write: anonymous, session, requestId }: Write, signal: CancelSignal): Promise<Result> {
+  #write(
+    { write: anonymous, session, requestId }: Write,
+    signal: CancelSignal,
+    outcomeWaitMs: number,
+  ): Promise<Result> {
     const write = requestId === undefined ? anonymous : this.#named(anonymous, requestId);
-    if (session === undefined) return this.#serverSession.write(write, signal);
+    if (session === undefined) return this.#serverSession.write(write, signal, outcomeWaitMs);
     const outside = sessionProblem(session, this.#options.parameters.sequenceWindow);
     if (outside !== undefined) throw invalidArgument('SEQUENCE_OUTSIDE_WINDOW', outside);
     return this.#log.propose(encodeWriteCommand(write, session), signal);

@@ -42,22 +42,29 @@ export class ServerSession {
   constructor({ log, parameters, random, closing }: ServerSessionOptions) {
     this.#log = log;
     const open = async () => {
-      const result = await log.propose(encodeCommand(openSessionCommand(random)), closing);
+      const result = await log.propose(encodeCommand(openSessionCommand(random)), closing).catch(notSent);
       if (result.kind !== 'session-opened') throw new Error(`OpenSession returned ${result.kind}`);
       return result.clientId;
     };
     this.#session = new ClientSession(open, parameters.sequenceWindow);
   }
 
-  /** @throws LogError, CallError */
-  async write(write: SessionlessWrite, signal: CancelSignal): Promise<Result> {
+  /**
+   * @param outcomeWaitMs see `ReplicatedLog.propose`
+   * @throws LogError, CallError
+   */
+  async write(write: SessionlessWrite, signal: CancelSignal, outcomeWaitMs = 0): Promise<Result> {
     for (;;) {
       const session = this.#session.opened ?? (await this.#opened(write, signal));
       const { window } = session;
       const sequence = window.take() ?? (await this.#nextSequence(session, write, signal));
       let result: Result;
       try {
-        result = await this.#log.propose(encodeWriteCommand(write, sessionFor(session, sequence)), signal);
+        result = await this.#log.propose(
+          encodeWriteCommand(write, sessionFor(session, sequence)),
+          signal,
+          outcomeWaitMs,
+        );
       } catch (error) {
         throw write.requestId === undefined ? sessionlessWriteError(error) : error;
       } finally {
@@ -90,6 +97,16 @@ export class ServerSession {
       this.#waitingBytes -= bytes;
     }
   }
+}
+
+/** The writes that wait for a session are certainly not executed, even if the outcome of opening it is unknown. */
+function notSent(error: unknown): never {
+  if (!(error instanceof LogError) || error.failure.kind !== 'outcome-unknown') throw error;
+  throw new LogError({
+    kind: 'not-leader',
+    hint: undefined,
+    detail: 'not executed: no session could be opened',
+  });
 }
 
 const cancelled = (): LogError => new LogError({ kind: 'cancelled' });

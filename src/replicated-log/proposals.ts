@@ -10,6 +10,8 @@ import type { CommandObserver, LogObserver } from './observer.js';
 export interface Proposal<Result> {
   readonly command: Uint8Array;
   observer?: CommandObserver | undefined;
+  /** See `ReplicatedLog.propose`; 0 once the proposal is settled. */
+  outcomeWaitMs?: number;
   readonly settle: (outcome: { readonly result: Result } | { readonly failure: LogFailure }) => void;
 }
 
@@ -92,6 +94,7 @@ export function submit<Result>(
   command: Uint8Array,
   signal: CancelSignal,
   onAnswer: () => void,
+  outcomeWaitMs = 0,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) throw new LogError({ kind: 'cancelled' });
@@ -104,9 +107,11 @@ export function submit<Result>(
     const proposal: Proposal<Result> = {
       command,
       observer: queue.observe(signal),
+      outcomeWaitMs,
       settle: (outcome) => {
         proposal.observer?.onSettled('result' in outcome);
         proposal.observer = undefined;
+        proposal.outcomeWaitMs = 0;
         signal.removeEventListener('abort', cancel);
         if ('result' in outcome) {
           resolve(outcome.result);
@@ -175,6 +180,16 @@ export class InflightBatches<Result> {
     const { proposals } = this.#batches.get(number) ?? { proposals: [] };
     this.#batches.delete(number);
     for (const proposal of proposals) proposal.settle({ failure });
+  }
+
+  /** Fails the proposals of a batch that do not wait for longer than `waitedMs`. The batch stays in flight while another one does. */
+  failOverdue(number: number, waitedMs: number, failure: LogFailure): void {
+    let isAwaited = false;
+    for (const proposal of this.#batches.get(number)?.proposals ?? []) {
+      if ((proposal.outcomeWaitMs ?? 0) > waitedMs) isAwaited = true;
+      else proposal.settle({ failure });
+    }
+    if (!isAwaited) this.#batches.delete(number);
   }
 
   failAll(failure: LogFailure): void {

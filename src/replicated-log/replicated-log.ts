@@ -33,9 +33,11 @@ export interface ReplicatedLog<Result> {
   /**
    * Proposes a command and resolves with the result of its first apply. Aborting `signal` ends the wait; a proposed
    * command may still execute.
+   * @param outcomeWaitMs how long a command that was sent to a leader waits for its outcome if that leader is lost. By default it waits
+   * only for an election, which suits a caller that can retry at another replica
    * @throws LogError
    */
-  propose(command: Uint8Array, signal: CancelSignal): Promise<Result>;
+  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs?: number): Promise<Result>;
   /** The highest slot that this replica has voted for or knows decided. `Hello` reports it to peers. */
   readonly lastSlot: Slot | undefined;
   /** The highest applied slot. */

@@ -132,8 +132,10 @@ const outcomeUnknownText = 'etcdserver: request timed out';
 export const outcomeUnknown = (): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'OUTCOME_UNKNOWN', message: outcomeUnknownText });
 
+const noLeaderText = 'etcdserver: no leader';
+
 export const noLeader = (): CallError =>
-  new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: 'etcdserver: no leader' });
+  new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: noLeaderText });
 
 /**
  * The text for a request that was certainly not executed. The official Go client repeats a write only with this text or the like.
@@ -177,6 +179,7 @@ export function toEtcdError(error: unknown): unknown {
     case 'OUTCOME_UNKNOWN':
       return translated({ code: 'UNAVAILABLE', message: outcomeUnknownText });
     case 'NOT_PROPOSED':
+      if (error.message === noLeaderText) return error;
       if (error instanceof GroupUnavailable) return Object.assign(error, { message: notExecuted });
       return translated({ code: 'UNAVAILABLE', message: notExecuted });
     case 'MEMBERS_NOT_READY':

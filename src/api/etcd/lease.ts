@@ -14,9 +14,11 @@ import type { FlowControl } from '../../grpc-server/call.js';
 import { everyKey, oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
 import { isTimed, type Lease } from '../../state/mvcc/leases.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
+import { leaderWaitLimitMs } from '../../replica/leader-wait.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import type { Clock } from '../../runtime/clock.js';
 import { hash64Bytes, Hasher } from '../../runtime/hash.js';
 import type { Random } from '../../runtime/random.js';
 import { StoreRefused } from '../../state/read-view.js';
@@ -25,7 +27,7 @@ import type { Caller } from '../caller.js';
 import { RequestThrottle } from '../request-throttle.js';
 import { GroupUnavailable, NotHere } from '../shards/placement.js';
 import type { SharedLeases } from '../shards/shared-leases.js';
-import { outcomeUnknown, refusalError, requestErrors } from './errors.js';
+import { noLeader, outcomeUnknown, refusalError, requestErrors } from './errors.js';
 import { Headers } from './header.js';
 import type { EtcdBackend } from './kv.js';
 
@@ -46,7 +48,9 @@ export class LeaseApi {
   readonly #headers: Headers;
 
   constructor(
-    private readonly backend: EtcdBackend & Pick<ServiceBackend, 'leaseRemainingMs' | 'electionTimeoutMs'>,
+    private readonly backend: EtcdBackend &
+      Pick<ServiceBackend, 'leaseRemainingMs' | 'electionTimeoutMs' | 'hasLeader'>,
+    private readonly clock: Clock,
     private readonly random: Random,
     private readonly shared?: SharedLeases,
   ) {
@@ -99,8 +103,19 @@ export class LeaseApi {
     return { header: this.#headers.current };
   }
 
-  /** Renews a lease. A TTL of 0 in the response means that there is none. */
-  async keepAlive({ ID }: LeaseKeepAliveRequest, caller: Caller): Promise<LeaseKeepAliveResponse> {
+  /** Renews a lease. A TTL of 0 in the response means that there is none. A stream has no deadline, so the wait is limited as in etcd. */
+  keepAlive(request: LeaseKeepAliveRequest, caller: Caller): Promise<LeaseKeepAliveResponse> {
+    return new Promise((resolve, reject) => {
+      const timer = this.clock.timer(leaderWaitLimitMs, () =>
+        reject(this.backend.hasLeader ? outcomeUnknown() : noLeader()),
+      );
+      this.#renew(request, caller)
+        .finally(() => timer.cancel())
+        .then(resolve, reject);
+    });
+  }
+
+  async #renew({ ID }: LeaseKeepAliveRequest, caller: Caller): Promise<LeaseKeepAliveResponse> {
     const id = String(ID);
     try {
       if (ID !== 0n) await caller.renewLease(id);

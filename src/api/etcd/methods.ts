@@ -86,7 +86,7 @@ export function etcdMethods(
       Caller.of(replica, access, context, writes, waitsForLeader(context, writes === 'many'), shared),
   };
   const watches = new WatchApi(replica, clock, { ...defaultWatchSettings, ...settings.watches }, queries);
-  const leases = new LeaseApi(replica, random, shared);
+  const leases = new LeaseApi(replica, clock, random, shared);
   const kv = new KeyValueApi(replica, clock, queries);
   const methods = [
     ...keyMethods(setting, kv),

@@ -1,7 +1,7 @@
 import { ApplyLoop } from '../../replicated-log/apply-loop.js';
 import { formatBallot } from '../../replicated-log/ballot.js';
 import { BatchFactory } from '../../replicated-log/batch.js';
-import { LogError, noSpace, type LogFailure, type OutcomeStage } from '../../replicated-log/errors.js';
+import { LogError, noSpace, type LogFailure } from '../../replicated-log/errors.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { InflightBatches, ProposalQueue, submit } from '../../replicated-log/proposals.js';
 import type { LogStatus, OpenSlot, ReplicatedLog } from '../../replicated-log/replicated-log.js';
@@ -142,10 +142,16 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return (kind === 'leading' || kind === 'following') && !this.#isLeaderOverdue;
   }
 
-  propose(command: Uint8Array, signal: CancelSignal): Promise<Result> {
+  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs = 0): Promise<Result> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
-    const result = submit(this.#queue, command, signal, () => this.#trace('reply-settled', {}));
+    const result = submit(
+      this.#queue,
+      command,
+      signal,
+      () => this.#trace('reply-settled', {}),
+      outcomeWaitMs,
+    );
     this.#scheduleProposals();
     return result;
   }
@@ -212,7 +218,9 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     this.#gatherTimer?.cancel();
     this.#loop.close();
     this.#barrier.close();
-    this.#failAll({ kind: 'closed' }, 'closed-while-proposed');
+    this.#rejectQueued({ kind: 'closed' });
+    this.#inflight.failAll({ kind: 'outcome-unknown', stage: 'closed-while-proposed' });
+    this.#submissions.retain(() => false);
     this.#peer.close();
   }
 
@@ -289,25 +297,29 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     if (this.#peer.core.hasLeader) this.#onLeaderAlive();
     else this.#leaderlessTicks += 1;
     const limitTicks = Math.max(leaderlessElectionTimeouts, this.#peer.patienceTimeouts);
-    if (this.#isLeaderOverdue || this.#leaderlessTicks < limitTicks) return;
-    this.#isLeaderOverdue = true;
-    this.#leadershipChanged();
-    this.#barrier.restart();
+    if (!this.#isLeaderOverdue && this.#leaderlessTicks >= limitTicks) {
+      this.#isLeaderOverdue = true;
+      this.#leadershipChanged();
+      this.#barrier.restart();
+    } else if (this.#submissions.count > 0 && this.#readRefusal() !== undefined) this.#failOverdue();
   }
 
-  /** Answers all requests if none may wait for a leader any longer. */
+  /** Rejects requests if they may not wait for a leader any longer. */
   #leadershipChanged(): void {
     if (this.#closed) return;
     const refusal = this.#readRefusal();
     if (refusal === undefined) this.#scheduleProposals();
-    // The next leader may still decide the batches in flight.
-    else this.#failAll(refusal, 'leadership-lost');
+    else {
+      this.#rejectQueued(refusal);
+      this.#failOverdue();
+    }
   }
 
-  #failAll(queued: LogFailure, inflight: OutcomeStage): void {
-    this.#rejectQueued(queued);
-    this.#inflight.failAll({ kind: 'outcome-unknown', stage: inflight });
-    this.#submissions.retain(() => false);
+  /** Fails the commands in flight that do not wait any longer. The next leader may still decide them. */
+  #failOverdue(): void {
+    for (const [number, waitedMs] of this.#submissions.agesMs())
+      this.#inflight.failOverdue(number, waitedMs, { kind: 'outcome-unknown', stage: 'leadership-lost' });
+    this.#submissions.retain((number) => this.#inflight.has(number));
   }
 
   /** Rejects the queued commands, which have certainly not been executed. */

@@ -67,6 +67,12 @@ export class Submissions {
     return this.#pace.gatherMs;
   }
 
+  /** The time since each batch was added, by its number. */
+  agesMs(): Map<number, number> {
+    const nowMs = this.#clock.now();
+    return new Map([...this.#submissions].map(([number, { addedMs }]) => [number, nowMs - addedMs]));
+  }
+
   /** Submits a batch to the current leader, or to the next one if there is none. */
   add(number: number, value: Uint8Array): void {
     const submission = {

@@ -2,31 +2,24 @@ import { expect } from 'chai';
 import { KVService, LeaseService, WatchService } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
-import { storeMethods } from '../../../src/api/store-methods.js';
-import { MethodTable } from '../../../src/api/table.js';
-import { toCallError } from '../../../src/rpc/call-error.js';
-import { clusterKey, metadataOf, requestIdKey } from '../../../src/rpc/metadata.js';
+import type { MethodTable } from '../../../src/api/table.js';
+import { clusterKey, requestIdKey } from '../../../src/rpc/metadata.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
-import { seededRandom } from '../../../src/runtime/random.js';
 import { put, range } from '../../api/etcd/etcd-client.js';
 import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
+import { contextOf, etcdApiOf, textOf } from './etcd-api.js';
 import { evenDisks } from './writers.js';
 
 const hasleader = { hasleader: 'true' };
 const noLeader = 'UNAVAILABLE etcdserver: no leader';
 const notExecuted = 'UNAVAILABLE there is no connection available';
-
-const textOf = (error: unknown): string => `${toCallError(error).code} ${toCallError(error).message}`;
+const timedOut = 'UNAVAILABLE etcdserver: request timed out';
 
 describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () => {
   let cluster: SimulatedCluster;
   let table: MethodTable;
   let id: number;
-
-  const contextOf = (headers = {}, signal = new Cancellation()) => ({
-    ...{ metadata: metadataOf(headers), connection: {}, signal },
-  });
 
   /** Resolves with `OK` or the error, and with the time that the call took. */
   async function timed(call: Promise<unknown>) {
@@ -46,10 +39,7 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
   beforeEach(async () => {
     cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed, ...evenDisks });
     id = cluster.ids.find((one) => one !== cluster.proposer)!;
-    const schemes = { clients: 'http', peers: 'http' } as const;
-    const etcd = { clock: cluster.clock, random: seededRandom(seed), schemes };
-    const { methods } = storeMethods({ replica: cluster.replica(id), access: undefined, etcd });
-    table = new MethodTable(methods, undefined);
+    table = etcdApiOf(cluster, id);
     await cluster.run(table.call(LeaseService.leaseGrant, { ID: 7n, TTL: 600n }, contextOf()));
   });
 
@@ -74,6 +64,51 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
     cluster.heal();
     await cluster.run(table.call(KVService.range, range('key'), contextOf()));
     expect(cluster.replica(id).view().get('key')).to.equal(undefined);
+  });
+
+  for (const role of ['follower', 'leader'])
+    it(`executes a write once that a ${role} had sent when it was cut off for 5 s`, async () => {
+      if (role === 'leader') [id, table] = [cluster.proposer, etcdApiOf(cluster, cluster.proposer)];
+      await cluster.run(putting());
+      cluster.isolate(id);
+      const calls = [putting(), putting()];
+      await cluster.pass(5000);
+      cluster.heal();
+      const ends = await cluster.run(Promise.all(calls));
+      expect(ends.map(({ outcome }) => outcome)).to.deep.equal(['OK', 'OK']);
+      await cluster.pass(1000);
+      expect(cluster.replica(id).view().get('key')?.version).to.equal(3);
+    });
+
+  it('executes the first write of a replica, whose session was being opened when the leader was lost', async () => {
+    id = cluster.ids.find((one) => one !== cluster.proposer && one !== id)!;
+    table = etcdApiOf(cluster, id);
+    cluster.isolate(id);
+    const call = putting();
+    await cluster.pass(3000);
+    cluster.heal();
+    expect((await cluster.run(call)).outcome).to.equal('OK');
+  });
+
+  it('gives up a sent write after 7 s or at its deadline, and sooner if a retry is safe', async () => {
+    cluster.isolate(id);
+    const signal = new Cancellation();
+    cluster.clock.timer(2000, () => signal.abort());
+    const calls = [putting(), putting({}, 'value', signal), putting({ [requestIdKey]: 'id' })] as const;
+    const [patient, cancelled, named] = await cluster.run(Promise.all(calls));
+    expect([patient.outcome, cancelled.outcome, named.outcome]).to.deep.equal(Array(3).fill(timedOut));
+    expect(patient.ms).to.be.within(7000, 7200);
+    expect(cancelled.ms).to.equal(2000);
+    expect(named.ms).to.be.below(1000);
+  });
+
+  it('serves serializable reads while more writes wait for their outcome than may run', async () => {
+    cluster.isolate(id);
+    const writes = Promise.all(Array.from({ length: 1100 }, () => putting()));
+    await cluster.pass(1500);
+    const read = table.call(KVService.range, { ...range('key'), serializable: true }, contextOf());
+    expect(await cluster.run(timed(read))).to.deep.equal({ outcome: 'OK', ms: 0 });
+    await cluster.run(writes);
   });
 
   it('lets at most 64 MiB of requests wait', async () => {
@@ -168,3 +203,23 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
     });
   });
 });
+
+for (const engine of ['paxos', 'omnipaxos'] as const)
+  describe(`An open keep-alive stream without hasleader at a replica of ${engine} (seed ${seed})`, () => {
+    for (const delayMs of [0, 1500])
+      it(`ends with "no leader" 7 s after a renewal that arrives ${delayMs} ms after the loss of the majority`, async () => {
+        const cluster = await SimulatedCluster.start({ engine, seed, ...evenDisks });
+        const table = etcdApiOf(cluster, 1);
+        await cluster.run(table.call(LeaseService.leaseGrant, { ID: 7n, TTL: 600n }, contextOf()));
+        let outcome: string | undefined;
+        const end = (error?: unknown) => void (outcome ??= textOf(error));
+        const stream = table.open(LeaseService.leaseKeepAlive, () => undefined, { ...contextOf(), end });
+        cluster.isolate(1);
+        await cluster.pass(delayMs);
+        stream.onMessage({ ID: 7n });
+        await cluster.pass(6900);
+        expect(outcome).to.equal(undefined);
+        await cluster.pass(200);
+        expect(outcome).to.equal(noLeader);
+      });
+  });
