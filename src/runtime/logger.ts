@@ -3,6 +3,7 @@ export type LogFields = Readonly<Record<string, unknown>>;
 /** Ids of log events. Programs match on these; message texts may change. */
 export type LogEvent =
   | 'listening'
+  | 'join-delayed'
   | 'serving'
   | 'not-serving'
   | 'request-malformed'

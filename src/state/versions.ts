@@ -29,6 +29,8 @@ export interface StateVersion {
   readonly ignoresEmptyPermissionKeys: boolean;
   /** A snapshot names its cluster, and a restored cluster must have that origin to replace a lost group. */
   readonly hasOrigins: boolean;
+  /** A member can have several peer URLs, each with its scheme. */
+  readonly hasPeerUrls: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -51,6 +53,7 @@ const initial: StateVersion = {
   hasLargeStores: false,
   hasShards: false,
   hasMemberDirectory: false,
+  hasPeerUrls: false,
   ignoresEmptyPermissionKeys: false,
   hasOrigins: false,
   snapshotFormat: 1,
@@ -109,6 +112,7 @@ const withMemberDirectory: StateVersion = {
   ...withShards,
   number: 10,
   hasMemberDirectory: true,
+  hasPeerUrls: true,
   hasOrigins: true,
   ignoresEmptyPermissionKeys: true,
 };
