@@ -3,7 +3,7 @@ import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { NoSpaceError, type Disk, type DiskFile } from '../storage/disk.js';
 import { whenDescriptorsAllow } from './descriptors.js';
-import { hasBinary } from './lmdb/database.js';
+import { loadProblem } from './lmdb/database.js';
 import { openLmdbTable } from './lmdb/table.js';
 
 /** The code of a system error, such as `ENOENT`. */
@@ -99,7 +99,7 @@ export function nodeDisk(directory: string, access = constants.O_RDWR): Disk {
         .sort();
     },
     syncDirectory: () => syncNodeDirectory(directory),
-    ...(hasBinary() && {
+    ...(loadProblem() === undefined && {
       openTable: (name, options) =>
         orNoSpaceError(join(directory, name), () =>
           openLmdbTable(join(directory, name), { ...options, readOnly: access === constants.O_RDONLY }),

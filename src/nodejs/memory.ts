@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
@@ -12,6 +13,20 @@ function oldSpaceFlagBytes(): number {
 export function usableHeapBytes(): number {
   const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
   return Math.floor(Math.min(getHeapStatistics().heap_size_limit, oldSpaceFlagBytes(), memoryBytes / 2));
+}
+
+/** The addresses that `ulimit -v` leaves for mapped files, after a reserve for the heap and for buffers. */
+export function spareAddressBytes(): number {
+  try {
+    const limit = /^Max address space +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
+    if (limit === undefined) return Infinity;
+    const usedKibibytes = /^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1];
+    const freeBytes = Number(limit) - 1024 * Number(usedKibibytes ?? 0);
+    return Math.floor(Math.max(freeBytes / 2, freeBytes - 2 * usableHeapBytes()));
+  } catch {
+    // Only Linux has these files.
+    return Infinity;
+  }
 }
 
 /**

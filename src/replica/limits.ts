@@ -22,7 +22,7 @@ const stateShare = 0.4;
 
 const defaultQuotaLimitBytes = 32 * 2 ** 30;
 /** A file can have twice the size of its data, and a transfer or a defragmentation writes a second one. */
-const diskShare = 0.2;
+export const diskShare = 0.2;
 
 const warningIntervalMs = 60_000;
 

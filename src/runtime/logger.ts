@@ -13,6 +13,7 @@ export type LogEvent =
   | 'state-file-unusable'
   | 'state-file-unsupported'
   | 'state-scrubbed'
+  | 'address-space-low'
   | 'files-beside-member'
   | 'files-moved'
   | 'files-not-moved'

@@ -122,7 +122,8 @@ async function loadOfEtcd(
     await loadDatabase(state, database, onStep);
     return { state, digest: Buffer.from(state.digest()).toString('hex'), isOwn };
   } catch (error) {
-    throw isExplained(error) || error instanceof UnsupportedSnapshot
+    const isOfSystem = error instanceof Error && 'syscall' in error;
+    throw isExplained(error) || error instanceof UnsupportedSnapshot || isOfSystem
       ? error
       : damaged(path, errorMessage(error));
   }

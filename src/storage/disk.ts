@@ -1,4 +1,5 @@
 import type { Table, TableDamage } from '../runtime/table.js';
+import type { StorageFailure } from './errors.js';
 
 /** The disk is full. After a refused write, the file's content at that range is undefined. */
 export class NoSpaceError extends Error {
@@ -39,6 +40,10 @@ export interface TableOptions {
   readonly create: boolean;
   /** Called before a read or a commit throws the error. */
   readonly onDamage: (error: TableDamage) => void;
+  /** Called before a read throws the error, which says nothing about the file. */
+  readonly onFailure?: (error: StorageFailure) => void;
+  /** The size that the file is likely to reach. Only a hint. */
+  readonly expectedBytes?: number;
 }
 
 /** The flat data directory of one replica. Renames and removals are durable after `syncDirectory`. */

@@ -1,18 +1,15 @@
 import type { Slot } from '../replicated-log/ids.js';
+import { errorMessage } from '../runtime/errors.js';
 import { Listeners } from '../runtime/events.js';
-import type { Table, TableDamage } from '../runtime/table.js';
-import type { Disk } from './disk.js';
-import {
-  removeIfExists,
-  renameFile,
-  syncDirectory,
-  temporarySuffix,
-  wrapErrors,
-  wrapErrorsExceptNoSpace,
-} from './file-operations.js';
+import { TableBatch, TableDamage, type Table } from '../runtime/table.js';
+import { NoSpaceError, type Disk } from './disk.js';
+import { StorageFailure } from './errors.js';
+import { removeIfExists, renameFile, syncDirectory, temporarySuffix, wrapErrors } from './file-operations.js';
 
 const prefix = 'state-';
 const namePattern = /^state-[0-9]{16}$/;
+/** The numbers of state files begin with 1. */
+const trialName = prefix + '0'.repeat(16) + temporarySuffix;
 
 export interface StateFile {
   readonly name: string;
@@ -22,6 +19,10 @@ export interface StateFile {
 /** The state file of a data directory, and its successors while they are built. Only a complete file has its final name. */
 export class StateFiles {
   readonly damaged = new Listeners<[name: string, error: TableDamage]>();
+  /** Emits when the system has refused a read. */
+  readonly failed = new Listeners<[error: StorageFailure]>();
+  /** See `TableOptions`. */
+  expectedBytes = 0;
   /** The file from which a start would load, with the last slot of its last commit. */
   current: (StateFile & { readonly through: Slot }) | undefined;
   /** The complete files that were found, newest first. A crash can leave more than one. */
@@ -30,6 +31,7 @@ export class StateFiles {
   readonly overtaken = new Map<string, Slot>();
   readonly #open = new Map<string, Table>();
   #lastNumber: number;
+  #hasFailedTrial = false;
 
   /** @param names all files in the directory */
   constructor(
@@ -43,25 +45,54 @@ export class StateFiles {
   }
 
   get isSupported(): boolean {
-    return this.disk.openTable !== undefined;
+    return this.disk.openTable !== undefined && !this.#hasFailedTrial;
   }
 
-  /** @throws TableDamage */
+  /**
+   * Writes and reads a small file. All replicas need their first state file at about the same time, which is too late to learn that
+   * their systems cannot have one. After a failure, state files count as not supported.
+   * @returns the reason for a failure
+   */
+  async tryOut(): Promise<string | undefined> {
+    if (this.found.length > 0) return undefined;
+    try {
+      await this.remove(trialName);
+      const [{ table }, batch] = [await this.open(trialName, true), new TableBatch()];
+      batch.put('key', 'value');
+      await table.commit(batch);
+      if (table.get('key') === undefined) throw new Error('a commit is not visible in the memory map');
+      return undefined;
+    } catch (error) {
+      // Space can be freed while the replica runs.
+      if (error instanceof NoSpaceError) return undefined;
+      this.#hasFailedTrial = true;
+      return errorMessage(error);
+    } finally {
+      await this.remove(trialName);
+    }
+  }
+
+  /** @throws TableDamage, NoSpaceError, StorageFailure */
   async open(name: string, create = false): Promise<StateFile> {
-    const table = await this.disk.openTable?.(name, {
-      create,
-      onDamage: (error) => this.damaged.emit(name, error),
-    });
-    if (table === undefined)
-      throw new Error(`${name} cannot be opened, because lmdb has no binary for this platform`);
-    this.#open.set(name, table);
-    return { name, table };
+    try {
+      const table = await this.disk.openTable?.(name, {
+        create,
+        expectedBytes: this.expectedBytes,
+        onDamage: (error) => this.damaged.emit(name, error),
+        onFailure: (error) => this.failed.emit(error),
+      });
+      if (table === undefined) throw new Error('lmdb has no binary that runs on this platform');
+      this.#open.set(name, table);
+      return { name, table };
+    } catch (error) {
+      if (error instanceof TableDamage || error instanceof NoSpaceError) throw error;
+      throw new StorageFailure(`${create ? 'the creation of' : 'opening'} ${name}`, error);
+    }
   }
 
   /** @throws NoSpaceError, StorageFailure */
   create(): Promise<StateFile> {
-    const name = this.#nextName() + temporarySuffix;
-    return wrapErrorsExceptNoSpace(`the creation of ${name}`, () => this.open(name, true));
+    return this.open(this.#nextName() + temporarySuffix, true);
   }
 
   /** Gives a complete file its final name, and opens it again. @throws StorageFailure */
@@ -99,7 +130,11 @@ export class StateFiles {
   async remove(name: string): Promise<void> {
     await this.#open.get(name)?.close();
     this.#open.delete(name);
-    await this.#removeAll((await this.disk.list()).filter((other) => other.startsWith(name)));
+    await this.#removeAll(
+      (await wrapErrors(`the removal of ${name}`, () => this.disk.list())).filter((other) =>
+        other.startsWith(name),
+      ),
+    );
   }
 
   /** Removes what earlier processes have left beside the current file. */

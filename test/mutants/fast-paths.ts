@@ -121,7 +121,7 @@ export const fastPathMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'nodejs/lmdb/writer-thread.js',
-        find: "worker.postMessage('close');\n        await once(worker, 'message');",
+        find: 'await this.closeFile();',
         replace: '',
       },
     ],

@@ -2,6 +2,7 @@ import type { StoreRefusal } from '../../state/mvcc/transaction.js';
 import { StoreRefused } from '../../state/read-view.js';
 import { TooManyKeys } from '../../state/request-memory.js';
 import { NoSpaceError } from '../../storage/disk.js';
+import { StorageFailure } from '../../storage/errors.js';
 import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
 import { errorMessage } from '../../runtime/errors.js';
@@ -159,7 +160,8 @@ export function toEtcdError(error: unknown): unknown {
   if (error instanceof NoSpaceError)
     return new CallError({ code: 'RESOURCE_EXHAUSTED', reason: 'DISK_FULL', message: spaceExceeded });
   // The request can have been a write whose response was being read.
-  if (error instanceof ReadExpired || error instanceof TableDamage) return outcomeUnknown();
+  if (error instanceof ReadExpired || error instanceof TableDamage || error instanceof StorageFailure)
+    return outcomeUnknown();
   if (!(error instanceof CallError)) return error;
   const translated = (details: Partial<CallErrorDetails>) =>
     new CallError({

@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import { RangeIndex } from './range-index.js';
 import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
+import { StorageFailure } from '../../storage/errors.js';
 import { WatchHistory } from './watch-history.js';
 import type { WatchSettings } from './watch-settings.js';
 import { eventBytes } from './watch-wire.js';
@@ -53,12 +54,13 @@ function watchedEvent(history: WatchHistory, event: StoreEvent): StoreEvent {
   return { change, before: history.beforeRevisionOf(change) };
 }
 
-/** Returns undefined if the state file is closed or damaged. The replica is stopping then, and ends the streams. */
+/** Returns undefined if the state file is closed, damaged or unreadable. The replica is stopping then, and ends the streams. */
 function unlessStopping(read: () => boolean): boolean | undefined {
   try {
     return read();
   } catch (error) {
-    if (error instanceof ReadExpired || error instanceof TableDamage) return undefined;
+    if (error instanceof ReadExpired || error instanceof TableDamage || error instanceof StorageFailure)
+      return undefined;
     throw error;
   }
 }

@@ -3,24 +3,26 @@ import { crc32 } from 'node:zlib';
 import shortCrc32 from 'crc-32';
 import type * as Lmdb from 'lmdb';
 import { writeBinaryString } from '../../runtime/bytes.js';
+import { errorMessage } from '../../runtime/errors.js';
 
-export type Database = Lmdb.RootDatabase<Buffer, string>;
+/** The declarations of the library leave out that this method takes a transaction. */
+export type Database = Lmdb.RootDatabase<Buffer, string> & {
+  getBinaryFast(key: string, options: Lmdb.GetOptions): Buffer | undefined;
+};
 
 const require = createRequire(import.meta.url);
 
-/** Native code is loaded only by a process that opens a table. */
+/** The library is loaded on demand, because that fails on some platforms. */
 const library = (): typeof Lmdb => require('lmdb') as typeof Lmdb;
 
-/** Whether `lmdb` has a binary for this platform, either from its packages or compiled during the installation. */
-export function hasBinary(): boolean {
-  const ways = [(): unknown => require.resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`), library];
-  return ways.some((find) => {
-    try {
-      return find() !== undefined;
-    } catch {
-      return false;
-    }
-  });
+/** Why `lmdb` cannot be loaded; undefined if it can. Its binary can be missing, or need a newer C library. */
+export function loadProblem(): string | undefined {
+  try {
+    library();
+    return undefined;
+  } catch (error) {
+    return `lmdb cannot be loaded: ${errorMessage(error)}`;
+  }
 }
 
 /** Keys are strings with one code unit for each byte. For the open end of a range, the library passes its own value. */
@@ -39,8 +41,16 @@ export const checksumOf = (key: string, value: Buffer): number =>
     ? shortCrc32.buf(value, shortCrc32.bstr(key)) >>> 0
     : crc32(value, shortCrc32.bstr(key) >>> 0);
 
-/** @param writeKey replaces the encoding of keys */
-export function openDatabase(path: string, readOnly: boolean, writeKey = keyEncoder.writeKey): Database {
+/**
+ * All handles of a file in this process share the map of the first one.
+ * @param writeKey replaces the encoding of keys
+ */
+export function openDatabase(
+  path: string,
+  readOnly: boolean,
+  mapBytes: number,
+  writeKey = keyEncoder.writeKey,
+): Database {
   const options = {
     ...{ path, readOnly, noSubdir: true, permissionsMode: 0o600 },
     ...{ keyEncoder: { ...keyEncoder, writeKey }, encoder },
@@ -48,8 +58,7 @@ export function openDatabase(path: string, readOnly: boolean, writeKey = keyEnco
     overlappingSync: false,
     // In a file that exceeds the memory, reading ahead evicts more than it finds.
     noReadAhead: true,
-    // This reserves only addresses. The library grows the map, but then keeps the old ones.
-    mapSize: process.arch.endsWith('64') ? 2 ** 37 : 2 ** 28,
+    mapSize: mapBytes,
   };
   return library().open<Buffer, string>({ ...options, encoding: 'binary' });
 }

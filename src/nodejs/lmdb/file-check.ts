@@ -35,6 +35,15 @@ export async function checkFile(path: string, readOnly: boolean): Promise<void> 
   }
 }
 
+export async function syncTableFile(path: string): Promise<void> {
+  const file = await open(path, 'r+');
+  try {
+    await file.datasync();
+  } finally {
+    await file.close();
+  }
+}
+
 const leastFreeBytes = 1024 * 1024;
 
 export function isNearlyFull(path: string): boolean {

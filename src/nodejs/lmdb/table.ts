@@ -1,20 +1,47 @@
+// A table in an LMDB file. The main thread reads through the memory map, and a worker commits. Both share one environment of the
+// library, which refuses all new transactions once a write of a meta page has failed. So reads use a transaction from before the running
+// commit, and the file is opened again after a failed one. Only the content of a file can mark it as damaged, never an error of the
+// system: that can strike all replicas alike, and each would discard its intact state.
+
 import { statSync, writeFileSync } from 'node:fs';
 import { stat, truncate } from 'node:fs/promises';
 import { constants } from 'node:os';
+import type { Transaction } from 'lmdb';
 import { errorMessage } from '../../runtime/errors.js';
 import { checksumBytes, ReadExpired, TableDamage, type Table, type TableBatch } from '../../runtime/table.js';
 import { NoSpaceError, type TableOptions } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
-import { checksumOf, openDatabase, type Database } from './database.js';
-import { allocateLockFile, checkFile, damagedSuffix, isNearlyFull, lockSuffix } from './file-check.js';
+import { wrapErrors } from '../../storage/file-operations.js';
+import { checksumOf, type Database, type WriterResponse } from './database.js';
+import {
+  allocateLockFile,
+  checkFile,
+  damagedSuffix,
+  isNearlyFull,
+  lockSuffix,
+  syncTableFile,
+} from './file-check.js';
+import { mapFile, reachBytes, type Mapping } from './mapping.js';
+import { withoutShortWrites } from './short-writes.js';
 import { WriterThread } from './writer-thread.js';
 
 const pageLimitBytes = 256 * 1024;
+/** Any key would do, but no row has this one, so no value is copied. */
+const probeKey = '\0';
 const readsPerSample = 256;
 /** After this many reads without a page fault, the table counts as cached. */
 const warmReads = 4096;
-/** MDB_PAGE_NOTFOUND and MDB_CORRUPTED. */
-const damageCodes = [-30_797, -30_796];
+/** MDB_PAGE_NOTFOUND, MDB_CORRUPTED and MDB_CURSOR_FULL, which is a cycle in the tree. */
+const damageCodes: readonly unknown[] = [-30_797, -30_796, -30_787];
+const fullCodes: readonly unknown[] = [constants.errno.ENOSPC, constants.errno.EDQUOT, 'ENOSPC', 'EDQUOT'];
+
+const codeOf = (error: unknown): unknown =>
+  error instanceof Error && 'code' in error ? error.code : undefined;
+
+const isDamage = (error: unknown): boolean =>
+  error instanceof TableDamage ||
+  damageCodes.includes(codeOf(error)) ||
+  errorMessage(error).startsWith('Invalid key size');
 
 const reusedViewBytes = 2048;
 let viewed: Buffer | undefined;
@@ -32,36 +59,49 @@ function checked(key: string, stored: Buffer): Buffer {
   const length = stored.length - checksumBytes;
   const value = startOf(stored, Math.max(0, length));
   if (length >= 0 && checksumOf(key, value) === stored.readUInt32LE(length)) return value;
-  throw new RangeError('a record has a wrong checksum');
+  throw new TableDamage('a record has a wrong checksum');
 }
 
-function mappedBytes(database: Database): number {
-  const { lastPageNumber, pageSize } = database.getStats() as { lastPageNumber: number; pageSize: number };
-  return (lastPageNumber + 1) * pageSize;
-}
-
-function usedBytes(database: Database): number {
-  const stats = database.getStats() as Record<
-    'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages',
+type Statistics = Readonly<
+  Record<
+    | 'pageSize'
+    | 'lastPageNumber'
+    | 'lastTxnId'
+    | 'treeBranchPageCount'
+    | 'treeLeafPageCount'
+    | 'overflowPages',
     number
-  >;
-  return (stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages) * stats.pageSize;
-}
+  >
+>;
+
+const statisticsOf = (database: Database): Statistics => database.getStats() as Statistics;
+
+const allocatedBytes = ({ lastPageNumber, pageSize }: Statistics): number => (lastPageNumber + 1) * pageSize;
 
 /** LMDB does not write free pages at the end. If a used one was cut off, reading it must fail without SIGBUS. Returns the size. */
-async function extend(path: string, database: Database): Promise<number> {
-  const [{ size }, bytes] = [await stat(path), mappedBytes(database)];
-  if (size < bytes) await truncate(path, bytes);
-  return Math.max(size, bytes);
+async function extend(path: string, statistics: Statistics): Promise<number> {
+  const [{ size }, bytes] = [await stat(path), allocatedBytes(statistics)];
+  if (size >= bytes) return size;
+  try {
+    await truncate(path, bytes);
+    return bytes;
+  } catch (error) {
+    // This precaution must fail neither a durable commit nor a start on a full disk.
+    if (fullCodes.includes(codeOf(error))) return size;
+    throw error;
+  }
 }
 
-/** Reads through the memory map on this thread, and commits on another. */
 class LmdbTable implements Table {
   fileBytes: number;
-  #usedBytes: number;
   isCold = true;
   readonly lockSuffix = lockSuffix;
   readonly #writer = WriterThread.take();
+  #mapping: Mapping;
+  #statistics: Statistics;
+  /** The options of all reads. They have a transaction while a commit runs. */
+  #reading: { readonly transaction?: Transaction } = {};
+  #isReopening = false;
   #committed: Promise<unknown> = Promise.resolve();
   #closed: Promise<void> | undefined;
   #reads = 0;
@@ -71,34 +111,40 @@ class LmdbTable implements Table {
   #readAhead: Promise<void> = Promise.resolve();
 
   constructor(
-    private readonly path: string,
-    private readonly database: Database,
+    public path: string,
+    mapping: Mapping,
     private readonly options: TableOptions & { readonly readOnly: boolean },
   ) {
+    this.#mapping = mapping;
+    this.#statistics = statisticsOf(mapping.database);
     this.fileBytes = statSync(path).size;
-    this.#usedBytes = usedBytes(database);
   }
 
   get unusedBytes(): number {
-    return Math.max(0, this.fileBytes - this.#usedBytes);
+    const { treeBranchPageCount, treeLeafPageCount, overflowPages, pageSize } = this.#statistics;
+    return Math.max(0, this.fileBytes - (treeBranchPageCount + treeLeafPageCount + overflowPages) * pageSize);
   }
 
   get(key: string): Buffer | undefined {
     this.#beginRead();
     try {
-      const stored = this.database.getBinaryFast(key);
+      const stored = this.#lookUp(key);
       if (stored !== undefined) return checked(key, stored);
       this.#checkNeighbour(key, true);
       this.#checkNeighbour(key, false);
       return undefined;
     } catch (error) {
-      throw this.damaged(errorMessage(error));
+      throw this.#readError(error);
     }
   }
 
   seemsToHave(key: string): boolean {
     this.#beginRead();
-    return this.database.getBinaryFast(key) !== undefined;
+    try {
+      return this.#lookUp(key) !== undefined;
+    } catch (error) {
+      throw this.#readError(error);
+    }
   }
 
   scan(
@@ -110,20 +156,23 @@ class LmdbTable implements Table {
     this.#beginRead();
     let [last, count, bytes] = [from, 0, 0];
     try {
+      // The library ends a range silently if the system refuses its transaction. A lookup begins the same one, and throws instead.
+      this.#lookUp(probeKey);
       this.#checkNeighbour(from, true);
-      for (const { key, value: stored } of this.database.getRange({ start: from })) {
+      for (const { key, value: stored } of this.#range(from, false)) {
         const value = checked(key, stored);
-        if (key < last) throw new RangeError('records are out of order');
-        if (key >= to) break;
+        if (key < last) throw new TableDamage('records are out of order');
+        if (key >= to) return undefined;
         visit(key, value);
         last = key;
         count += 1;
         bytes += value.length;
         if (count >= limit || bytes >= pageLimitBytes) return `${key}\0`;
       }
+      this.#checkEnd(count === 0 ? from : `${last}\0`);
       return undefined;
     } catch (error) {
-      throw this.damaged(errorMessage(error));
+      throw this.#readError(error);
     }
   }
 
@@ -131,15 +180,12 @@ class LmdbTable implements Table {
   prefetch(key: string): Promise<void> {
     if (this.#wanted.push(key) > 1) return this.#prefetched;
     return (this.#prefetched = this.#prefetched.then(async () => {
-      const keys = this.#wanted.splice(0);
-      if (this.#closed === undefined) await this.database.prefetch(keys);
+      await this.#load(this.#wanted.splice(0));
     }));
   }
 
   readAhead(keys: string[]): Promise<void> {
-    return (this.#readAhead = this.#readAhead.then(async () => {
-      if (this.#closed === undefined) await this.database.prefetch(keys);
-    }));
+    return (this.#readAhead = this.#readAhead.then(() => this.#load(keys)));
   }
 
   takePart(): Buffer | undefined {
@@ -172,20 +218,84 @@ class LmdbTable implements Table {
   async #close(): Promise<void> {
     await Promise.all([this.#committed, this.#prefetched, this.#readAhead]);
     await this.#writer.release();
-    await this.database.close();
+    await this.#mapping.database.close();
   }
 
   async #commit(batch: TableBatch): Promise<void> {
     if (this.#closed !== undefined) throw new ReadExpired();
-    const failure = await this.#writer.commit(this.path, batch);
-    this.database.resetReadTxn();
-    this.fileBytes = await extend(this.path, this.database);
-    this.#usedBytes = usedBytes(this.database);
+    const what = `a commit to ${this.path}`;
+    const failure = await wrapErrors(what, () =>
+      withoutShortWrites(
+        () => this.#attempt(batch),
+        () => isNearlyFull(this.path),
+      ),
+    );
+    this.#writer.recycle(batch);
     if (failure === null) return;
     const { code, message } = failure;
     if (damageCodes.includes(code)) throw this.damaged(message);
-    const isFull = code === constants.errno.ENOSPC || code === constants.errno.EDQUOT;
-    throw isFull ? new NoSpaceError(this.path) : new StorageFailure(`a commit to ${this.path}`, message);
+    throw fullCodes.includes(code) ? new NoSpaceError(this.path) : new StorageFailure(what, message);
+  }
+
+  /** After a failure, the table is as it was before. */
+  async #attempt(batch: TableBatch): Promise<WriterResponse> {
+    const before = this.#statistics;
+    const neededBytes = reachBytes(allocatedBytes(before), before.pageSize, batch);
+    if (neededBytes > this.#mapping.bytes) await this.#reopen(neededBytes);
+    this.#reading = { transaction: this.#mapping.database.useReadTransaction() };
+    let failure: WriterResponse;
+    try {
+      failure = await this.#writer.commit(this.path, batch);
+      if (failure !== null) await this.#reopen(neededBytes);
+    } finally {
+      this.#endTransaction();
+    }
+    this.#statistics = statisticsOf(this.#mapping.database);
+    if (failure !== null) {
+      // A retry would apply the batch twice. A new start finds out what the file holds.
+      if (this.#statistics.lastTxnId !== before.lastTxnId)
+        throw new Error(`${failure.message}, but it took effect`);
+      // The library has restored the meta page only in the page cache. The one on disk may refer to pages that a retry overwrites.
+      await syncTableFile(this.path);
+    }
+    this.fileBytes = await extend(this.path, this.#statistics);
+    return failure;
+  }
+
+  #endTransaction(): void {
+    this.#reading.transaction?.done();
+    this.#reading = {};
+    this.#mapping.database.resetReadTxn();
+  }
+
+  /** The environment ends with its last handle. That one is replaced within a turn, so no read finds the table closed. */
+  async #reopen(leastBytes: number): Promise<void> {
+    this.#isReopening = true;
+    await Promise.all([this.#writer.closeFile(), this.#prefetched, this.#readAhead]);
+    this.#isReopening = false;
+    this.#endTransaction();
+    // Without prefetches, the library closes before it returns.
+    void this.#mapping.database.close();
+    this.#mapping = mapFile(this.path, false, leastBytes, this.options.expectedBytes);
+  }
+
+  async #load(keys: string[]): Promise<void> {
+    if (this.#closed === undefined && !this.#isReopening) await this.#mapping.database.prefetch(keys);
+  }
+
+  #lookUp(key: string): Buffer | undefined {
+    return this.#mapping.database.getBinaryFast(key, this.#reading);
+  }
+
+  #range(start: string, reverse: boolean): Iterable<{ key: string; value: Buffer }> {
+    return this.#mapping.database.getRange({ start, reverse, ...this.#reading });
+  }
+
+  #readError(cause: unknown): Error {
+    if (isDamage(cause)) return this.damaged(errorMessage(cause));
+    const error = new StorageFailure(`a read of ${this.path}`, cause);
+    this.options.onFailure?.(error);
+    return error;
   }
 
   #beginRead(): void {
@@ -201,11 +311,17 @@ class LmdbTable implements Table {
 
   /** A damaged key misleads the search, which then ends beside it or on the wrong side of an intact one. */
   #checkNeighbour(start: string, reverse: boolean): void {
-    for (const { key, value } of this.database.getRange({ start, reverse })) {
+    for (const { key, value } of this.#range(start, reverse)) {
       checked(key, value);
-      if (reverse ? key > start : key <= start) throw new RangeError('records are out of order');
+      if (reverse ? key > start : key <= start) throw new TableDamage('records are out of order');
       return;
     }
+  }
+
+  /** The library also ends a range at a key whose length is 0, so the last row must confirm that there is none from `end` on. */
+  #checkEnd(end: string): void {
+    const [last] = this.#mapping.database.getKeys({ reverse: true, ...this.#reading });
+    if (last !== undefined && last >= end) throw new TableDamage('a range ends before its last record');
   }
 }
 
@@ -214,15 +330,20 @@ export async function openLmdbTable(
   path: string,
   options: TableOptions & { readonly readOnly: boolean },
 ): Promise<Table> {
-  const { create, readOnly } = options;
+  const { create, readOnly, expectedBytes } = options;
   if (!create) await checkFile(path, readOnly);
   else if (isNearlyFull(path)) throw new NoSpaceError(path);
   if (!readOnly) await allocateLockFile(path);
-  const database = openDatabase(path, readOnly);
-  if (!readOnly) await extend(path, database);
-  else if ((await stat(path)).size < mappedBytes(database)) {
-    await database.close();
-    throw new TableDamage('its end is missing');
+  const size = create ? 0 : (await stat(path)).size;
+  let mapping: Mapping | undefined;
+  try {
+    mapping = mapFile(path, readOnly, size, expectedBytes);
+    const statistics = statisticsOf(mapping.database);
+    if (!readOnly) await extend(path, statistics);
+    else if (size < allocatedBytes(statistics)) throw new TableDamage('its end is missing');
+    return new LmdbTable(path, mapping, options);
+  } catch (error) {
+    await mapping?.database.close();
+    throw fullCodes.includes(codeOf(error)) ? new NoSpaceError(path) : error;
   }
-  return new LmdbTable(path, database, options);
 }

@@ -46,22 +46,33 @@ export class WriterThread {
       execArgv: [],
     }).once('error', () => (this.#worker = undefined)));
     worker.ref();
-    const parts = batch.parts();
-    const [[response]] = (await Promise.all([once(worker, 'message'), send(worker, path, parts)])) as [
-      [WriterResponse],
-      unknown,
-    ];
-    for (const { buffer } of parts) if (buffer instanceof SharedArrayBuffer) this.#freeParts.push(buffer);
+    const [[response]] = (await Promise.all([
+      once(worker, 'message'),
+      send(worker, path, batch.parts()),
+    ])) as [[WriterResponse], unknown];
     return response;
   }
 
-  /** Closes the file. No commit may be running. */
-  async release(): Promise<void> {
+  /** Takes back the memory of a batch after its last attempt. */
+  recycle(batch: TableBatch): void {
+    for (const { buffer } of batch.parts())
+      if (buffer instanceof SharedArrayBuffer) this.#freeParts.push(buffer);
+  }
+
+  /** No commit may be running. The next one opens the file again. */
+  async closeFile(): Promise<void> {
     const worker = this.#worker;
     if (worker === undefined) return;
     worker.ref();
     worker.postMessage('close' satisfies WriterRequest);
     await once(worker, 'message');
+  }
+
+  /** Closes the file, and offers the worker to other tables. */
+  async release(): Promise<void> {
+    await this.closeFile();
+    const worker = this.#worker;
+    if (worker === undefined) return;
     // A spare must not delay the exit of the process.
     worker.unref();
     // A batch that was never committed keeps its parts.

@@ -4,8 +4,6 @@ import { crc32 } from 'node:zlib';
 import { bufferOf, dataViewOf } from '../../runtime/bytes.js';
 import { checksumBytes, forEachChange, partLimitBytes } from '../../runtime/table.js';
 import { openDatabase, type Database, type WriterRequest, type WriterResponse } from './database.js';
-import { isNearlyFull } from './file-check.js';
-import { withoutShortWrites } from './short-writes.js';
 
 // This worker commits batches. The library's asynchronous writes would need all puts of a commit in one turn of the main thread.
 
@@ -50,8 +48,14 @@ function writePart(database: Database, part: Uint8Array): void {
   change.window = copy;
 }
 
-function commit(database: Database, parts: readonly Uint8Array[]): WriterResponse {
+const received: Uint8Array[] = [];
+let opened: Database | undefined;
+
+function commitReceived(path: string): WriterResponse {
+  const parts = received.splice(0);
   try {
+    // The table has the file open, so the size of its map applies.
+    const database = (opened ??= openDatabase(path, false, 0, writeKey));
     database.transactionSync(() => {
       for (const part of parts) writePart(database, part);
     });
@@ -72,21 +76,10 @@ function endLibraryLine(): void {
   }
 }
 
-const received: Uint8Array[] = [];
-let opened: Database | undefined;
-
 async function closeFile(): Promise<void> {
   await opened?.close();
   opened = undefined;
   parentPort?.postMessage(null satisfies WriterResponse);
-}
-
-function commitReceived(path: string): WriterResponse {
-  const [database, parts] = [(opened ??= openDatabase(path, false, writeKey)), received.splice(0)];
-  return withoutShortWrites(
-    () => commit(database, parts),
-    () => isNearlyFull(path),
-  );
 }
 
 parentPort?.on('message', (request: WriterRequest) => {

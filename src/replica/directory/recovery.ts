@@ -132,6 +132,11 @@ async function findStateFile(options: LoadOptions): Promise<FoundStateFile> {
   return found;
 }
 
+/** A snapshot that counts as damaged is deleted, so a failure of the system, or of the state file that receives it, must not count. */
+const isUnrelatedToSnapshot = (error: Error): boolean =>
+  [NoSpaceError, StorageFailure, TableDamage].some((kind) => error instanceof kind) ||
+  error.message.includes('allocation failed');
+
 /** Loads the newest snapshot or state file that is valid. */
 export async function loadNewestState(options: LoadOptions): Promise<LoadedState> {
   const { snapshots, stateFiles } = options.directory;
@@ -143,8 +148,7 @@ export async function loadNewestState(options: LoadOptions): Promise<LoadedState
       await loadSnapshot(options, through);
       return { loadedThrough: through, unusable: stateFiles.current ? all : all.slice(0, position), damage };
     } catch (error) {
-      if (!(error instanceof Error) || error instanceof NoSpaceError || error instanceof StorageFailure)
-        throw error;
+      if (!(error instanceof Error) || isUnrelatedToSnapshot(error)) throw error;
       rejectUnsupported('snapshot', error);
       options.logger.error('snapshot-unusable', 'cannot use a snapshot on disk', {
         through,

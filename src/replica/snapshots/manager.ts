@@ -65,6 +65,7 @@ export class SnapshotManager {
         options.registry.peers.length > 0 ? repairableDamage(name, error) : stateFileDamage(name, error),
       ),
     );
+    directory?.stateFiles.failed.add(options.onFailure);
     this.provider = new SnapshotProvider({ ...options, refusalReason: () => this.#refusalReason() });
     this.#fetcher = new SnapshotFetcher({
       ...options,

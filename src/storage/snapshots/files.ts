@@ -91,10 +91,10 @@ export class SnapshotFiles {
     return beginFile(this.disk, { name: nameOf(number), temporary, through, onCommit, trace: this.trace });
   }
 
-  /** Reads the chunks of a snapshot, with the guarantees of `SnapshotContent.chunks`. @throws StorageDamage */
+  /** Reads the chunks of a snapshot, with the guarantees of `SnapshotContent.chunks`. @throws StorageDamage, StorageFailure */
   async *read(through: Slot | undefined): AsyncGenerator<Uint8Array, void> {
     const name = nameOf(snapshotNumber(through));
-    const file = await this.disk.open(name);
+    const file = await wrapErrors(`opening ${name}`, () => this.disk.open(name));
     try {
       const content = await readSnapshot(file, name);
       if (content.through !== through) {
@@ -106,7 +106,7 @@ export class SnapshotFiles {
       }
       yield* content.chunks;
     } finally {
-      await file.close();
+      await wrapErrors(`the closing of ${name}`, () => file.close());
     }
   }
 

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { DiskFile } from '../disk.js';
-import { syncFile, wrapErrorsExceptNoSpace } from '../file-operations.js';
+import { syncFile, wrapErrors, wrapErrorsExceptNoSpace } from '../file-operations.js';
 import { SnapshotEncoder } from './encoder.js';
 import {
   addChunk,
@@ -70,7 +70,8 @@ class BufferedReader {
   /** Returns the next `length` bytes without consuming them. @throws StorageDamage if the file is too short */
   async peek(length: number, what: string): Promise<Uint8Array> {
     if (this.buffer.length < length) {
-      this.buffer = await this.file.read(this.offset, Math.max(length, BufferedReader.blockBytes));
+      const bytes = Math.max(length, BufferedReader.blockBytes);
+      this.buffer = await wrapErrors(`a read of ${this.name}`, () => this.file.read(this.offset, bytes));
     }
     if (this.buffer.length < length) {
       const end = this.offset + this.buffer.length;
@@ -91,7 +92,7 @@ class BufferedReader {
   }
 
   async remainingBytes(): Promise<number> {
-    return (await this.file.size()) - this.offset;
+    return (await wrapErrors(`a read of ${this.name}`, () => this.file.size())) - this.offset;
   }
 }
 
@@ -105,7 +106,7 @@ export interface SnapshotContent {
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
-/** @param name of the file, for error messages. @throws StorageDamage */
+/** @param name of the file, for error messages. @throws StorageDamage, StorageFailure */
 export async function readSnapshot(file: DiskFile, name: string): Promise<SnapshotContent> {
   const reader = new BufferedReader(file, name);
   const number = decodeHeader(await reader.take(headerBytes, 'the header'), name);

@@ -51,6 +51,7 @@ const newState = () =>
 
 /** Applies the same log to a state in memory and to one with a state file. */
 export class PairedStates {
+  readonly newState = newState;
   readonly memory = newState();
   keeper: StateKeeper;
   readonly #log: Uint8Array[] = [];
