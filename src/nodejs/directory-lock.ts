@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { link, mkdir, mkdtemp, open, readdir, rm, stat, statfs, symlink } from 'node:fs/promises';
+import { link, mkdir, mkdtemp, open, readdir, rm, rmdir, stat, statfs, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { join, resolve as absolutePath } from 'node:path';
 import { errorMessage } from '../runtime/errors.js';
@@ -28,7 +28,7 @@ export interface DirectoryLock {
 export const allowFuseVariable = 'SYNOD_ALLOW_FUSE';
 
 /** Subdirectory for the lock. `Disk` lists only files, so it does not see it. */
-const lockFolder = 'lock';
+export const lockFolder = 'lock';
 
 /**
  * Locks an existing directory for this process. The lock excludes all processes of the machine, also those in other
@@ -58,6 +58,13 @@ export async function lockDirectory(
     if (error instanceof DirectoryInUse) throw error;
     throw new UnusableDirectory(directory, `cannot be locked: ${errorMessage(error)}`, error);
   }
+}
+
+/** Removes the lock of a directory whose files have moved. The caller holds it. Files of other programs stay, with their folder. */
+export async function removeLock(directory: string): Promise<void> {
+  const folder = join(directory, lockFolder);
+  for (const number of await numbersIn(folder)) await rm(join(folder, String(number)), { force: true });
+  await rmdir(folder).catch(() => undefined);
 }
 
 /** File systems that several kernels can use at the same time, by the type that statfs reports on Linux. */

@@ -35,6 +35,10 @@ function problemOf(error: unknown): string {
   }
 }
 
+/** Explains a system error in a data directory. */
+export const unusableDirectory = (path: string, error: unknown): UnusableDirectory =>
+  new UnusableDirectory(path, problemOf(error), error);
+
 /** Only the user of the replica may read what clients store. Existing directories keep their mode. */
 export const directoryMode = 0o700;
 
@@ -67,7 +71,7 @@ export async function openDirectory(path: string, syncEntries = syncNodeDirector
       await syncParent(created, syncEntries);
     }
   } catch (error) {
-    throw new UnusableDirectory(path, problemOf(error), error);
+    throw unusableDirectory(path, error);
   }
   return nodeDisk(directory);
 }

@@ -13,6 +13,7 @@ import { backupProblem } from '../state/shards/holdings.js';
 import { silentLogger } from '../runtime/logger.js';
 import { beginSnapshotFile } from '../storage/snapshots/files.js';
 import { engineNamed } from './engines.js';
+import { findState, lockFiles } from './layout.js';
 import { saveForEtcd, SnapshotError, type SnapshotFormat } from './snapshot-save-restore.js';
 
 export interface SnapshotOutput {
@@ -42,11 +43,15 @@ export type SavedSurvivors = SavedState & SalvageReport;
  * @throws DirectoryInUse, UnusableDirectory, DirectoryMismatch, StorageDamage; SnapshotError if the directory has no state
  */
 export async function saveDirectory(dataDirectory: string, output: SnapshotOutput): Promise<SavedDirectory> {
-  const { identity, state, problems } = await readDirectory(dataDirectory);
-  if (state.applied === undefined) throw nothingToSave(dataDirectory, problems);
-  const partial = backupProblem(state.administration.sharding, 'synod');
-  if (partial !== undefined) throw new SnapshotError(partial);
-  return { replica: identity.replica, ...(await writeState(state, state.applied, output)), problems };
+  const { identity, state, problems, close } = await readDirectory(dataDirectory);
+  try {
+    if (state.applied === undefined) throw nothingToSave(dataDirectory, problems);
+    const partial = backupProblem(state.administration.sharding, 'synod');
+    if (partial !== undefined) throw new SnapshotError(partial);
+    return { replica: identity.replica, ...(await writeState(state, state.applied, output)), problems };
+  } finally {
+    await close();
+  }
 }
 
 /**
@@ -59,23 +64,27 @@ export async function saveSurvivors(
   output: SnapshotOutput,
 ): Promise<SavedSurvivors> {
   const survivors: SalvagedState[] = [];
-  for (const directory of dataDirectories) survivors.push(await readDirectory(directory));
-  const { state, report } = combineSurvivors(survivors);
-  if (state.applied === undefined) throw nothingToSave(dataDirectories.join(' with '), report.problems);
-  approve(report);
-  return { ...report, ...(await writeState(state, state.applied, output)) };
+  try {
+    for (const directory of dataDirectories) survivors.push(await readDirectory(directory));
+    const { state, report } = combineSurvivors(survivors);
+    if (state.applied === undefined) throw nothingToSave(dataDirectories.join(' with '), report.problems);
+    approve(report);
+    return { ...report, ...(await writeState(state, state.applied, output)) };
+  } finally {
+    for (const { close } of survivors) await close();
+  }
 }
 
 async function readDirectory(directory: string): Promise<SalvagedState> {
-  const lock = await lockUnlessReadOnly(directory);
+  const { lock } = await lockFiles(directory, 'plain', lockUnlessReadOnly);
   try {
-    return await salvageState(readOnlyDisk(directory), engineNamed, silentLogger);
+    return await salvageState(readOnlyDisk(await findState(directory, 'plain')), engineNamed, silentLogger);
   } finally {
     await lock?.release();
   }
 }
 
-async function writeState(
+export async function writeState(
   state: SalvagedState['state'],
   through: Slot,
   output: SnapshotOutput,

@@ -11,6 +11,7 @@ import { replicaConfig, type ReplicaConfig } from './config.js';
 import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';
 import { joinCluster, searchMembers } from './join.js';
+import { moveWhenRaised } from './member-move.js';
 import { Node } from './node.js';
 import type { JoinClusterOptions, StartReplicaOptions } from './options.js';
 import { runningReplica, type RunningReplica } from './services/client-services.js';
@@ -45,11 +46,13 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
   const closing = new AbortController();
   let replica: Replica | undefined;
   let backingUp: Promise<void> | undefined;
+  let moving: Promise<void> | undefined;
   const storage = await storageFor(config, node, (error) => (replica?.fail ?? config.onFailure)(error));
   const close = async () => {
     closing.abort();
     await node.close(() => replica?.close() ?? storage.directory?.log.close());
     await storage.directory?.stateFiles.close();
+    await moving;
     await storage.release();
     await backingUp;
   };
@@ -77,6 +80,7 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
       },
     });
     replica.start();
+    moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
     node.monitoring.backups = config.backups && new Backups(config.backups, replica, logger);
     backingUp = node.monitoring.backups?.run(closing.signal);
     if (config.compaction !== undefined)

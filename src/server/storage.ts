@@ -1,9 +1,9 @@
 import { statfs } from 'node:fs/promises';
 import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
+import { latestVersion, stateVersionOf, type StateVersion } from '../state/versions.js';
 import { realClock } from '../nodejs/clock.js';
-import { openDirectory } from '../nodejs/directory.js';
-import { lockDirectory } from '../nodejs/directory-lock.js';
 import { realRandom } from '../nodejs/random.js';
+import { recordForced } from '../replica/directory/forced.js';
 import { openDataDirectory, type DataDirectory } from '../replica/directory/data-directory.js';
 import { storedIdentity, type DirectoryIdentity } from '../replica/directory/identity.js';
 import type { JoinedCluster } from '../replica/membership/operations.js';
@@ -13,10 +13,15 @@ import type { Disk } from '../storage/disk.js';
 import type { StorageFailure } from '../storage/errors.js';
 import { derivedClusterId } from './cluster-id.js';
 import { defaultEngine } from './defaults.js';
+import { ReplicaFiles, type Layout } from './layout.js';
 
 export interface DirectoryOptions {
   /** Default: in memory. */
   readonly dataDirectory?: string | undefined;
+  /** Default: `plain`. */
+  readonly layout?: Layout | undefined;
+  /** Whether this start has the flag --force-new-cluster, which the directory remembers until a start without it. */
+  readonly isForced?: boolean | undefined;
   readonly segmentBytes?: number | undefined;
   readonly wrapDisk?: ((disk: Disk) => Disk) | undefined;
 }
@@ -51,6 +56,7 @@ export interface ReplicaStorage {
   /** The voters before the first change. */
   readonly members: readonly Member[];
   readonly directory: DataDirectory | undefined;
+  readonly files?: ReplicaFiles;
   readonly clusterId: string;
   readonly incarnation: Incarnation;
   /** See `LimitsProposal.diskBytes`. */
@@ -76,8 +82,10 @@ export async function openStorage(options: ClusterOptions & DirectoryAccess): Pr
       clusterId: clusterId ?? derivedClusterId(engine, members, sessionParameters),
     };
   }
-  return await openLocked(options.dataDirectory, async (disk) => {
+  return await openLocked(options.dataDirectory, options, async (files) => {
+    const { disk } = files;
     const engine = options.engine ?? (await storedIdentity(disk))?.engine ?? defaultEngine;
+    await placeIfNew(files, latestVersion);
     const directory = await openDataDirectory({
       ...directoryOptions(options, disk),
       expected: { engine, members, sessionParameters, replica: me, clusterId },
@@ -105,10 +113,12 @@ export async function openJoinedStorage(options: JoinedStorageOptions): Promise<
     const { initialStateVersion } = cluster;
     return { ...joinedIdentity(cluster), ...inMemory(newDirectoryId), initialStateVersion };
   }
-  return await openLocked(options.dataDirectory, async (disk) => {
+  return await openLocked(options.dataDirectory, options, async (files) => {
+    const { disk } = files;
     const found = await storedIdentity(disk);
     const directoryId = found?.directoryId ?? newDirectoryId;
     const cluster = await options.join(directoryId, found);
+    await placeIfNew(files, stateVersionOf(cluster.initialStateVersion));
     const joined = joinedIdentity(cluster);
     const { me, members, engine, sessionParameters, clusterId } = joined;
     const directory = await openDataDirectory({
@@ -146,22 +156,36 @@ const directoryOptions = ({ wrapDisk, onDiskFailure, trace, segmentBytes }: Dire
   ...(segmentBytes === undefined ? {} : { segmentBytes }),
 });
 
+/** A cluster whose log begins with an earlier version may still return to a release that looks only at the top of the directory. */
+async function placeIfNew(files: ReplicaFiles, initial: StateVersion): Promise<void> {
+  if (files.awaitsMove && initial.hasMemberDirectory && (await files.disk.list()).length === 0)
+    await files.moveBelowMember();
+}
+
 /** Opens a directory while it is locked, which it stays until `release`. */
 async function openLocked<Opened extends { readonly directory: DataDirectory }>(
   path: string,
-  open: (disk: Disk) => Promise<Opened>,
+  { layout = 'plain', isForced = false }: DirectoryOptions,
+  open: (files: ReplicaFiles) => Promise<Opened>,
 ) {
-  const disk = await openDirectory(path);
-  const lock = await lockDirectory(path);
+  const files = await ReplicaFiles.open(path, layout);
   try {
-    const { blocks, bsize } = await statfs(path);
-    const opened = await open(disk);
+    const { blocks, bsize } = await statfs(files.path);
+    const opened = await open(files);
+    if (layout === 'etcd') await recordForced(files.disk, isForced);
     const { clusterId, directoryId, stateFiles } = opened.directory;
     const diskBytes =
       stateFiles.isSupported && blocks > 0 ? Math.min(blocks * bsize, Number.MAX_SAFE_INTEGER) : undefined;
-    return { ...opened, diskBytes, clusterId, incarnation: directoryId, release: () => lock.release() };
+    return {
+      ...opened,
+      files,
+      diskBytes,
+      clusterId,
+      incarnation: directoryId,
+      release: () => files.release(),
+    };
   } catch (error) {
-    await lock.release();
+    await files.release();
     throw error;
   }
 }

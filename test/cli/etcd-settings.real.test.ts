@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { CommandFailure } from '../../src/cli/errors.js';
 import { configOf } from '../../src/cli/etcd/config.js';
 import { readSettings } from '../../src/cli/etcd/settings.js';
+import { startFailure } from '../../src/cli/serve/failure.js';
+import { DirectoryMismatch } from '../../src/replica/directory/identity.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { rejection } from '../support/rejection.js';
 
@@ -52,7 +54,6 @@ describe('the settings of synod etcd', () => {
   });
 
   for (const [line, message] of [
-    ['--force-new-cluster', 'synod member salvage'],
     ['--discovery-srv example.com', '--initial-cluster'],
     ['--nmae a', 'unknown flag --nmae'],
     ['--name', 'needs a value'],
@@ -75,8 +76,10 @@ describe('the settings of synod etcd', () => {
     });
 
   it("never start empty beside etcd's data", async () => {
-    await mkdir(join(directory.path, 'member'));
-    const error = await rejection(configFrom(`--data-dir ${directory.path}`), CommandFailure);
+    await mkdir(join(directory.path, 'member', 'snap'), { recursive: true });
+    const error = startFailure(
+      await rejection(configFrom(`--data-dir ${directory.path}`), DirectoryMismatch),
+    );
     expect(error.message).to.include('synod etcdutl snapshot restore');
     expect(error.exitCode).to.equal(78);
   });

@@ -13,7 +13,7 @@ import { runServer, type ServerDefinition } from '../serve/run-server.js';
 import { replicaLine } from '../serve/startup-lines.js';
 import type { Terminal } from '../terminal.js';
 import { configOf, oneOf } from './config.js';
-import { nameOf } from './members.js';
+import { dataDirectoryOf, nameOf } from './members.js';
 import { readSettings, type Settings } from './settings.js';
 import { restrictTls, trustOf } from './tls.js';
 
@@ -64,6 +64,23 @@ function notifyWhenServing(replica: RunningReplica, logger: Logger): void {
   });
 }
 
+/** Applies --force-new-cluster, if it is set, and returns the configuration for the directory as it is then. @throws CommandFailure */
+async function afterForce(settings: Settings, config: ReplicaConfig, logger: Logger): Promise<ReplicaConfig> {
+  if (config.isForced !== true) return config;
+  // Imported on demand: a usual start needs neither salvage nor restore.
+  const [{ forceNewCluster }, { fileFailure }] = await Promise.all([
+    import('../../server/force-new-cluster.js'),
+    import('../snapshot/commands.js'),
+  ]);
+  const dataDirectory = dataDirectoryOf(settings);
+  await forceNewCluster({ dataDirectory, peerAddress: formatAddress(config.peerAddress), logger }).catch(
+    (error: unknown) => {
+      throw fileFailure(error, dataDirectory);
+    },
+  );
+  return configOf(settings);
+}
+
 /** Runs one replica from the flags, variables or configuration file of etcd. @throws CommandFailure */
 export async function etcdCommand(
   commandLine: readonly string[],
@@ -95,7 +112,7 @@ export async function etcdCommand(
   const logger = pinoLogger(logLevels.find((known) => known === level) ?? 'error', { replica: name });
   logDifferences(settings, config, logger);
   const start: ServerDefinition['start'] = async (onFailure) => {
-    const server = await runReplica({ ...config, logger, onFailure });
+    const server = await runReplica({ ...(await afterForce(settings, config, logger)), logger, onFailure });
     if (process.env['NOTIFY_SOCKET']) notifyWhenServing(server, logger);
     const notice = `member ${name} is replica ${server.id}, and stores its state in ${config.dataDirectory}`;
     return { server, notice, line: replicaLine(server.id, process.pid, server.address) };

@@ -16,9 +16,10 @@ import {
   highestRequestLimits,
   lowestRequestLimits,
 } from '../../server/defaults.js';
+import { findState } from '../../server/layout.js';
 import type { Given } from '../../server/members.js';
 import type { JoinClusterOptions, StartReplicaOptions } from '../../server/options.js';
-import { directoryRefused, wrongUsage } from '../errors.js';
+import { wrongUsage } from '../errors.js';
 import { integer } from '../flags.js';
 import { parseBackupInterval } from '../serve/flags.js';
 import {
@@ -143,12 +144,7 @@ type Place =
 
 /** As in etcd, an existing data directory decides to which cluster the member belongs. */
 async function placeOf(settings: Settings, members: readonly NamedMember[], listening: Url): Promise<Place> {
-  const directory = dataDirectoryOf(settings);
-  if (existsSync(join(directory, 'member')))
-    throw directoryRefused(
-      `${directory} holds the data of etcd, which must be imported. Move it aside, and run \`synod etcdutl snapshot restore\` ` +
-        'with a snapshot or its member/snap/db; or start with another --data-dir, and run `synod migrate`',
-    );
+  const directory = await findState(dataDirectoryOf(settings), 'etcd');
   const isJoining = settings.parsed('initial-cluster-state', oneOf('new', 'existing')) === 'existing';
   const found = existsSync(join(directory, identityFile))
     ? await storedIdentity(readOnlyDisk(directory))
@@ -192,7 +188,7 @@ async function placeOf(settings: Settings, members: readonly NamedMember[], list
   };
 }
 
-/** Translates the settings of etcd. @throws CommandFailure, OptionsError, StorageDamage */
+/** Translates the settings of etcd. @throws CommandFailure, OptionsError, StorageDamage, DirectoryMismatch, UnusableDirectory */
 export async function configOf(settings: Settings): Promise<ReplicaConfig> {
   const urls = (name: string): Url[] => settings.list(name, parseUrl) ?? [];
   const [client = defaultUrls.clients, ...clients] = urls('listen-client-urls');
@@ -224,6 +220,8 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
   const own = checkedListing({ name: nameOf(settings), clientUrls: advertised.map(({ text }) => text) });
   return {
     ...config,
+    layout: 'etcd',
+    isForced: settings.isOn('force-new-cluster'),
     isFirstListenerPlain: !client.hasTls,
     furtherListeners: [...further, ...listeners('peers', peers)],
     isGatewayOff: settings.text('enable-grpc-gateway') !== undefined && !settings.isOn('enable-grpc-gateway'),

@@ -3,6 +3,7 @@ import { EtcdDatabase } from '../../etcd-data/database.js';
 import { withFile } from '../../etcd-data/file.js';
 import { statusOf, type DatabaseStatus } from '../../etcd-data/status.js';
 import { defaultEngine } from '../../server/defaults.js';
+import { newMemberDirectory } from '../../server/layout.js';
 import { restoreSnapshot } from '../../server/snapshot-save-restore.js';
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
 import { describeSystemError } from '../format.js';
@@ -36,7 +37,10 @@ export async function restoreCommand(
   const peers = initialMembers(settings);
   const dataDirectory = dataDirectoryOf(settings);
   const { keys, revision } = await restoreSnapshot({
-    ...{ path, dataDirectory, peers, bumpRevision },
+    ...{ path, peers, bumpRevision },
+    dataDirectory: await newMemberDirectory(dataDirectory).catch((error: unknown) => {
+      throw fileFailure(error, path);
+    }),
     id: ownMember(settings, peers).id,
     engine: defaultEngine,
     clusterToken: clusterTokenOf(settings),

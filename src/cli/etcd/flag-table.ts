@@ -11,7 +11,7 @@ export const mappedFlags = words(`
   peer-cert-allowed-cn peer-cert-allowed-hostname tls-min-version tls-max-version cipher-suites
   election-timeout watch-progress-notify-interval experimental-watch-progress-notify-interval
   auto-compaction-mode auto-compaction-retention quota-backend-bytes max-request-bytes max-txn-ops
-  auth-token auth-token-ttl bcrypt-cost log-level enable-grpc-gateway
+  auth-token auth-token-ttl bcrypt-cost log-level enable-grpc-gateway force-new-cluster
   backup-dir backup-interval backup-keep hold-state-version rebuild`);
 
 /** Flags that only tune etcd, or ask for what Synod always does. A name that ends with a dash stands for all that begin with it. */
@@ -79,7 +79,6 @@ const oneCertificate = 'use one certificate for both directions in --peer-cert-f
 
 /** Ignoring these would change what is safe. Each has its way forward. */
 export const refusedFlags: ReadonlyMap<string, string> = new Map([
-  ['force-new-cluster', 'run `synod member salvage`, and restore its snapshot'],
   ['discovery', listMembers],
   ['discovery-srv', listMembers],
   ['discovery-token', listMembers],

@@ -26,6 +26,8 @@ export interface SalvagedState {
   readonly lastKnownSlot: Slot;
   /** Damage that may have cost decided slots, and a quarantine; empty if there is none. */
   readonly problems: readonly string[];
+  /** Closes the state file, from which `state` reads. */
+  readonly close: () => Promise<void>;
 }
 
 type Decisions = Pick<EngineFactory<never, RecoveredEngine, Engine>, 'storedValues'>;
@@ -78,7 +80,8 @@ export async function salvageState(
   const { sinceSlot } = await QuarantineMarker.read(disk);
   if (sinceSlot !== undefined)
     problems.push(`its state differed from that of a majority at slot ${sinceSlot}`);
-  return { identity, state, isQuarantined: sinceSlot !== undefined, values, lastKnownSlot, problems };
+  const isQuarantined = sinceSlot !== undefined;
+  return { identity, state, isQuarantined, values, lastKnownSlot, problems, close: () => stateFiles.close() };
 }
 
 const isDecided = (stored: StoredValue | undefined): boolean => stored?.kind === 'decided';

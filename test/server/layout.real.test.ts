@@ -1,0 +1,253 @@
+import { expect } from 'chai';
+import { execFileSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { cp, mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { KVService } from '../../gen/etcdserverpb/rpc.js';
+import { realClock } from '../../src/nodejs/clock.js';
+import { openDirectory } from '../../src/nodejs/directory.js';
+import { DirectoryInUse } from '../../src/nodejs/directory-lock.js';
+import { readOnlyDisk } from '../../src/nodejs/disk.js';
+import { realRandom } from '../../src/nodejs/random.js';
+import { openDataDirectory } from '../../src/replica/directory/data-directory.js';
+import { DirectoryMismatch, storedIdentity } from '../../src/replica/directory/identity.js';
+import { replicaId } from '../../src/replicated-log/ids.js';
+import { silentLogger } from '../../src/runtime/logger.js';
+import { replicaConfig, type ReplicaConfig } from '../../src/server/config.js';
+import { saveDirectory } from '../../src/server/directory-snapshot.js';
+import { forceNewCluster } from '../../src/server/force-new-cluster.js';
+import { findState, newMemberDirectory, ReplicaFiles } from '../../src/server/layout.js';
+import type { RunningReplica } from '../../src/server/services/client-services.js';
+import { SnapshotError } from '../../src/server/snapshot-load.js';
+import { runReplica } from '../../src/server/start-replica.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
+import { writeChecksummedFile } from '../../src/storage/checksummed-file.js';
+import { put, range } from '../api/etcd/etcd-client.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { freePorts } from '../support/free-ports.js';
+import { rejection } from '../support/rejection.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
+import { callAt } from '../support/users.js';
+
+const segmentBytes = 64 * 1024;
+
+describe('the place of the files in a data directory', () => {
+  let parent: TemporaryDirectory;
+  let data: string;
+  let peers: string[];
+  let events: string[];
+  let failures: unknown[];
+  const running = new Set<RunningReplica>();
+  const record = (event: string) => void events.push(event);
+  const logger = { ...silentLogger, info: record, warn: record };
+  const names = (...path: string[]) => readdirSync(join(...path)).sort();
+  const waitFor = (what: string, check: () => boolean) =>
+    until(what, hangLimitMs, () => check() || undefined);
+
+  async function run(options: Parameters<typeof replicaConfig>[0], more: Partial<ReplicaConfig>) {
+    const onFailure = (error: unknown) => void failures.push(error);
+    const config = replicaConfig({ ...options, listen: '127.0.0.1:0', logger, onFailure });
+    const replica = await runReplica({ ...config, segmentBytes, layout: 'etcd', ...more });
+    running.add(replica);
+    await waitFor('it serves', () => replica.serving);
+    return replica;
+  }
+
+  const start = (options = {}, more: Partial<ReplicaConfig> = {}) =>
+    run({ id: 1, peers: [{ id: 1, address: peers[0]! }], dataDirectory: data, ...options }, more);
+
+  async function stop(replica: RunningReplica): Promise<void> {
+    running.delete(replica);
+    await replica.close();
+  }
+
+  const write = ({ address }: RunningReplica, key: string, value = 'value') =>
+    callAt(address)(KVService.put, put(key, value));
+  const read = async ({ address }: RunningReplica, key: string) =>
+    (await callAt(address)(KVService.range, range(key))).kvs[0]?.value.toString();
+
+  /** Starts a replica in a directory as the last release without `member/` has created it. */
+  async function startHeld(options = {}) {
+    const members = [{ id: replicaId(1), address: peers[0]! }];
+    const identity = { engine: 'omnipaxos', members, sessionParameters: defaultSessionParameters };
+    const { log } = await openDataDirectory({
+      ...{ disk: await openDirectory(data), clock: realClock, random: realRandom, segmentBytes },
+      expected: { ...identity, replica: replicaId(1), clusterId: undefined },
+      ...{ newClusterId: 'old', initialStateVersion: 9, fatal: () => undefined },
+    });
+    await log.close();
+    return start({ holdStateVersion: true, ...options });
+  }
+
+  /** Returns a trace that copies the directory at each step, as a killed process would leave it. */
+  function crashes() {
+    const copies: string[] = [];
+    const trace = () => {
+      copies.push(join(parent.path, `crash-${copies.length}`));
+      execFileSync('cp', ['-a', data, copies.at(-1)!]);
+    };
+    return { copies, trace };
+  }
+
+  const save = (directory: string) =>
+    saveDirectory(directory, { path: join(parent.path, 'saved'), signal: new AbortController().signal });
+
+  beforeEach(async () => {
+    parent = await temporaryDirectory();
+    [data, events, failures] = [join(parent.path, 'data'), [], []];
+    peers = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  });
+  afterEach(async () => {
+    await Promise.all([...running].map(stop));
+    await parent.remove();
+    expect(failures).to.deep.equal([]);
+  });
+
+  it('is member/ for a new member, where `serve` and a reader find them, and the lock holds', async () => {
+    await mkdir(data);
+    await writeFile(join(data, 'config'), '');
+    const first = await start();
+    await write(first, 'key');
+    expect(names(data)).to.deep.equal(['config', 'member']);
+    for (const directory of [data, join(data, 'member')]) {
+      await rejection(ReplicaFiles.open(directory, 'plain'), DirectoryInUse);
+      await rejection(save(directory), DirectoryInUse);
+    }
+    await stop(first);
+    expect(await save(data)).to.include({ keys: 1 });
+    expect(await read(await start({}, { layout: 'plain' }), 'key')).to.equal('value');
+    expect(names(data)).to.deep.equal(['config', 'member']);
+  });
+
+  it('stays at the top while the version is held, also for a new member, and changes under load when it rises', async () => {
+    const large = { stateMemoryBytes: 64 * 1024 };
+    const value = 'v'.repeat(16 * 1024);
+    const held = await startHeld(large);
+    let count = 0;
+    const writeNext = (replica: RunningReplica) => write(replica, `key-${count++}`, value);
+    while (!names(data).some((name) => /^state-\d+$/.test(name))) await writeNext(held);
+    const joined = join(parent.path, 'joined');
+    await mkdir(joined);
+    await writeFile(join(joined, 'config'), '');
+    const joiner = { join: [peers[0]!], peerAddress: peers[1]!, dataDirectory: joined, ...large };
+    const second = await run({ ...joiner, holdStateVersion: true }, {});
+    await stop(held);
+    const first = await start(large);
+    for (let more = 0; more < 20; more += 1) await writeNext(first);
+    for (const directory of [data, joined])
+      expect(names(directory)).to.include('identity').and.not.include('member');
+    expect(events.filter((event) => event === 'files-beside-member')).to.have.length(3);
+
+    await stop(second);
+    const writing = (async () => {
+      while (events.filter((event) => event === 'files-moved').length < 2) await writeNext(first);
+      for (let more = 0; more < 40; more += 1) await writeNext(first);
+    })();
+    await Promise.all([run(joiner, {}), writing]);
+    await rejection(ReplicaFiles.open(data, 'etcd'), DirectoryInUse);
+    await stop(first);
+    expect([names(data), names(joined)]).to.deep.equal([['member'], ['config', 'member']]);
+    expect(await save(data)).to.deep.include({ keys: count, problems: [] });
+    expect(await read(await start(large), `key-${count - 1}`)).to.equal(value);
+  });
+
+  it('has the whole state after a crash at each step of the move', async () => {
+    const held = await startHeld();
+    await write(held, 'key');
+    await stop(held);
+    const [{ digest }, all] = [await save(data), await readOnlyDisk(data).list()];
+    const { copies, trace } = crashes();
+    const files = await ReplicaFiles.open(data, 'etcd', trace);
+    await files.moveBelowMember();
+    await files.release();
+    expect(copies).to.have.length(2 * all.length + 1);
+    for (const copy of copies) {
+      expect(await save(copy), copy).to.include({ digest });
+      const again = await ReplicaFiles.open(copy, 'etcd');
+      await again.moveBelowMember();
+      await again.release();
+      expect(names(copy).filter((name) => name !== 'lock')).to.deep.equal(['member']);
+      expect(await again.disk.list()).to.deep.equal(all);
+    }
+  });
+
+  it('stays at the top, and the replica serves, if member/ cannot be created', async () => {
+    await stop(await startHeld());
+    await mkdir(join(data, 'member', 'notes'), { recursive: true });
+    const replica = await start();
+    await waitFor('the move fails', () => events.includes('files-not-moved'));
+    await write(replica, 'key');
+    expect(names(data).filter((name) => name.startsWith('.'))).to.deep.equal([]);
+  });
+
+  it('is refused if there are two states, even of the same replica', async () => {
+    await stop(await startHeld());
+    await rejection(newMemberDirectory(data), DirectoryMismatch);
+    for (const name of await readOnlyDisk(data).list())
+      await cp(join(data, name), join(data, 'member', name));
+    for (const attempt of [() => start(), () => start({}, { layout: 'plain' }), () => save(data)])
+      expect((await rejection<DirectoryMismatch>(attempt(), DirectoryMismatch)).message).to.include(
+        'two states',
+      );
+  });
+
+  describe('with --force-new-cluster', () => {
+    const force = (dataDirectory: string, trace: () => void = () => undefined) =>
+      forceNewCluster({ dataDirectory, peerAddress: peers[0]!, logger, trace });
+    const clusterOf = async (directory: string) =>
+      (await storedIdentity(readOnlyDisk(await findState(directory, 'etcd'))))!.clusterId;
+
+    it('has the old cluster or the new one after a crash at each step, and forces only once', async () => {
+      const held = await startHeld();
+      await write(held, 'key');
+      await stop(held);
+      const { digest } = await save(data);
+      const { copies, trace } = crashes();
+      await force(data, trace);
+      const forced = await clusterOf(data);
+      const found = new Set<string>();
+      for (const copy of copies) {
+        const before = await clusterOf(copy);
+        found.add(before);
+        if (before === 'old') expect(await save(copy), copy).to.include({ digest });
+        else {
+          await force(copy);
+          expect(await clusterOf(copy), copy).to.equal(forced);
+          expect(names(copy, 'member'), copy).to.deep.equal(names(data, 'member'));
+        }
+        await rm(copy, { recursive: true });
+      }
+      expect([...found]).to.deep.equal(['old', forced]);
+      expect(await save(join(data, 'member', `before-${forced}`))).to.include({ digest });
+      expect(await read(await start(), 'key')).to.equal('value');
+    });
+
+    it('remembers the flag of a first start, and forgets it after a start without it', async () => {
+      const large = { stateMemoryBytes: 64 * 1024 };
+      await force(data);
+      const replica = await start(large, { isForced: true });
+      const value = 'v'.repeat(16 * 1024);
+      while (!names(data, 'member').some((name) => /^state-\d+$/.test(name)))
+        await write(replica, 'key', value);
+      await stop(replica);
+      const first = await clusterOf(data);
+      await force(data);
+      expect(await clusterOf(data)).to.equal(first);
+      await stop(await start(large));
+      await force(data);
+      expect(await clusterOf(data)).not.to.equal(first);
+      expect(await read(await start(large), 'key')).to.equal(value);
+    });
+
+    it('changes nothing in a damaged directory', async () => {
+      const held = await startHeld();
+      await write(held, 'key');
+      await stop(held);
+      await writeChecksummedFile(await openDirectory(data), 'suspect', { sinceSlot: 0 });
+      const before = names(data);
+      expect((await rejection(force(data), SnapshotError)).message).to.include('synod member salvage');
+      expect(names(data)).to.deep.equal(before);
+    });
+  });
+});
