@@ -16,6 +16,7 @@ import { Node } from './node.js';
 import type { JoinClusterOptions, StartReplicaOptions } from './options.js';
 import { runningReplica, type RunningReplica } from './services/client-services.js';
 import { servePeer } from './services/peer.js';
+import { checkStateFiles } from './state-file-check.js';
 import { openJoinedStorage, openStorage, type JoinedStorage, type ReplicaStorage } from './storage.js';
 
 export type { JoinClusterOptions, StartReplicaOptions };
@@ -57,13 +58,9 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
     await backingUp;
   };
   try {
-    if (storage.directory?.stateFiles.isSupported === false)
-      logger.warn(
-        'state-file-unsupported',
-        'lmdb has no binary for this platform, so the store must fit into memory',
-      );
+    const diskBytes = await checkStateFiles(storage, config.quotaBytes, logger);
     const engine = engineNamed(storage.engine);
-    const opened = await engine.openReplica(settingsOf(config, node, storage), (peer) =>
+    const opened = await engine.openReplica(settingsOf(config, node, { ...storage, diskBytes }), (peer) =>
       node.channels.open(peer),
     );
     replica = opened.replica;
