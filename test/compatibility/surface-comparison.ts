@@ -8,7 +8,7 @@ const opposite = (direction: Direction): Direction => (direction === 'given' ? '
 /**
  * Lists what a program that was written for the earlier declarations can no longer do, in the names of these declarations. Stricter than
  * the compiler, which accepts an option that is ignored and compares the parameters of methods in both directions. A received string
- * may have new values, like an enum of protobuf.
+ * may have new values and a received object new kinds, like an enum of protobuf.
  */
 export function brokenDeclarations(earlier: Declarations, today: Declarations): string[] {
   const comparison = new Comparison(earlier, today);
@@ -50,6 +50,9 @@ class Comparison {
       const tagged = alternativesOf(targets).filter((target) =>
         tagsOf(target, targetShapes).some((tag) => tags.includes(tag)),
       );
+      const isNewKind = tags.length > 0 && tagged.length === 0 && tagsOf(targets, targetShapes).length > 0;
+      // Comparing it with the closest other kind would report members that it never had.
+      if (direction === 'received' && isNewKind && !isText(source)) return [];
       const attempts = (tagged.length > 0 ? tagged : alternativesOf(targets)).flatMap((target) => {
         const problems =
           direction === 'given'

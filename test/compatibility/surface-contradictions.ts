@@ -48,33 +48,19 @@ export const contradictions: readonly Contradiction[] = [
   {
     release: '489e8bd',
     reason:
-      'Messages between peers have other fields and kinds in 6a70997. They appear in the handlers that the transport calls, and neither ' +
-      'release lets a program supply a transport.',
+      'A message of the kind "behind" has the kind "compacted" in 6a70997. Peers accept both, and send the latter.',
     findings: [
-      'DuplexEvents.ended is missing',
-      'DuplexEvents.received is missing',
       'Enveloped#3.body is no longer kind "behind"',
       'Enveloped#5.body is no longer kind "behind"',
       'Enveloped#7.body is no longer kind "behind"',
       'Exchange.body is no longer kind "behind"',
-      'Header.decidedThrough is now required',
-      'Header.learnedThrough is missing',
-      'LearnReply.behind is missing',
-      'NotAccepted.promised is missing',
-      'Promised.counted is missing',
-      'ReachReply.reach is missing',
     ],
   },
   {
     release: '489e8bd',
     reason:
-      'The bookkeeping of the engines (timers, proposers, followers and journal records) has another form in 6a70997, which exposes the ' +
-      'same objects.',
+      'Followers and journal records have other kinds in later releases, and a proposer is no AbortController.',
     findings: [
-      'AwaitingSync.patienceTicks is missing',
-      'Entries.forgetBelow is missing',
-      'Follower#3.patience is missing',
-      'Follower#4.patience is missing',
       ...['Leading', 'Preparing'].flatMap((phase) =>
         ['asked', 'behind', 'in-step', 'lost', 'unreached'].map(
           (kind) => `${phase}.followers is no longer kind "${kind}"`,
@@ -82,8 +68,6 @@ export const contradictions: readonly Contradiction[] = [
       ),
       'OmnipaxosPeer.liveRecords() is no longer kind "accepted-under"',
       'PaxosPeer.openInstances().proposing can now be an object',
-      'Preparing.ownPromised is missing',
-      'Recovering.askInTicks is missing',
     ],
   },
 ];

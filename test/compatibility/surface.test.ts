@@ -7,6 +7,11 @@ import { contradictions } from './surface-contradictions.js';
 import type { Shape, Type } from './surface-declarations.js';
 import { describeSurface, factLists, readSurface, releasesFolder, type Surface } from './surface.js';
 
+const findingsOf = (earlier: Surface, later: Surface): string[] => [
+  ...factLists.flatMap((list) => earlier[list].filter((fact) => !later[list].includes(fact))),
+  ...brokenDeclarations(earlier.declarations, later.declarations),
+];
+
 describe('the flags, exports, protos and declarations', () => {
   const releases = readdirSync(releasesFolder);
   let today: Surface;
@@ -19,13 +24,15 @@ describe('the flags, exports, protos and declarations', () => {
     expect(releases).to.include.members(contradictions.map(({ release }) => release));
   });
 
+  it('are never excused for a missing or required member, because both names can be offered', () => {
+    const excused = contradictions.flatMap(({ findings }) => findings);
+    expect(excused.filter((finding) => / is (missing|now required)$/.test(finding))).to.deep.equal([]);
+  });
+
   for (const release of releases) {
     it(`of ${release} are all offered, except where a later release contradicts them`, async () => {
       const earlier = await readSurface(join(releasesFolder, release));
-      const findings = [
-        ...factLists.flatMap((list) => earlier[list].filter((fact) => !today[list].includes(fact))),
-        ...brokenDeclarations(earlier.declarations, today.declarations),
-      ];
+      const findings = findingsOf(earlier, today);
       const excused = contradictions.flatMap((entry) => (entry.release === release ? entry.findings : []));
       expect(
         findings.filter((finding) => !excused.includes(finding)),
@@ -86,6 +93,18 @@ describe('the comparison of declarations', () => {
     ]);
     expect(ofResult({ a: either('"x"', '"y"') }, { a: either('"x"', '"z"') })).to.deep.equal([
       'Running.a is no longer "y"',
+    ]);
+  });
+
+  it('accepts a result of a new kind, and reports a lost kind without members of others', () => {
+    const of = (...kinds: string[]) =>
+      new Map<string, Shape>([
+        ...packageWith({}, { event: either(...kinds.map((shape) => ({ shape }))) }),
+        ...kinds.map((kind): [string, Shape] => [kind, { kind: `"${kind}"`, [kind]: 'number' }]),
+      ]);
+    expect(brokenDeclarations(of('a', 'b'), of('a', 'b', 'c'))).to.deep.equal([]);
+    expect(brokenDeclarations(of('a', 'b'), of('a', 'c'))).to.deep.equal([
+      'Running.event is no longer kind "b"',
     ]);
   });
 

@@ -66,6 +66,64 @@ describe('the member names of the first release', () => {
     expect(behind[0]).to.deep.equal([1, 0, 5]);
   });
 
+  it('work in the headers and responses of a PaxosPeer', async () => {
+    const peers = await peersOf(3);
+    const { peer } = keep(await makePaxosPeer({ peers, me: 1 }));
+    const other = keep(await makePaxosPeer({ peers, me: 2 })).peer;
+    const [one, two] = [peer.roster.me, other.roster.me];
+    other.roster.learnedThrough = 3;
+    const { header } = other.roster.envelope(one, undefined);
+    expect(header).to.include({ learnedThrough: 3, decidedThrough: 3 });
+    other.close();
+    const { decidedThrough: _, ...ofFirstRelease } = other.registry.envelope(one, undefined).header;
+    const given = [
+      { ...ofFirstRelease, learnedThrough: 4 },
+      { ...header, learnedThrough: 5 },
+      { ...header, decidedThrough: 6 },
+    ];
+    const recorded = given.map((each) => {
+      peer.roster.admit(each);
+      return peer.roster.peer(two).learnedThrough;
+    });
+    expect(recorded).to.deep.equal([4, 5, 6]);
+
+    const ballot = { round: 1, replica: two };
+    const accepted = await peer.handleAccept({ header: given[0]!, body: { slot: 0, ballot, value } });
+    expect(accepted.header).to.have.property('learnedThrough');
+    expect(peer.roster.peer(two).learnedThrough).to.equal(4);
+    expect((await peer.handleReach({ header, body: undefined })).body.reach).to.equal(0);
+    await peer.install(4);
+    const learned = await peer.handleLearn({ header, body: { firstSlot: 0, lastSlot: 0 } });
+    expect(learned.body.behind).to.deep.equal({ kind: 'behind', floor: 5 });
+    peer.start(5, value);
+    expect(peer.openInstances()[0]?.[1].proposing).to.have.nested.property('signal.aborted', false);
+  });
+
+  it('work on a stream that an OmnipaxosPeer accepts', async () => {
+    const peers = await peersOf(3);
+    const other = keep(await makeOmnipaxosPeer({ peers, me: 1 })).peer;
+    other.close();
+    const { peer } = keep(await makeOmnipaxosPeer({ peers, me: 2, electionTimeoutMs: hangLimitMs }));
+    const [one, two] = [other.roster.me, peer.roster.me];
+    const sent: object[] = [];
+    const { received, ended } = peer.accept({
+      send: ({ body }) => sent.push(...body),
+      pendingBytes: 0,
+      end: () => undefined,
+    });
+    const { header } = other.roster.envelope(two, undefined);
+    const common = { ballot: { round: 1, replica: one }, sync: 1, decidedEnd: 0 };
+    received({ header, body: [{ kind: 'prepare', ...common, accepted: undefined, acceptedEnd: 0 }] });
+    const promise = await until('it promises', hangLimitMs, () => sent.find((each) => 'counted' in each));
+    expect(promise).to.include({ kind: 'promise', counted: true });
+    expect(peer.replica.phase).to.have.property('patienceTicks').that.is.above(0);
+    received({ header, body: [{ kind: 'behind', ballot: common.ballot, floor: 9 }] });
+    expect(peer.replica.phase).to.have.property('askInTicks').that.is.above(0);
+    expect(peer.core.isConnected(one)).to.equal(true);
+    ended(undefined);
+    expect(peer.core.isConnected(one)).to.equal(false);
+  });
+
   it('work on an OmnipaxosPeer', async () => {
     const peers = await peersOf(3);
     const events = new Set<string>();
@@ -91,6 +149,14 @@ describe('the member names of the first release', () => {
       );
     });
     expect([...events]).to.include('leading');
+    await untilTrue('the leader lists its followers', () =>
+      views.some(({ phase }) => {
+        const followers = phase.kind === 'leading' ? [...phase.followers.values()] : [];
+        return followers.some(
+          (each) => each.kind === 'synced' && each.toldDecidedEnd > 0 && each.patience.waitTicks > 0,
+        );
+      }),
+    );
     for (const peer of pair) await peer.cut(0);
     const late = await start(3);
     await untilTrue('the third peer needs a snapshot', () => events.has('behind 1'));

@@ -1,33 +1,22 @@
 import { OmnipaxosPeer as Engine } from '../../engines/omnipaxos/peer.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import type { Duplex } from '../../rpc/call.js';
+import { fromExchange, toExchange, type GivenExchange, type ReceivedExchange } from './omnipaxos-messages.js';
+import { viewOf } from './omnipaxos-view.js';
 import { Roster } from './roster.js';
 
 type Happening =
   | { readonly kind: 'behind'; readonly peer: ReplicaId; readonly floor: Slot }
   | { readonly kind: 'confirmed'; readonly peer: ReplicaId; readonly number: number };
 
-type Core = Engine['core'];
-
-interface ReplicaView {
-  readonly phase: Core['phase'];
-  readonly log: Core['log'] & { readonly counted: boolean };
-  readonly election: Core['election'] & { readonly isLed: boolean };
+interface StreamEvents {
+  readonly onMessage: (exchange: GivenExchange) => void;
+  readonly onEnd: (error: Error | undefined) => void;
+  /** The name of `onMessage` in the first release. */
+  readonly received: (exchange: GivenExchange) => void;
+  /** The name of `onEnd` in the first release. */
+  readonly ended: (error: Error | undefined) => void;
 }
-
-/** Reads the core at each access, because a program may keep the view. */
-const viewOf = (core: Core): ReplicaView => ({
-  get phase() {
-    return core.phase;
-  },
-  get log() {
-    const { floor, accepted, entries, promised, acceptedEnd, decidedEnd, isIntact } = core.log;
-    return { floor, accepted, entries, promised, acceptedEnd, decidedEnd, isIntact, counted: isIntact };
-  },
-  get election() {
-    const { round, leader, isQuorumConnected, hasLiveLeader, lateHeartbeats } = core.election;
-    return { round, leader, isQuorumConnected, hasLiveLeader, lateHeartbeats, isLed: hasLiveLeader };
-  },
-});
 
 /** A peer of the OmniPaxos library, which also has the member names of the first release. */
 export class OmnipaxosPeer extends Engine {
@@ -35,6 +24,18 @@ export class OmnipaxosPeer extends Engine {
   readonly roster = new Roster(this.registry);
   /** @deprecated Use `core`. */
   readonly replica = viewOf(this.core);
+
+  override accept(stream: Duplex<ReceivedExchange>): StreamEvents {
+    const events = super.accept({
+      send: (exchange) => stream.send(fromExchange(exchange)),
+      get pendingBytes() {
+        return stream.pendingBytes;
+      },
+      end: (error) => stream.end(error),
+    });
+    const onMessage = (exchange: GivenExchange): void => events.onMessage(toExchange(exchange));
+    return { onMessage, onEnd: events.onEnd, received: onMessage, ended: events.onEnd };
+  }
 
   /** @deprecated Use `confirmLeadership`. */
   confirm(number: number): void {

@@ -1,7 +1,19 @@
 import type { Instance } from '../../engines/paxos/instances.js';
-import type { ReachReply, SlotRange } from '../../engines/paxos/messages.js';
+import type {
+  Accept,
+  AcceptReply,
+  Decide,
+  DecideReply,
+  Learn,
+  LearnReply,
+  Prepare,
+  PrepareReply,
+  ReachReply,
+  SlotRange,
+} from '../../engines/paxos/messages.js';
 import { PaxosPeer as Engine, type PeerCompactedListener } from '../../engines/paxos/peer.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import { fromEnvelope, toEnvelope, type GivenEnvelope, type ReceivedEnvelope } from './header.js';
 import { Roster } from './roster.js';
 
 interface OpenInstance extends Readonly<Instance> {
@@ -11,6 +23,11 @@ interface OpenInstance extends Readonly<Instance> {
 
 interface Reach {
   readonly reach: Slot | undefined;
+}
+
+interface LearnedPage extends LearnReply {
+  /** The name of `compacted` in the first release. */
+  readonly behind: { readonly kind: 'behind'; readonly floor: Slot } | undefined;
 }
 
 const reachOf = (reply: ReachReply | undefined): Reach | undefined =>
@@ -37,9 +54,42 @@ export class PaxosPeer extends Engine {
   }
 
   override openInstances(): readonly [Slot, OpenInstance][] {
+    return super.openInstances().map(([slot, open]) => [
+      slot,
+      {
+        ...open,
+        decisionSynced: open.isDecisionDurable,
+        // It was an AbortController in the first release.
+        proposing: open.proposing && Object.assign(open.proposing, { signal: open.proposing }),
+      },
+    ]);
+  }
+
+  override async handlePrepare(request: GivenEnvelope<Prepare>): Promise<ReceivedEnvelope<PrepareReply>> {
+    return fromEnvelope(await super.handlePrepare(toEnvelope(request)));
+  }
+
+  override async handleAccept(request: GivenEnvelope<Accept>): Promise<ReceivedEnvelope<AcceptReply>> {
+    return fromEnvelope(await super.handleAccept(toEnvelope(request)));
+  }
+
+  override async handleDecide(request: GivenEnvelope<Decide>): Promise<ReceivedEnvelope<DecideReply>> {
+    return fromEnvelope(await super.handleDecide(toEnvelope(request)));
+  }
+
+  override handleLearn(request: GivenEnvelope<Learn>): Promise<ReceivedEnvelope<LearnedPage>> {
+    return super.handleLearn(toEnvelope(request)).then(({ header, body }) =>
+      fromEnvelope<LearnedPage>({
+        header,
+        body: { ...body, behind: body.compacted && { ...body.compacted, kind: 'behind' } },
+      }),
+    );
+  }
+
+  override handleReach(request: GivenEnvelope<undefined>): Promise<ReceivedEnvelope<ReachReply & Reach>> {
     return super
-      .openInstances()
-      .map(([slot, open]) => [slot, { ...open, decisionSynced: open.isDecisionDurable }]);
+      .handleReach(toEnvelope(request))
+      .then(({ header, body }) => fromEnvelope({ header, body: { ...body, reach: body.highestAccepted } }));
   }
 
   /** @deprecated Use `onTruncated`. */

@@ -1,4 +1,3 @@
-import type { Envelope, Header } from '../../replicated-log/header.js';
 import { majorityOf, type Incarnation, type ReplicaId, type Slot } from '../../replicated-log/ids.js';
 import type {
   Member,
@@ -9,6 +8,7 @@ import type {
   RefusalCause,
 } from '../../replicated-log/peer-registry.js';
 import type { TruncationWatermarks } from '../../replicated-log/truncation-watermarks.js';
+import { fromEnvelope, toHeader, type GivenHeader, type ReceivedEnvelope } from './header.js';
 
 interface DoneMap extends Pick<TruncationWatermarks, 'merge' | 'throughOf' | 'entries' | 'min'> {
   onRise(listener: () => void): void;
@@ -63,6 +63,10 @@ export class Roster {
     return this.#registry.decidedThrough;
   }
 
+  set learnedThrough(slot: Slot | undefined) {
+    this.#registry.decidedThrough = slot;
+  }
+
   get durableLsn(): number {
     return this.#registry.durableLsn;
   }
@@ -97,16 +101,16 @@ export class Roster {
     this.#registry.markRecorded(peer);
   }
 
-  envelope<Body>(to: ReplicaId, body: Body): Envelope<Body> {
-    return this.#registry.envelope(to, body);
+  envelope<Body>(to: ReplicaId, body: Body): ReceivedEnvelope<Body> {
+    return fromEnvelope(this.#registry.envelope(to, body));
   }
 
-  admit(header: Header): void {
-    this.#registry.acceptHeader(header);
+  admit(header: GivenHeader): void {
+    this.#registry.acceptHeader(toHeader(header));
   }
 
-  introduce(header: Header, problem: string | undefined): void {
-    this.#registry.completeHandshake(header, problem);
+  introduce(header: GivenHeader, problem: string | undefined): void {
+    this.#registry.completeHandshake(toHeader(header), problem);
   }
 
   refuse(cause: RefusalCause, message: string, peer?: ReplicaId): PeerRefusal {
