@@ -27,6 +27,8 @@ export interface SimulationOptions {
   readonly hasImpostor?: boolean | undefined;
   /** Whether the voters change all the time, among two more replicas. Default: in every seventh seed of a quorum-based engine. */
   readonly changesMembers?: boolean | undefined;
+  /** Whether the cluster has no access file, and enables Auth during the run. Default: in every fourth seed of a quorum-based engine. */
+  readonly enablesAuth?: boolean | undefined;
 }
 
 export interface ClientPlan {
@@ -74,6 +76,7 @@ export interface Plan {
   /** Indexes of the faults to inject. */
   readonly enabledFaults: readonly number[];
   readonly hasImpostor: boolean;
+  readonly enablesAuth: boolean;
 }
 
 const longPrefixWords = 80;
@@ -135,6 +138,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     faults,
     enabledFaults: options.onlyFaults ?? faults.map((_fault, index) => index),
     hasImpostor: options.hasImpostor ?? false,
+    enablesAuth: engine !== 'primary-backup' && (options.enablesAuth ?? false),
   };
 }
 

@@ -1,6 +1,7 @@
 import { stateVersions } from '../state/versions.js';
 import type { History } from '../check/history/history.js';
 import { checkLinearizable } from '../check/linearizable/linearizable.js';
+import { Root } from './auth/root.js';
 import { Clients } from './clients.js';
 import type { SimulatedCluster } from './clusters/cluster.js';
 import { PrimaryBackupCluster } from './clusters/primary-backup-cluster.js';
@@ -94,7 +95,8 @@ class Run {
   readonly #clients: Clients;
   readonly #storeClients: StoreClients;
   readonly #lockClients: LockClients;
-  readonly #guest: Guest;
+  /** Tries what access control must prevent. */
+  readonly #accessTester: Guest | Root;
   readonly #nemesis: Nemesis;
   /** Whether all faults have ended. */
   #isHealed = false;
@@ -117,7 +119,9 @@ class Run {
     this.#clients = new Clients(simulation, this.#cluster, plan);
     this.#storeClients = new StoreClients(simulation, this.#cluster, plan, plan.storeClients);
     this.#lockClients = new LockClients(simulation, this.#cluster, plan, plan.lockClients);
-    this.#guest = new Guest(simulation, this.#cluster);
+    this.#accessTester = plan.enablesAuth
+      ? new Root(simulation, this.#cluster, plan.safetyPhaseMs)
+      : new Guest(simulation, this.#cluster);
     this.#nemesis = new Nemesis({
       simulation,
       faultPolicy: plan.faultPolicy,
@@ -213,7 +217,7 @@ class Run {
     this.#clients.start();
     this.#storeClients.start();
     this.#lockClients.start();
-    this.#guest.start();
+    this.#accessTester.start();
     this.#cluster.activity?.start();
     const endMs = beginMs + safetyPhaseMs;
     time.schedule(endMs, () => undefined);
@@ -230,7 +234,7 @@ class Run {
     this.#clients.endThinkTime();
     this.#storeClients.onHealed();
     this.#lockClients.onHealed();
-    this.#guest.stop();
+    this.#accessTester.stop();
     this.#cluster.activity?.onHealed();
     await this.#runUntil(
       () => (this.#clients.areDone ? undefined : `${this.#clients.inFlight} requests have not completed`),

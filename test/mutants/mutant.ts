@@ -25,6 +25,8 @@ export interface Mutant {
   readonly hasImpostor?: boolean;
   /** Whether the voters change in every seed; by default in none. */
   readonly changesMembers?: boolean;
+  /** Whether Auth is enabled during every seed; by default in none. */
+  readonly enablesAuth?: boolean;
   /** Runs in place of random faults. */
   readonly scenario?: keyof typeof memberScenarios;
   /** A test file that runs in place of the simulation, for instance `state/sessions`. */

@@ -53,6 +53,7 @@ async function runSeed(mutant: Mutant, seed: number) {
     seed,
     hasImpostor,
     changesMembers,
+    enablesAuth: mutant.enablesAuth ?? false,
     hasTrace: false,
   });
   return verdict.kind === 'failed' ? verdict : undefined;

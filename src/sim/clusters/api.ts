@@ -1,6 +1,8 @@
 import { AccessControl } from '../../api/access/access-control.js';
 import { KeySet } from '../../state/auth/key-set.js';
 import { hashToken, Policy, type User } from '../../api/access/policy.js';
+import { StoredUsers } from '../../api/access/stored-users.js';
+import type { Tokens } from '../../api/access/tokens.js';
 import type { ConnectToGroup } from '../../api/shards/links.js';
 import { storeMethods } from '../../api/store-methods.js';
 import { MethodTable } from '../../api/table.js';
@@ -25,7 +27,18 @@ const policy = new Policy([
   user('guest', [withPrefix(publicPrefix)], [], false),
 ]);
 
-const access = new AccessControl({ policy, watch: () => undefined, close: () => undefined });
+const byFile = new AccessControl({ policy, watch: () => undefined, close: () => undefined });
+
+/** As with a certificate, the name of a user identifies it without a login. */
+function byStoredUsers(replica: ServiceBackend): AccessControl {
+  const tokens: Tokens = {
+    areBoundToRevision: false,
+    issue: ({ user }) => Promise.resolve(user),
+    verifier: (user) => () => ({ user, revision: replica.view().administration.auth.revision }),
+  };
+  const passwords = { hash: () => Promise.resolve(''), matches: () => Promise.resolve(false) };
+  return new AccessControl(undefined, new StoredUsers(replica, tokens, passwords));
+}
 
 /** Small enough for slow clients, and for reports of progress between two changes. */
 const watches = { progressIntervalMs: 1000, unsentLimitBytes: 600, retainedLimitBytes: 2000 };
@@ -45,7 +58,9 @@ export class SimulatedApi {
     private readonly clock: Clock,
     private readonly random: Random,
     connectToGroup?: ConnectToGroup,
+    enablesAuth = false,
   ) {
+    const access = enablesAuth ? byStoredUsers(replica) : byFile;
     const schemes = { clients: 'http', peers: 'http' } as const;
     const etcd = hasEtcd ? { clock, random, schemes, watches, toleratedTimeouts } : undefined;
     const { methods, peerMethods } = storeMethods({ replica, access, etcd, connectToGroup });

@@ -108,7 +108,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
           if (process.state === 'ended') return;
           const random = this.#simulation.randomFor(`store of ${process.name}`);
           const connect = this.#options.group?.connectFrom(machine.host, process);
-          const api = new SimulatedApi(running.replica, true, process.clock, random, connect);
+          const { enablesAuth } = this.#options;
+          const api = new SimulatedApi(running.replica, true, process.clock, random, connect, enablesAuth);
           host.running = { ...running, process, api };
           // Without its directory, a replica begins with a state that the cluster never had.
           // The learner in its place can be the first to apply a change.

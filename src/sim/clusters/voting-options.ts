@@ -30,6 +30,8 @@ export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLim
   readonly segmentBytes: number;
   readonly reads: ReadPath;
   readonly diskLatency: DiskLatency;
+  /** Whether the replicas have no access file, so that the users of the Auth API decide. */
+  readonly enablesAuth?: boolean;
   /** Sends impossible messages in the name of the replicas. */
   readonly impostor?: Impostor | undefined;
   /** Called when a restored cluster takes the place of the one before. */
