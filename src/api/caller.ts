@@ -83,7 +83,7 @@ export class Caller {
     return new Caller(
       replica,
       intercept?.(replica.frontend) ?? replica.frontend,
-      context.isPassedOn ? undefined : access,
+      context.isPassedOn && !context.isAnonymous ? undefined : access,
       context,
       { signal, clusterId, client: connection, waitsForLeader: waitsForLeader && clusterId === undefined },
       writes === 'one' ? metadata.get(requestIdKey) : undefined,
@@ -149,8 +149,9 @@ export class Caller {
   changeSession(request: SessionRequest): Promise<Result> {
     return this.#ifPermitted(
       (rights) => rights.checkAnyWrite(),
-      () => {
+      async () => {
         this.#checkHome();
+        await this.#confirm((rights) => rights.checkAnyWrite());
         return this.frontend.propose(request, this.origin);
       },
     );
@@ -170,7 +171,13 @@ export class Caller {
         }
         return this.frontend.read(isSerializable, this.origin);
       },
-      (view) => (view.checkOwnership = () => checkReadable(this.#sharding, ranges)),
+      (view, checkAgain) => {
+        // The view takes its revision at its first use, and more of the log can be applied until then.
+        view.checkOwnership = () => {
+          checkAgain();
+          return checkReadable(this.#sharding, ranges);
+        };
+      },
     );
   }
 
@@ -232,13 +239,19 @@ export class Caller {
   /** Renews a lease, if it exists. */
   async renewLease(id: LeaseId): Promise<void> {
     const keysOf = this.leases?.local.hasLanes === true ? await this.#keysInAllGroups([id]) : undefined;
-    await this.#ifPermitted(
-      (rights) => rights.checkLease(id, keysOf ?? this.#keysOfLease()),
-      () => {
-        if ((this.#sharding?.group ?? rootGroup) !== rootGroup) throw new NotHere(rootGroup);
-        return this.frontend.propose({ kind: 'renew-lease', id }, this.origin);
-      },
-    );
+    const check: Check = (rights) => rights.checkLease(id, keysOf ?? this.#keysOfLease());
+    if (!this.replica.view().fencesRenewals) await this.#confirm(check);
+    const propose = (): Promise<Result> => {
+      const { fence, sharding } = this.replica.view().administration;
+      if ((sharding?.group ?? rootGroup) !== rootGroup) throw new NotHere(rootGroup);
+      return this.frontend.propose({ kind: 'renew-lease', id, fence }, this.origin);
+    };
+    try {
+      await this.#ifPermitted(check, propose);
+    } catch (error) {
+      if (!this.#isFenced(error)) throw error;
+      await this.renewLease(id);
+    }
   }
 
   /** For methods in which only some requests need the role `root`. */
@@ -247,6 +260,7 @@ export class Caller {
   }
 
   async setAlarm(command: SetAlarm): Promise<void> {
+    await this.#confirm((rights) => rights.checkMethod('Alarm to raise or clear an alarm', 'admin'));
     await this.frontend.propose(command, this.origin);
   }
 
@@ -317,16 +331,37 @@ export class Caller {
     return run();
   }
 
+  /** Checks a command that has no fence against a current state. */
+  async #confirm(check: Check): Promise<void> {
+    if (this.#dependsOnLog) await this.barrier();
+    const { rights } = this;
+    if (rights !== undefined) check(rights);
+  }
+
+  /** Whether a command was rejected because permissions had changed, and is to be checked again. */
+  #isFenced(error: unknown): boolean {
+    return error instanceof CallError && error.reason === 'RIGHTS_CHANGED' && !this.origin.signal.aborted;
+  }
+
   /** A permission can be withdrawn by a command that the read has waited for. */
-  #read<Value>(check: Check, run: () => Promise<Value>, prepare?: (value: Value) => void): Promise<Value> {
+  #read<Value>(
+    check: Check,
+    run: () => Promise<Value>,
+    prepare?: (value: Value, checkAgain: () => void) => void,
+  ): Promise<Value> {
     const { fence } = this.replica.view().administration;
+    const checkAgain = (): void => {
+      if (this.replica.view().administration.fence !== fence) this.#check(check);
+    };
     return this.#ifPermitted(check, run).then(
       (value) => {
-        if (this.replica.view().administration.fence !== fence) this.#check(check);
-        prepare?.(value);
+        checkAgain();
+        prepare?.(value, checkAgain);
         return value;
       },
       (error: unknown) => {
+        // The read may continue in another group, which relies on this check.
+        checkAgain();
         throw this.#routable(error, true);
       },
     );
@@ -350,8 +385,7 @@ export class Caller {
       return this.frontend.propose({ kind: 'write', write, session, requestId }, this.origin);
     };
     return this.#ifPermitted(check, propose).catch((error: unknown) => {
-      if (!(error instanceof CallError) || error.reason !== 'RIGHTS_CHANGED' || this.origin.signal.aborted)
-        throw this.#routable(error, false);
+      if (!this.#isFenced(error)) throw this.#routable(error, false);
       return this.#write(plain, session, check, place, requestId);
     });
   }

@@ -14,8 +14,10 @@ export interface MethodContext {
   readonly signal: CancelSignal;
   /** The rights of the client, if the table has already identified it. */
   readonly rights?: Rights;
-  /** A replica of another group has received the call, and has checked the rights. */
+  /** A replica of another group has received the call, and has checked the rights unless `isAnonymous`. */
   readonly isPassedOn?: boolean;
+  /** That replica has not applied `AuthEnable`, so it has checked nothing. */
+  readonly isAnonymous?: boolean;
   /** Wraps the requests that the call makes to the replica, for tracing. */
   readonly intercept?: ((frontend: Frontend) => Frontend) | undefined;
 }
@@ -39,9 +41,20 @@ export type Encode<Bytes = Uint8Array> = () => Bytes;
  */
 export type Permission = 'none' | 'user' | 'admin' | 'keys';
 
+/**
+ * When a call is checked again, because the state that admitted it can be behind (R23):
+ * - `by-caller`: `Caller` checks each read after its barrier, and fences each write. The default for `keys`
+ * - `before-response`: for a method that changes nothing, and can work without a majority. The default for `user`
+ * - `after-barrier`: the handler runs after a barrier of its own. The default for `admin`
+ */
+export type Recheck = 'by-caller' | 'before-response' | 'after-barrier';
+
 /** What several methods have in common. */
 export interface Traits {
   readonly permission: Permission;
+  readonly recheck?: Recheck;
+  /** Whether the barrier of `after-barrier` waits for an election. Default: the call is rejected as not executed. */
+  readonly waitsForLeader?: boolean;
   /** Default: the limit of the server. */
   readonly receiveLimitBytes?: number;
   /** Whether each unary response names the leader, if that is another replica. */

@@ -84,6 +84,8 @@ export class StoreCalls {
   ) {}
 
   readonly rightsOf = (request: IncomingMessage): Rights => {
+    if (this.access?.hasState === false)
+      throw new PageError(503, 'This replica has not received the state of the cluster yet.');
     const user = this.access?.userOf(credentialsOf(request));
     if (user === undefined) return { read: allKeys, write: allKeys };
     if (user instanceof CallError) throw new PageError(401, `Access denied: ${user.message}.`);

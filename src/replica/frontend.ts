@@ -1,5 +1,6 @@
 import { encodeCommand, openSessionCommand } from '../state/codec/command.js';
 import { encodeWriteCommand } from '../state/codec/encoded-write.js';
+import { encodeIssuer } from '../state/codec/issuer.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { GetOperation, Result } from '../state/operation.js';
 import type { ReadView } from '../state/read-view.js';
@@ -78,9 +79,11 @@ export class KeyValueFrontend implements Frontend {
     this.#options = options;
     this.#log = options.log;
     this.#serverSession = new ServerSession(options);
-    this.#leaseRenewals = new LeaseRenewals(options.clock, (command) =>
-      options.log.propose(encodeCommand(command), options.closing),
-    );
+    this.#leaseRenewals = new LeaseRenewals(options.clock, async (command, fence) => {
+      const issuer = fence === 0 ? [] : [encodeIssuer({ fence, user: '' })];
+      const issued = Buffer.concat([...issuer, encodeCommand(command)]);
+      return throwIfRefused(await options.log.propose(issued, options.closing));
+    });
     this.#queue = new RequestQueue(options.clock);
     this.#leaderWait = new LeaderWait(options.hasLeader ?? (() => true), options.clock, options.closing);
   }
@@ -163,7 +166,7 @@ export class KeyValueFrontend implements Frontend {
       case 'import':
         return this.#log.propose(encodeCommand(proposal), signal, outcomeWaitMs);
       case 'renew-lease':
-        return this.#renewLease(proposal.id, signal);
+        return this.#renewLease(proposal.id, proposal.fence, signal);
     }
   }
 
@@ -188,11 +191,11 @@ export class KeyValueFrontend implements Frontend {
     return { ...write, requestId };
   }
 
-  async #renewLease(id: LeaseId, signal: CancelSignal): Promise<Result> {
+  async #renewLease(id: LeaseId, fence: number, signal: CancelSignal): Promise<Result> {
     const problem = leaseProblem(id);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     const isRenewed = await abortable(
-      this.#leaseRenewals.renew(id),
+      this.#leaseRenewals.renew(id, fence),
       signal,
       () => new LogError({ kind: 'outcome-unknown', stage: 'proposed' }),
     );

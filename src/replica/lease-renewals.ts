@@ -4,6 +4,8 @@ import type { Clock } from '../runtime/clock.js';
 
 interface Batch {
   readonly ids: Set<LeaseId>;
+  /** The lowest fence at which one of the clients was checked (R23). */
+  fence: number;
   /** The leases that existed. */
   readonly renewed: Promise<ReadonlySet<LeaseId>>;
 }
@@ -17,22 +19,23 @@ const batchLimitIds = 4096;
 /** Renews leases by few commands in the log, however many clients ask. */
 export class LeaseRenewals {
   readonly #clock: Clock;
-  readonly #propose: (command: LeaseCommand) => Promise<Result>;
+  readonly #propose: (command: LeaseCommand, fence: number) => Promise<Result>;
   /** Takes further ids until it is proposed. */
   #next: Batch | undefined;
   /** Settles when the next batch may be proposed. */
   #turn: Promise<unknown> = Promise.resolve();
 
-  constructor(clock: Clock, propose: (command: LeaseCommand) => Promise<Result>) {
+  constructor(clock: Clock, propose: (command: LeaseCommand, fence: number) => Promise<Result>) {
     this.#clock = clock;
     this.#propose = propose;
   }
 
-  /** Resolves when the lease is renewed, or with false if there is none. @throws LogError */
-  async renew(id: LeaseId): Promise<boolean> {
+  /** Resolves when the lease is renewed, or with false if there is none. @throws LogError, CallError */
+  async renew(id: LeaseId, fence = 0): Promise<boolean> {
     const batch =
       this.#next !== undefined && this.#next.ids.size < batchLimitIds ? this.#next : this.#begin();
     batch.ids.add(id);
+    batch.fence = Math.min(batch.fence, fence);
     return (await batch.renewed).has(id);
   }
 
@@ -40,10 +43,10 @@ export class LeaseRenewals {
     const ids = new Set<LeaseId>();
     const renewed = this.#turn.then(async () => {
       if (this.#next === batch) this.#next = undefined;
-      const result = await this.#propose({ kind: 'renew-leases', ids: [...ids] });
+      const result = await this.#propose({ kind: 'renew-leases', ids: [...ids] }, batch.fence);
       return new Set(result.kind === 'leases-renewed' ? result.ids : []);
     });
-    const batch = { ids, renewed };
+    const batch: Batch = { ids, fence: Infinity, renewed };
     this.#next = batch;
     const settled = renewed.catch(() => undefined);
     const delayed = this.#turn.then(() => {

@@ -43,7 +43,8 @@ export type Proposal =
       readonly session: Session | undefined;
       readonly requestId: string | undefined;
     }
-  | { readonly kind: 'renew-lease'; readonly id: LeaseId }
+  /** `fence` is that of the state against which the client was checked (R23). */
+  | { readonly kind: 'renew-lease'; readonly id: LeaseId; readonly fence: number }
   | SetAlarm
   | Login
   | ImportStep
@@ -88,6 +89,8 @@ export interface ServiceBackend {
   readonly identity: BackendIdentity;
   /** The local state, which can be behind that of the cluster. */
   view(): ReadView;
+  /** False while a new member, or one that has lost its state, has less than the cluster had then. Absent without the etcd API. */
+  readonly hasState?: boolean;
   /** Emits in the turn in which the state has changed. */
   readonly stateChanged: Listeners<[]>;
   /** What is left of a lease by the clock of this replica; undefined if it knows no such lease. */

@@ -53,14 +53,14 @@ export interface ViewSource {
   readonly hasShortHistory: boolean;
   /** Absent if the engine has no users and imports. */
   readonly administration?: Administration;
-  readonly version?: { readonly hasAdministration: boolean };
+  readonly version?: { readonly hasAdministration: boolean; readonly fencesRenewals: boolean };
 }
 
 /**
  * Read access to the versioned store at one revision. The revision is that of the view's first use, so a compaction cannot overtake
  * a view on its way to the reader. Keys and ranges stay readable while the store changes, until their revision is compacted.
  *
- * All members but the first three throw `StoreRefused` if there is no versioned store, or if the requested revision cannot be read.
+ * All members but the first four throw `StoreRefused` if there is no versioned store, or if the requested revision cannot be read.
  */
 export class ReadView {
   #pinned: VersionedStore | undefined;
@@ -83,6 +83,11 @@ export class ReadView {
   /** Whether the state version has users and imports. */
   get hasAdministration(): boolean {
     return this.source.version?.hasAdministration === true;
+  }
+
+  /** See `StateVersion`. */
+  get fencesRenewals(): boolean {
+    return this.source.version?.fencesRenewals === true;
   }
 
   /** The current one, because it has no history. */

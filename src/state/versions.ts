@@ -31,6 +31,8 @@ export interface StateVersion {
   readonly hasOrigins: boolean;
   /** A member can have several peer URLs, each with its scheme. */
   readonly hasPeerUrls: boolean;
+  /** As a write is, a renewal of leases is rejected if permissions have changed since it was checked. */
+  readonly fencesRenewals: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -56,6 +58,7 @@ const initial: StateVersion = {
   hasPeerUrls: false,
   ignoresEmptyPermissionKeys: false,
   hasOrigins: false,
+  fencesRenewals: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -112,6 +115,7 @@ const withMemberDirectory: StateVersion = {
   ...withShards,
   number: 10,
   hasMemberDirectory: true,
+  fencesRenewals: true,
   hasPeerUrls: true,
   hasOrigins: true,
   ignoresEmptyPermissionKeys: true,

@@ -16,6 +16,12 @@ type Identify = () => User | CallError;
 const tokenOf = ({ metadata }: Credentials): string | undefined =>
   (metadata.get('token') ?? metadata.get('authorization'))?.replace(/^Bearer +/i, '');
 
+const notExecuted = (reason: string): CallError =>
+  new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${reason}` });
+
+export const noState = (): CallError =>
+  notExecuted('this replica has not received the state of the cluster yet');
+
 /** Decides who may do what, by the access file and by the users of the Auth API. */
 export class AccessControl {
   constructor(
@@ -27,6 +33,11 @@ export class AccessControl {
   /** While false, every client may do everything. */
   get isOn(): boolean {
     return this.file !== undefined || this.stored?.auth.isEnabled === true;
+  }
+
+  /** While false, the replica cannot know whether Auth is enabled, and admits nobody. An access file needs no state. */
+  get hasState(): boolean {
+    return this.file !== undefined || this.stored?.replica.hasState !== false;
   }
 
   /** Returns the user with its present rights, or the error of a client that is none; undefined unless `isOn`. */
@@ -58,6 +69,15 @@ export class AccessControl {
   async catchUp({ signal, connection }: MethodContext): Promise<void> {
     const replica = this.stored?.replica;
     if (replica?.hasLeader === true) await replica.frontend.read(false, { signal, client: connection });
+  }
+
+  /** As `catchUp`, but the local state does not do. @throws CallError */
+  async barrier({ signal, connection }: MethodContext, waitsForLeader: boolean): Promise<void> {
+    const replica = this.stored?.replica;
+    if (replica?.hasLeader === false && !waitsForLeader)
+      throw notExecuted('this replica has no contact with a majority of the voters');
+    await replica?.frontend.read(false, { signal, client: connection, waitsForLeader });
+    if (!this.hasState) throw noState();
   }
 
   /** A token takes precedence over a certificate. */

@@ -12,7 +12,7 @@ export const shownName = (stored: string): string => fromBinaryString(stored).to
 /** The users in the replicated state, as far as this replica has applied the log. */
 export class StoredUsers {
   constructor(
-    readonly replica: Pick<ServiceBackend, 'view' | 'frontend' | 'hasLeader'>,
+    readonly replica: Pick<ServiceBackend, 'view' | 'frontend' | 'hasLeader' | 'hasState'>,
     readonly tokens: Tokens,
     readonly passwords: Passwords,
   ) {}

@@ -11,7 +11,7 @@ import { unary, type Method } from '../method.js';
 
 /** The method of `ImportService`. */
 export const importMethod = (replica: CalledReplica, access: AccessControl | undefined): Method =>
-  unary(service.apply, { permission: 'admin' }, async ({ step: message }, context) => {
+  unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
     const caller = Caller.of(replica, access, context, 'many', true);
     const step = message && parseField(() => importStepFromWire(message));
     if (step === undefined) await caller.barrier();

@@ -30,10 +30,14 @@ export function adminMethods(replica: Pick<ServiceBackend, 'save' | 'memberOpera
     });
   };
   return [
-    responseStream(snapshots.save, forAdmins, async function* (_request, { signal }) {
-      for await (const { through, chunk } of replica.save(signal))
-        yield { through, chunk: chunkToWire(chunk) };
-    }),
+    responseStream(
+      snapshots.save,
+      { ...forAdmins, recheck: 'before-response' },
+      async function* (_request, { signal }) {
+        for await (const { through, chunk } of replica.save(signal))
+          yield { through, chunk: chunkToWire(chunk) };
+      },
+    ),
     unary(members.change, forAdmins, async ({ add, remove, returnWhenAccepted }, { signal }) => {
       const change = { add: checkedIds(add), remove: checkedIds(remove) };
       const epoch = await operations()[returnWhenAccepted === true ? 'begin' : 'change'](change, signal);

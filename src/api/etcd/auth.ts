@@ -41,7 +41,7 @@ export class AuthApi {
   }
 
   async status(context: MethodContext): Promise<Headed & { enabled: boolean; authRevision: bigint }> {
-    if (this.backend.hasLeader) await this.callerOf(context).barrier();
+    if (this.backend.hasLeader || this.access?.hasState === false) await this.callerOf(context).barrier();
     // As in etcd, the call needs no token, but rejects an invalid one.
     const user = this.access?.file === undefined ? this.access?.userOf(context) : undefined;
     if (user instanceof Unidentified && user.problem === 'invalid-token') throw user;
@@ -156,7 +156,7 @@ function entryOf<Value>(entries: ReadonlyMap<string, Value>, name: string, kind:
 }
 
 export function authMethods(api: AuthApi, traits: Omit<Traits, 'permission'>): Method[] {
-  const admin: Traits = { ...traits, permission: 'admin' };
+  const admin: Traits = { ...traits, permission: 'admin', recheck: 'by-caller' };
   const anyUser: Traits = { ...traits, permission: 'user' };
   const anyone: Traits = { ...traits, permission: 'none', receiveLimitBytes: loginLimitBytes };
   return [

@@ -125,8 +125,11 @@ export class KeyValueApi {
     }
   }
 
-  async #readSpread(queries: GroupQueries, request: RangeRequest, { signal }: Caller): Promise<RangeReply> {
-    const selected = await new SpreadRange(queries, request, this.backend.view().copyMemory(), signal).read();
+  async #readSpread(queries: GroupQueries, request: RangeRequest, caller: Caller): Promise<RangeReply> {
+    const memory = this.backend.view().copyMemory();
+    const selected = await new SpreadRange(queries, request, memory, caller.signal).read();
+    // Permissions can have changed while the other groups were asked.
+    caller.checkRead([rangeOf(request)]);
     return { ...selected, header: this.#headers.encodedAt(selected.revision) };
   }
 

@@ -105,6 +105,9 @@ export class LockKeys {
   async read(range: KeyRange, caller: Caller, signal: CancelSignal): Promise<Listed> {
     await caller.read([], false);
     caller.checkRead([range]);
-    return this.list(range, signal);
+    const listed = await this.list(range, signal);
+    // Permissions can have changed while other groups were asked.
+    caller.checkRead([range]);
+    return listed;
   }
 }

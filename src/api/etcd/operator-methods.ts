@@ -20,6 +20,7 @@ export function operatorMethods(
   traits: Omit<Traits, 'permission'>,
 ): Method[] {
   const admin: Traits = { ...traits, permission: 'admin' };
+  const localAdmin: Traits = { ...admin, recheck: 'before-response' };
   const user: Traits = { ...traits, permission: 'user' };
   const maintenance = new MaintenanceApi(replica);
   const cluster = new ClusterApi(replica, schemes, listings);
@@ -28,14 +29,14 @@ export function operatorMethods(
     unary(maintenanceService.alarm, user, (request, context) =>
       maintenance.alarm(request, Caller.of(replica, access, context, 'one')),
     ),
-    unary(maintenanceService.defragment, admin, () => maintenance.defragment()),
-    unary(maintenanceService.hash, admin, () => maintenance.hash()),
-    unary(maintenanceService.hashKv, admin, (request) => maintenance.hashKv(request)),
+    unary(maintenanceService.defragment, localAdmin, () => maintenance.defragment()),
+    unary(maintenanceService.hash, localAdmin, () => maintenance.hash()),
+    unary(maintenanceService.hashKv, localAdmin, (request) => maintenance.hashKv(request)),
     unary(maintenanceService.moveLeader, admin, (request, { signal }) =>
       maintenance.moveLeader(request, signal),
     ),
-    unary(maintenanceService.downgrade, admin, (request) => maintenance.downgrade(request)),
-    responseStream(maintenanceService.snapshot, admin, async function* (_request, { signal }) {
+    unary(maintenanceService.downgrade, localAdmin, (request) => maintenance.downgrade(request)),
+    responseStream(maintenanceService.snapshot, localAdmin, async function* (_request, { signal }) {
       try {
         yield* etcdSnapshot(replica, signal, clock);
       } catch (error) {
