@@ -33,6 +33,8 @@ export interface StateVersion {
   readonly hasPeerUrls: boolean;
   /** As a write is, a renewal of leases is rejected if permissions have changed since it was checked. */
   readonly fencesRenewals: boolean;
+  /** A compaction also drops the changes of its own revision if they have replaced many values. */
+  readonly dropsLargeCompactedRevisions: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -55,6 +57,7 @@ const initial: StateVersion = {
   hasLargeStores: false,
   hasShards: false,
   hasMemberDirectory: false,
+  dropsLargeCompactedRevisions: false,
   hasPeerUrls: false,
   ignoresEmptyPermissionKeys: false,
   hasOrigins: false,
@@ -115,6 +118,7 @@ const withMemberDirectory: StateVersion = {
   ...withShards,
   number: 10,
   hasMemberDirectory: true,
+  dropsLargeCompactedRevisions: true,
   fencesRenewals: true,
   hasPeerUrls: true,
   hasOrigins: true,

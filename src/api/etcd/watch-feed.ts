@@ -138,7 +138,7 @@ class HistoryReader {
     for (const watcher of this.watchers) {
       if (watcher.next >= historyRevision) continue;
       this.delete(watcher);
-      watcher.onCompacted(compactRevision);
+      watcher.onCompacted(Math.max(compactRevision, historyRevision));
     }
     this.begin(historyRevision);
   }

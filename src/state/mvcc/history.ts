@@ -16,6 +16,9 @@ export interface HistoryLimits {
 /** The value of `historyBytes` with which only a compaction drops history. */
 export const untilCompacted = Number.MAX_SAFE_INTEGER;
 
+/** Part of the state version. Only a revision that deletes or replaces many values takes a chunk above this size. */
+const largeChunkBytes = 4 * 2 ** 20;
+
 /**
  * The changes of all revisions from `firstRevision` on. Only chunks refer to superseded versions. So dropping a chunk frees
  * their memory, and a view that holds the chunk keeps them.
@@ -132,6 +135,18 @@ export class History {
   dropBefore(revision: number): Chunk[] {
     const kept = Math.min(revision, this.heldRevision);
     return this.#drop(countBefore(this.#chunks, (chunk) => chunk.firstRevision <= kept) - 1);
+  }
+
+  /**
+   * Removes the oldest chunk if it is large and ends with a revision, which `dropBefore` keeps.
+   * @param lastRevision of the store
+   */
+  dropLargeThrough(revision: number, lastRevision: number): Chunk[] {
+    const [oldest, next] = this.#chunks;
+    const end = next?.firstRevision ?? lastRevision + 1;
+    if ((oldest?.bytes ?? 0) <= largeChunkBytes || end > revision + 1) return noChunks;
+    if (next === undefined) this.publish(new Chunk(end));
+    return this.dropBefore(end);
   }
 
   /** Removes as many chunks as the limit requires, but never the last one. */

@@ -312,8 +312,9 @@ export class VersionedStore implements StoreCounters {
     if (changes === 0) return 0;
     this.#changes = 0;
     this.#revision = this.#nextRevision;
-    this.#release(this.#history.dropAboveLimit());
-    this.#compactRevision = Math.max(this.#compactRevision, this.historyRevision);
+    const dropped = this.#history.dropAboveLimit();
+    this.#release(dropped);
+    if (dropped.length > 0) this.#compactRevision = Math.max(this.#compactRevision, this.historyRevision);
     return changes;
   }
 
@@ -324,6 +325,22 @@ export class VersionedStore implements StoreCounters {
   compact(revision: number): void {
     this.#compactRevision = revision;
     this.#release(this.#history.dropBefore(revision));
+  }
+
+  /**
+   * A compaction keeps the changes of its own revision, so that a watch can start there, and with them the versions that they have
+   * replaced. After a large deletion, these are all the space that the compaction was meant to free, so this drops both. The revision
+   * stays readable, and the history begins after it.
+   */
+  dropLargeCompactedRevision(): void {
+    this.#release(this.#history.dropLargeThrough(this.#compactRevision, this.#revision));
+  }
+
+  /** Raises `compactRevision` to the start of the history, if `dropLargeCompactedRevision` has left it below. */
+  compactToHistory(): void {
+    if (this.historyRevision <= this.#compactRevision) return;
+    this.advance(this.historyRevision);
+    this.compact(this.historyRevision);
   }
 
   /** Removes some dropped tombstones from memory. Reads and the digest do not depend on it. */

@@ -14,7 +14,7 @@ export interface StoreRevisions {
   readonly revision: number;
   /** Reads below this revision are refused. */
   readonly compactRevision: number;
-  /** All changes from this revision on are kept. At most `compactRevision`, because history is dropped in chunks. */
+  /** All changes from this revision on are kept. At most `compactRevision`, or one more after `dropLargeCompactedRevision`. */
   readonly historyRevision: number;
   readonly limits: HistoryLimits;
 }
