@@ -8,8 +8,8 @@ export const etcdDefinition = (): CommandDefinition => ({
   arguments: [new Argument('[flags...]')],
   options: [],
   notes: `
-It takes the flags of etcd 3.4 to 3.7, their ETCD_* variables, or --config-file. Each setting is applied, ignored
-with a line in the log, or rejected with an alternative. A link named etcd to this program runs this command.`,
+It takes the flags of etcd 3.4 to 3.7, their ETCD_* variables, or --config-file. Each setting is applied, replaced
+with a warning in the log, or rejected with an alternative. A link named etcd to this program runs this command.`,
   example: 'synod etcd --name one --data-dir one.synod --listen-client-urls http://127.0.0.1:2379',
   load: async () => (await import('./command.js')).etcdCommand,
 });
@@ -31,7 +31,7 @@ const restoreDefinition = (): CommandDefinition => ({
     new Option('--skip-hash-check', 'accept a file without a hash, such as member/snap/db'),
     valueOption('--bump-revision <count>', 'add this to the revision', integer(0, 1e14)).default(0),
     new Option('--mark-compacted', 'compact the history; required with --bump-revision'),
-    new Option('--wal-dir <directory>', 'rejected unless it is empty'),
+    new Option('--wal-dir <directory>', 'ignored: the log is in the data directory'),
     new Option('--initial-memory-map-size <bytes>', 'ignored'),
   ],
   example: 'synod etcdutl snapshot restore backup.db --data-dir restored',
@@ -47,6 +47,22 @@ const statusDefinition = (): CommandDefinition => ({
   load: async () => (await import('./etcdutl.js')).statusCommand,
 });
 
+const versionDefinition = (): CommandDefinition => ({
+  name: 'version',
+  description: 'print the version of the etcd API, and that of Synod',
+  options: [],
+  example: 'synod etcdutl version',
+  load: async () => (await import('./etcdutl.js')).versionCommand,
+});
+
+const defragDefinition = (): CommandDefinition => ({
+  name: 'defrag',
+  description: 'rejected: run `etcdctl defrag` while the member serves',
+  options: [new Option('--data-dir <directory>', 'ignored')],
+  example: 'synod etcdutl defrag --data-dir one.synod',
+  load: async () => (await import('./etcdutl.js')).defragCommand,
+});
+
 export const etcdutlDefinition = (): CommandGroup => ({
   name: 'etcdutl',
   description: "restore or inspect a snapshot with the flags of etcd's etcdutl",
@@ -54,6 +70,7 @@ export const etcdutlDefinition = (): CommandGroup => ({
     new Option('-w, --write-out <format>', 'output format')
       .default('simple')
       .choices(['simple', 'json', 'table', 'fields']),
+    new Option('--timeout <duration>', 'ignored: no command waits for a lock'),
   ],
   commands: [
     {
@@ -61,6 +78,8 @@ export const etcdutlDefinition = (): CommandGroup => ({
       description: 'restore or inspect a snapshot',
       commands: [restoreDefinition(), statusDefinition()],
     },
+    versionDefinition(),
+    defragDefinition(),
   ],
 });
 
@@ -70,8 +89,19 @@ export function withGoSyntax(commandLine: readonly string[]): readonly string[] 
   if (command === 'etcd')
     return rest.some((word) => /^--?h(elp)?$/.test(word)) ? [command, '--help'] : [command, '--', ...rest];
   if (command !== 'etcdutl') return commandLine;
-  return commandLine.flatMap((word) => {
+  const words = rest.flatMap((word) => {
     const [, flag, value] = /^(--skip-hash-check|--mark-compacted)=(true|false)$/.exec(word) ?? [];
     return value === 'false' ? [] : (flag ?? word.replace(/^-w=/, '--write-out='));
   });
+  return [command, ...withCommandsFirst(words)];
+}
+
+/** etcdutl also accepts the flags of a command before its name, as in `etcdutl --data-dir new snapshot restore file`. */
+function withCommandsFirst(words: readonly string[]): string[] {
+  const takesValue = (word = ''): boolean =>
+    /^(-w|--(?!(help|skip-hash-check|mark-compacted)$)[^=]+)$/.test(word);
+  const [names, flags, rest]: [string[], string[], string[]] = [[], [], [...words]];
+  for (let word = rest[0]; word !== undefined && word !== '--'; word = rest[0])
+    (word.startsWith('-') ? flags : names).push(...rest.splice(0, takesValue(word) ? 2 : 1));
+  return [...names, ...flags, ...rest];
 }

@@ -1,8 +1,9 @@
 import type { Command } from 'commander';
+import { apiVersion } from '../../api/etcd/maintenance.js';
 import { EtcdDatabase } from '../../etcd-data/database.js';
 import { withFile } from '../../etcd-data/file.js';
 import { statusOf, type DatabaseStatus } from '../../etcd-data/status.js';
-import { defaultEngine } from '../../server/defaults.js';
+import { defaultEngine, version as synodVersion } from '../../server/defaults.js';
 import { newMemberDirectory } from '../../server/layout.js';
 import { restoreSnapshot } from '../../server/snapshot-save-restore.js';
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
@@ -34,6 +35,8 @@ export async function restoreCommand(
   );
   if (bumpRevision > 0 !== settings.isOn('mark-compacted'))
     throw wrongUsage('--bump-revision and --mark-compacted must be specified together');
+  const instead = settings.replaced.get('wal-dir');
+  if (instead !== undefined) terminal.note(`--wal-dir has no effect: ${instead}`);
   const peers = initialMembers(settings);
   const dataDirectory = dataDirectoryOf(settings);
   const { keys, revision } = await restoreSnapshot({
@@ -50,6 +53,19 @@ export async function restoreCommand(
   });
   terminal.note(`restored ${keys} keys at revision ${revision} to ${dataDirectory}`);
   return exitCodes.done;
+}
+
+export function versionCommand(_flags: object, terminal: Terminal): ExitCode {
+  const minor = apiVersion.split('.', 2).join('.');
+  terminal.out(`etcdutl version: ${apiVersion}\nAPI version: ${minor}\nSynod version: ${synodVersion}\n`);
+  return exitCodes.done;
+}
+
+/** A success would make a runbook believe that space was freed. @throws CommandFailure */
+export function defragCommand(): never {
+  throw wrongUsage(
+    'a stopped member cannot be defragmented; start it and run `etcdctl defrag`, during which it serves',
+  );
 }
 
 /** In powers of 1,000, as etcdutl prints it. */

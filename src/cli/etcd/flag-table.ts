@@ -31,9 +31,10 @@ const replacements: readonly (readonly [names: string, instead: string])[] = [
     'the store has no such setting, and serves during compaction and defragmentation',
   ],
   [
-    'max-concurrent-streams grpc- socket- raft-',
+    'max-concurrent-streams grpc- raft-',
     'connections have fixed timeouts, and the calls of a client are limited by their memory',
   ],
+  ['socket-', 'a restart can listen on the same port at once, but two processes cannot share one'],
   ['max-learners', 'a cluster can have 64 members, learners included'],
   ['strict-reconfig-check', 'a change of members that would cost the majority is always refused'],
   [
