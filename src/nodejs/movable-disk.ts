@@ -55,8 +55,7 @@ export class MovableDisk implements Disk {
       this.#directory = await moveFiles();
       this.#disk = nodeDisk(this.#directory);
       for (const table of this.#tables)
-        if ('path' in table && typeof table.path === 'string')
-          table.path = join(this.#directory, basename(table.path));
+        if (table.path !== undefined) table.path = join(this.#directory, basename(table.path));
       this.#moving = undefined;
     });
     return this.#moving;
