@@ -34,7 +34,7 @@ import { newState, registryOf, spareHeapBytes } from './opening.js';
 import { actingReplica, precedenceOf } from './precedence.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { BackendIdentity, Space } from './service-backend.js';
-import { LocalGroup } from './shards/local-group.js';
+import { LocalGroup, replacedText } from './shards/local-group.js';
 import { SnapshotManager } from './snapshots/manager.js';
 import { readyToSave, type SnapshotProvider } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -417,6 +417,7 @@ export class Replica<Opened extends Engine = Engine> {
   /** Why the cluster cannot execute requests, as far as this replica can see; empty if it can. */
   #outage(): string {
     const { registry } = this;
+    if (this.group.isReplaced) return replacedText;
     if (!registry.hasActiveMajority(this.helloProtocol.contactLimitMs))
       return 'no contact with a majority of the replicas';
     if (!this.engine.isReady) return 'no leader that can commit';

@@ -54,6 +54,7 @@ export type CallReason =
   | 'SEVERAL_UNITS'
   | 'SEVERAL_GROUPS'
   | 'SHARDS_REFUSED'
+  | 'UNKNOWN_ORIGIN'
   | 'UNKNOWN';
 
 export interface CallErrorDetails {

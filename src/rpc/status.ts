@@ -58,6 +58,7 @@ const reasons: ReadonlySet<string> = new Set<CallReason>([
   'SEVERAL_UNITS',
   'SEVERAL_GROUPS',
   'SHARDS_REFUSED',
+  'UNKNOWN_ORIGIN',
   'UNKNOWN',
 ]);
 const isReason = (text: string): text is CallReason => reasons.has(text);

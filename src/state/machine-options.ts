@@ -11,6 +11,8 @@ export type ApplyObserver = (slot: Slot, commands: readonly Uint8Array[], result
 
 export interface KeyValueStateOptions {
   readonly sessionParameters: SessionParameters;
+  /** Snapshots record it as their origin. Default: that of the last installed snapshot. */
+  readonly clusterId?: string | undefined;
   /** Before the first command; default: the latest. */
   readonly initialStateVersion?: number;
   /** For tests: the latest version that earlier software applies. */

@@ -47,6 +47,7 @@ import { Sessions } from './sessions.js';
 import type { RecentRequests } from './recent-requests.js';
 import { applyShardCommand, configureStore, noResult, notUpgraded } from './shards/commands.js';
 import type { ShardCommand } from './shards/messages.js';
+import { withOrigin } from './shards/origin.js';
 import { notHere, servesKey } from './shards/ownership.js';
 import { StoreWrites } from './store-writes.js';
 import { prefetchSlot } from './slot-prefetch.js';
@@ -91,11 +92,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   #membership: Membership;
   #administration = initialAdministration;
   #applied: Slot | undefined;
+  #clusterId: string | undefined;
   /** While a slot is applied in slices: the state before it, for digests and snapshots (R22). */
   #beforeSlot: ViewSnapshot | undefined;
 
   constructor(options: KeyValueStateOptions) {
     this.#options = options;
+    this.#clusterId = options.clusterId;
     this.#version = stateVersionOf(options.initialStateVersion ?? stateVersions.maximum);
     this.#store = this.#version.hasVersionedStore
       ? new VersionedTexts(emptyStore(historyLimitsOf(this.#options)))
@@ -260,6 +263,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       limits: this.#quota.limits,
       administration: this.#administration,
       sessionParameters: this.#options.sessionParameters,
+      clusterId: this.#clusterId,
       store: this.#store.snapshot(),
       sessions: this.#ledger.sessions.view(),
       requests: this.#ledger.requests.view(),
@@ -284,6 +288,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#membership = version.hasMembership ? membership : foundersOf(this.#options, membership.nextId);
     this.#quota.limits = built.limits;
     this.#applied = through;
+    this.#clusterId = this.#options.clusterId ?? built.clusterId;
     this.#beforeSlot = undefined;
     this.#schedule.reset();
     this.changed.emit();
@@ -291,7 +296,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   /**
    * Makes this the initial state of a new cluster (R11): with its own members, without sessions, shards, limits and alarms, and with the latest state
-   * version. The cluster will issue ids that this state has never contained. The change is not in the log.
+   * version. The cluster will issue ids that this state has never contained, and keeps a record of its origin. The change is not in the log.
    * @param revisionBump is added to the revision; unless it is 0, all earlier revisions are compacted
    */
   beginCluster(revisionBump = 0): void {
@@ -313,6 +318,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       if (revisionBump === 0 && sharding.map?.hasLanes === true) this.versions.bump(1);
     }
     if (revisionBump > 0) this.versions?.bump(revisionBump);
+    if (this.versions !== undefined)
+      this.#administration = withOrigin(this.#administration, this.versions, sharding, this.#clusterId);
     this.#quota.limits = inheritedLimits;
   }
 
@@ -398,7 +405,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       return { kind: 'sharded', result: { ...noResult, problem: notUpgraded } };
     const lengthenHistory = (): void => store.raiseHistoryLimit(this.usedHistoryLimitBytes);
     const { hasRoom, admits } = this.#quota;
-    const context = { store, requests, lengthenHistory, hasRoom, admits };
+    const context = { store, requests, lengthenHistory, hasRoom, admits, version: this.#version };
     const { administration, result } = applyShardCommand(this.#administration, context, command);
     this.#administration = administration;
     return { kind: 'sharded', result };

@@ -12,6 +12,7 @@ import type { Result, Session, StoreCommand, WriteResult } from './operation.js'
 import type { QuotaGuard } from './quota-guard.js';
 import { withCompaction } from './shards/commands.js';
 import { beginEnding } from './shards/leases.js';
+import { withExpiry } from './shards/origin.js';
 import { readsLostHistory } from './shards/ownership.js';
 import type { StateStore } from './store.js';
 import type { UnboundedCommand } from './unbounded-commands.js';
@@ -40,7 +41,9 @@ export class StoreWrites {
     if (command.kind === 'renew-leases')
       return { kind: 'leases-renewed', ids: renewLeases(store, command.ids) };
     if (command.kind === 'expire-lease') {
+      const { revision } = store;
       const expired = !this.#defersExpiry(store, command) && expireLease(store, command.id, command.renewal);
+      this.setAdministration(withExpiry(this.state.administration, revision, store.revision));
       return { kind: 'lease-expired', expired };
     }
     const { session, operation, requestId } = command;
@@ -71,9 +74,11 @@ export class StoreWrites {
     { store, budget }: Slicing,
   ): Sliced<Result> {
     if (command.kind === 'expire-lease') {
+      const { revision } = store;
       const expired =
         !this.#defersExpiry(store, command) &&
         (yield* expireLeaseInSlices(store, command.id, command.renewal, budget));
+      this.setAdministration(withExpiry(this.state.administration, revision, store.revision));
       return { kind: 'lease-expired', expired };
     }
     const { session, operation, requestId } = command;

@@ -67,6 +67,7 @@ const reasons: Readonly<Record<CallReason, true>> = {
   SEVERAL_UNITS: true,
   SEVERAL_GROUPS: true,
   SHARDS_REFUSED: true,
+  UNKNOWN_ORIGIN: true,
   UNKNOWN: true,
 };
 

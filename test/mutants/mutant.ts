@@ -1,4 +1,5 @@
 import type { AnyEngineName } from '../../src/replica/engine.js';
+import type { groupScenarios } from '../sim/group-scenarios.js';
 import type { memberScenarios } from '../sim/member-scenarios.js';
 
 /** A text substitution in a compiled file below `build/src`. */
@@ -28,7 +29,7 @@ export interface Mutant {
   /** Whether Auth is enabled during every seed; by default in none. */
   readonly enablesAuth?: boolean;
   /** Runs in place of random faults. */
-  readonly scenario?: keyof typeof memberScenarios;
+  readonly scenario?: keyof typeof memberScenarios | keyof typeof groupScenarios;
   /** A test file that runs in place of the simulation, for instance `state/sessions`. */
   readonly detectedBy?: string;
   /** Further changes that are correct but make the bug visible more often. */

@@ -12,6 +12,20 @@ const testedBy =
   (detectedBy: string) =>
   (...mutant: Parameters<typeof simulated>): Mutant => ({ ...simulated(...mutant), detectedBy });
 
+const inScenario =
+  (scenario: NonNullable<Mutant['scenario']>) =>
+  (...mutant: Parameters<typeof simulated>): Mutant => ({ ...simulated(...mutant), scenario });
+
+const [ofStrangers, ofUsedCopies] = [
+  inScenario('replacement-by-strangers'),
+  inScenario('replacement-by-used-copies'),
+];
+const [ofLiveGroup, ofReturn] = [
+  inScenario('replacement-of-live-group'),
+  inScenario('return-of-replaced-group'),
+];
+const [reclaim, origin] = ['state/shards/reclaim', 'state/shards/origin'];
+const [silence, standing] = ['api/shards/silence', 'api/shards/standing'];
 const directed = testedBy('state/shards/moves');
 const [ofLeases, ofReads] = [testedBy('state/shards/leases'), testedBy('api/shards/reads.real')];
 const [ofBalancing, ofBackups] = [testedBy('sim/balancing'), testedBy('api/shards/backup.real')];
@@ -308,5 +322,85 @@ export const shardMutants: readonly Mutant[] = [
     backup,
     'revision, true, signal',
     'revision, false, signal',
+  ]),
+  ofStrangers('replaced-by-cluster-in-use', 'S22: only a restored cluster gives up its data', [
+    reclaim,
+    'if (!isEmpty(auth, store))',
+    'if (false)',
+  ]),
+  ofStrangers('replaced-by-other-origin', 'S22: the data comes from this cluster', [
+    reclaim,
+    "origin.clusterId !== '' &&",
+    'false &&',
+  ]),
+  ofStrangers('replaced-by-other-group', 'S22: a salvaged file replaces its own group only', [
+    reclaim,
+    'origin.group !== group',
+    'false',
+  ]),
+  ofUsedCopies('replaced-by-written-copy', 'S22: no client has written since the restore', [
+    origin,
+    'origin.revision === store.revision &&',
+    '',
+  ]),
+  ofUsedCopies('origin-checked-by-proposer-only', 'S22: the origin is checked when the command is applied', [
+    commands,
+    'context.version.hasOrigins ?',
+    'false ?',
+  ]),
+  ofUsedCopies('expiry-counts-as-write', 'S22: an expiry is no write of a client', [
+    origin,
+    'origin?.revision === fromRevision',
+    'false',
+  ]),
+  ofLiveGroup('reclaimed-for-other-group', 'S22: a replacement continues for the same keys only', [
+    reclaim,
+    'haveSameKeys(kept, spans)',
+    'true',
+  ]),
+  ofLiveGroup('lost-after-one-attempt', 'S23: a group is lost after 10 s of silence', [
+    silence,
+    'waitedMs < lostAfterMs',
+    'waitedMs < 1500',
+  ]),
+  ofLiveGroup('lost-at-one-address', 'S23: all addresses are tried', [
+    silence,
+    'of group.peerAddresses)',
+    'of group.peerAddresses.slice(1))',
+  ]),
+  ofLiveGroup('return-during-reclaim', 'S23: the silence lasts until the map changes', [
+    'api/shards/methods',
+    'silence.check();',
+    '',
+  ]),
+  inScenario('concurrent-replacements')('successor-replaced', 'S23: the evidence holds for one cluster', [
+    commands,
+    'clusterId !== lostClusterId &&',
+    'false &&',
+  ]),
+  ofReturn('replaced-group-serves', 'S24: a replaced group releases its keys', [
+    standing,
+    'isUnlisted === true',
+    'false',
+  ]),
+  ofReturn('replaced-group-asks-root-only', 'S24: the map of any group counts', [
+    standing,
+    '[root, ...next]',
+    '[root]',
+  ]),
+  ofReturn('released-by-old-map', 'S24: only a later map counts', [
+    standing,
+    'version > senderVersion &&',
+    '',
+  ]),
+  simulated('removed-before-drained', 'S25: a group is removed when nothing needs it', [
+    'state/shards/map-changes',
+    'isInUse ||',
+    '',
+  ]),
+  simulated('drained-during-move', 'S25: a drain ends with its last move', [
+    'api/shards/methods',
+    'isMoving: moving.has(shard)',
+    'isMoving: false',
   ]),
 ];

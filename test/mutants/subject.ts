@@ -40,7 +40,8 @@ async function runSeed(mutant: Mutant, seed: number) {
   if (detectedBy !== undefined) return await runTestFile(detectedBy);
   if (scenario !== undefined && engine !== 'primary-backup') {
     const { memberScenarios } = await import('../sim/member-scenarios.js');
-    return await memberScenarios[scenario](engine, seed).then(
+    const { groupScenarios } = await import('../sim/group-scenarios.js');
+    return await { ...memberScenarios, ...groupScenarios }[scenario](engine, seed).then(
       () => undefined,
       (error: unknown) => ({ check: `scenario ${scenario}`, message: String(error) }),
     );

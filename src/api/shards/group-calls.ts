@@ -3,24 +3,57 @@ import {
   type ExchangeRequest,
   type GroupRequest_Enrolment as Enrolment,
 } from '../../../gen/synod/group/v1/group.js';
-import { ShardResult } from '../../../gen/synod/shard/v1/state.js';
+import { ShardResult, type Reclaim } from '../../../gen/synod/shard/v1/state.js';
 import { invalidArgument } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { shardsRefused, type LocalGroup } from '../../replica/shards/local-group.js';
+import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { metadataOf, requestIdKey } from '../../rpc/metadata.js';
+import type { Clock } from '../../runtime/clock.js';
 import { loginFromWire } from '../../state/codec/administration-wire.js';
+import type { ReadView } from '../../state/read-view.js';
 import { enrolmentProblem, noResult, notUpgraded } from '../../state/shards/commands.js';
+import { reclaimProblem, unknownOrigin } from '../../state/shards/reclaim.js';
+import { keyRangeOf } from '../../state/shards/spans.js';
 import type { Method, MethodContext } from '../method.js';
 import { checkSender, type ExecuteCall } from './exchange-service.js';
 import { notSent } from './group-stream.js';
 import type { ExecuteQuery } from './queries.js';
+import { standingOf } from './standing.js';
 
 export interface CalledGroup {
   readonly replica: ServiceBackend;
   readonly local: LocalGroup;
   readonly hasAccessFile: boolean;
   readonly execute: ExecuteQuery;
+}
+
+/** Counting must end well before the call is given up. */
+const countingLimitMs = 2000;
+
+/** Describes what the operator would lose. */
+async function unknownOriginError(view: ReadView, { spans }: Reclaim, clock: Clock): Promise<CallError> {
+  const { keyCount, leases, administration } = view;
+  const leaseCount = leases.size;
+  const endMs = clock.now() + countingLimitMs;
+  const isLate = (): boolean => clock.now() > endMs;
+  let deletedKeys = keyCount;
+  for (const span of spans)
+    await view.scan(
+      keyRangeOf(span),
+      ({ lease }) => (deletedKeys -= Number(lease === undefined)),
+      view.revision,
+      isLate,
+    );
+  const bound = isLate() ? 'up to ' : '';
+  return new CallError({
+    code: 'FAILED_PRECONDITION',
+    reason: 'UNKNOWN_ORIGIN',
+    message:
+      `${unknownOrigin}. Replacing the group with it deletes ${bound}${deletedKeys} of its ${keyCount} keys, ` +
+      `its ${leaseCount} leases, its ${administration.auth.users.size} users and its history`,
+  });
 }
 
 async function enrol(
@@ -41,13 +74,17 @@ async function enrol(
   // Each replica checks the rights for the requests that it passes on.
   if (enrolment.hasAccessFile !== hasAccessFile)
     throw shardsRefused('all groups need the same access file; start its replicas with the same --access');
-  if (enrolment.reclaim !== undefined)
-    return enrolment.isTrial
-      ? { ...noResult, group }
-      : { ...(await local.apply({ kind: { $case: 'reclaim', value: enrolment.reclaim } })), group };
+  const { reclaim, isTrial } = enrolment;
+  if (reclaim !== undefined) {
+    const problem = reclaimProblem(view.administration, view, reclaim);
+    if (problem === unknownOrigin) throw await unknownOriginError(view, reclaim, local.clock);
+    if (problem !== undefined) throw shardsRefused(problem);
+    const result = isTrial ? noResult : await local.apply({ kind: { $case: 'reclaim', value: reclaim } });
+    return { ...result, group, hasCheckedOrigin: true };
+  }
   const problem = enrolmentProblem(view.administration, view, root);
   if (problem !== undefined) throw shardsRefused(problem);
-  if (!enrolment.isTrial) await local.apply({ kind: { $case: 'enrol', value: root } });
+  if (!isTrial) await local.apply({ kind: { $case: 'enrol', value: root } });
   return { ...noResult, group };
 }
 
@@ -59,6 +96,7 @@ async function executeRequest(
 ): ReturnType<ExecuteQuery> {
   const encoded = (result: ShardResult): Uint8Array => ShardResult.encode(result).finish();
   if (kind?.$case === 'enrolment') return encoded(await enrol(group, kind.value, frame.root, context));
+  if (kind?.$case === 'standing') return encoded(standingOf(group.local, frame, kind.value));
   checkSender(group.local, frame);
   if (kind === undefined) throw invalidArgument('BAD_REQUEST', 'the request is of an unknown kind');
   if (kind.$case === 'command') return encoded(await group.local.apply(kind.value));
@@ -71,17 +109,16 @@ async function executeRequest(
 export function groupCalls(group: CalledGroup, methods: readonly Method[]): ExecuteCall {
   const byPath = new Map(methods.map((method) => [method.path, method]));
   return async ({ path, request, requestId }, frame, { connection, signal }) => {
-    if (!group.replica.hasLeader) throw notSent('the group has no leader');
+    const own = path === '' ? parseField(() => GroupRequest.decode(request)) : undefined;
+    // Any replica's map is committed, so a replaced group can rely on it.
+    if (!group.replica.hasLeader && own?.kind?.$case !== 'standing') throw notSent('the group has no leader');
     const context = {
       connection,
       signal,
       metadata: metadataOf({ [requestIdKey]: requestId }),
       isPassedOn: true,
     };
-    if (path === '') {
-      const decoded = parseField(() => GroupRequest.decode(request));
-      return executeRequest(group, decoded, frame, context);
-    }
+    if (own !== undefined) return executeRequest(group, own, frame, context);
     checkSender(group.local, frame);
     const method = byPath.get(path);
     if (method?.kind !== 'unary') throw invalidArgument('BAD_REQUEST', 'this method cannot be passed on');

@@ -27,6 +27,11 @@ interface Link {
   readonly failedMs: Map<string, number>;
 }
 
+const outgoing = (kind: GroupRequest['kind']): Outgoing => ({
+  path: '',
+  request: bufferOf(GroupRequest.encode({ kind }).finish()),
+});
+
 /** Calls to the other groups. All methods reject with `CallError`. */
 export class GroupLinks {
   /** By cluster id. */
@@ -67,7 +72,17 @@ export class GroupLinks {
   }
 
   send(to: number | Destination, kind: GroupRequest['kind']): Promise<Buffer> {
-    return this.call(to, { path: '', request: bufferOf(GroupRequest.encode({ kind }).finish()) });
+    return this.call(to, outgoing(kind));
+  }
+
+  /** Calls one replica on a stream of its own, so that the failure of another stream says nothing about it. */
+  async sendTo(clusterId: string, address: string, kind: GroupRequest['kind']): Promise<Buffer> {
+    const stream = this.#open({ failedMs: new Map() }, { clusterId, peerAddresses: [address] });
+    try {
+      return await stream.call(outgoing(kind));
+    } finally {
+      stream.close('the call has ended');
+    }
   }
 
   readonly applyIn: ApplyIn = (group, value) =>

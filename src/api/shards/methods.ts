@@ -20,11 +20,11 @@ import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { notUpgraded, onlyGroup } from '../../state/shards/commands.js';
 import { ownerOf } from '../../state/shards/holdings.js';
-import { movingShards, rootGroup } from '../../state/shards/map.js';
+import { groupOf, movingShards, rootGroup } from '../../state/shards/map.js';
 import { mapLimits, replacementProblem } from '../../state/shards/map-changes.js';
 import { mapAt, mapOf } from '../../state/shards/map-versions.js';
 import { partAt } from '../../state/shards/search.js';
-import { prefixSpan } from '../../state/shards/spans.js';
+import { haveSameKeys, prefixSpan, type Span } from '../../state/shards/spans.js';
 import { closedForImport } from '../caller.js';
 import { unary, type Method, type MethodContext, type Traits } from '../method.js';
 import { describeBalance, planByLoad } from './balance.js';
@@ -32,6 +32,7 @@ import type { CalledGroup } from './group-calls.js';
 import { isOutage } from './group-stream.js';
 import { GroupUnavailable, NotHere } from './placement.js';
 import type { GroupQueries } from './queries.js';
+import { Silence } from './silence.js';
 
 /** A cluster that has just started can be electing its leader. */
 const enrolmentMs = { limit: 4000, pause: 100 } as const;
@@ -84,13 +85,14 @@ class ShardApi {
     return describeBalance(this.queries);
   }
 
-  async join({ peerAddresses, replaces }: JoinRequest, context: MethodContext): Promise<JoinResponse> {
+  async join(request: JoinRequest, context: MethodContext): Promise<JoinResponse> {
+    const { peerAddresses, replaces } = request;
     await this.#catchUp(context, false);
     const { version, administration } = this.group.local.options.state;
     if (!version.hasShards) throw shardsRefused(notUpgraded);
     if (administration.isImporting) throw closedForImport();
     if (peerAddresses.length === 0) throw invalidArgument('BAD_REQUEST', 'no peer address is given');
-    if (replaces !== undefined) return this.#replace(replaces, peerAddresses, context);
+    if (replaces !== undefined) return this.#replace(replaces, request);
     if (this.#map.groups.length + peerAddresses.length > mapLimits.groups)
       throw shardsRefused(`a cluster has at most ${mapLimits.groups} groups`);
     // No cluster is changed unless all of them can join.
@@ -131,35 +133,54 @@ class ShardApi {
     await this.group.replica.frontend.read(false, { signal, waitsForLeader: true });
   }
 
+  /** Does not end with its call, because a call that another group passes on is given up sooner. A retry finds the result. */
   async #replace(
     number: number,
-    [address = '', ...others]: readonly string[],
-    { signal }: MethodContext,
+    { peerAddresses, acceptsUnknownOrigin }: JoinRequest,
   ): Promise<JoinResponse> {
+    const [address = '', ...others] = peerAddresses;
     if (others.length > 0) throw invalidArgument('BAD_REQUEST', 'only one cluster can replace a group');
-    const [map, { rootClusterId }] = [this.#map, this.#sharding];
-    const problem = replacementProblem(map, number);
-    if (problem !== undefined) throw shardsRefused(problem);
-    const spans = map.shards.filter(({ group }) => group === number);
-    const reclaim = { rootClusterId, spans, revision: this.group.local.revision, lastMove: map.lastMove };
-    const { clusterId } = await this.#enrol(address, true, reclaim);
-    const known = map.groups.find((group) => group.clusterId === clusterId)?.number;
+    const { local } = this.group;
+    const spans = this.#keysOf(number);
+    const lost = groupOf(this.#map, number);
+    if (lost === undefined) throw new Error(`group ${number} is not in the map`);
+    const reclaim = (): Reclaim => ({
+      ...{ rootClusterId: this.#sharding.rootClusterId, group: number, spans, acceptsUnknownOrigin },
+      ...{ revision: local.revision, lastMove: this.#map.lastMove },
+    });
+    const { clusterId } = await this.#enrol(address, true, reclaim());
+    const known = this.#map.groups.find((group) => group.clusterId === clusterId)?.number;
     if (known === number) return { groups: [number] };
     if (known !== undefined)
       throw shardsRefused(`${address} is in group ${known}; restore the keys to a new cluster`);
-    const responds = await this.queries.ask(number, { $case: 'barrier', value: true }, signal).then(
-      () => true,
-      () => false,
-    );
-    if (responds)
-      throw shardsRefused(
-        `group ${number} still responds; to retire it, use \`synod group drain ${number}\``,
-      );
-    await this.change({
-      $case: 'replace',
-      value: { ...(await this.#enrol(address, false, reclaim)), number },
-    });
+    const silence = new Silence(this.queries.router, lost);
+    try {
+      await silence.untilLost();
+      const value = { ...(await this.#enrol(address, false, reclaim())), number };
+      // Deleting the keys of a large store takes minutes, in which the group can return.
+      silence.check();
+      if (!haveSameKeys(this.#keysOf(number), spans))
+        throw shardsRefused(`the shards of group ${number} have changed meanwhile; restore the keys again`);
+      // Replicas of earlier releases would ignore this field.
+      const lostClusterId = local.options.state.version.hasOrigins ? lost.clusterId : undefined;
+      await local.apply({
+        kind: {
+          $case: 'change',
+          value: { root: undefined, kind: { $case: 'replace', value }, lostClusterId },
+        },
+      });
+    } finally {
+      silence.end();
+    }
+    await this.queries.router.publish();
     return { groups: [number] };
+  }
+
+  /** @throws CallError unless the group can be replaced */
+  #keysOf(number: number): Span[] {
+    const problem = replacementProblem(this.#map, number);
+    if (problem !== undefined) throw shardsRefused(problem);
+    return this.#map.shards.filter(({ group }) => group === number);
   }
 
   async #enrol(address: string, isTrial: boolean, reclaim?: Reclaim): Promise<Group> {
@@ -175,16 +196,21 @@ class ShardApi {
     } = this.group.local.options;
     for (let endMs = clock.now() + enrolmentMs.limit, attempt = 1; ; attempt += 1) {
       try {
-        const { group, hasMore } = await this.queries.router.links.request(
+        const { group, hasMore, hasCheckedOrigin } = await this.queries.router.links.request(
           { clusterId: '', peerAddresses: [address] },
           { $case: 'enrolment', value },
         );
         if (group === undefined) throw new Error('its response is empty');
+        if (reclaim !== undefined && !hasCheckedOrigin && !value.groups.includes(group.clusterId))
+          throw new Error(
+            'its release cannot check the origin of its data; restore and start it with this release',
+          );
         if (!hasMore) return group;
         endMs = clock.now() + enrolmentMs.limit;
       } catch (error) {
         if (closing.aborted) throw error;
         const problem = `cannot add the cluster at the peer address ${address}: ${describeCallError(errorMessage(error))}`;
+        if (error instanceof CallError && error.reason === 'UNKNOWN_ORIGIN') throw error;
         // The cluster has responded before, so the address is right and the client can retry.
         if (error instanceof CallError && error.reason === 'OUTCOME_UNKNOWN' && clock.now() >= endMs)
           throw new GroupUnavailable(problem);

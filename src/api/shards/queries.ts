@@ -15,7 +15,10 @@ import { isOutage } from './group-stream.js';
 import { Elsewhere, GroupUnavailable } from './placement.js';
 import { searchLimitMs, type Router } from './router.js';
 
-export type Query = Exclude<GroupRequest['kind'], { $case: 'command' | 'login' | 'enrolment' } | undefined>;
+export type Query = Exclude<
+  GroupRequest['kind'],
+  { $case: 'command' | 'login' | 'enrolment' | 'standing' } | undefined
+>;
 export type ExecuteQuery = (query: Query, signal: CancelSignal) => Promise<Uint8Array | MessageInParts>;
 
 export const needsLeader = ({ $case }: Query): boolean =>

@@ -11,6 +11,7 @@ import type { EtcdApi } from '../etcd/methods.js';
 import { notSent } from './group-stream.js';
 import { needsLeader, noResponse, type ExecuteQuery, type GroupQueries } from './queries.js';
 import { SpanRequests } from './span-requests.js';
+import { Standing } from './standing.js';
 
 /** Starts the measuring and balancing of a replica, and returns what executes the queries that it receives. */
 export function queryExecutor(
@@ -25,12 +26,14 @@ export function queryExecutor(
     if (value.requests > 0)
       local.tasks.start('report requests', () => queries.ask(local.number, { $case: 'sample', value }));
   });
+  const standing = new Standing(local, queries.router.links);
   const meter = new LoadMeter(local, () => replica.view());
   const coordinator = new Coordinator(local, async (group, value) =>
     Report.decode(await queries.ask(group, { $case: 'level', value })),
   );
 
   async function level({ revision, compacted, wantsLoads }: Level): Promise<Report> {
+    standing.onLevel();
     await local.close(revision);
     if (compacted > (local.sharding?.compacted ?? 0))
       await local.apply({ kind: { $case: 'compact', value: compacted } });

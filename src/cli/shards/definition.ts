@@ -36,6 +36,10 @@ export const groupDefinition = (): CommandGroup => ({
           'let a salvaged or restored cluster take the place of this lost group',
           integer(1, 1024),
         ),
+        new Option(
+          '--accept-unknown-origin',
+          'with --as: accept a cluster that is empty, or restored from a file of an earlier release',
+        ),
       ],
       notes: '\nFrom the first group on, revisions have gaps. See docs/shards.md for all limits.',
       example: 'synod group add 10.0.0.4:7101',

@@ -1,7 +1,13 @@
-import { ShardServiceService as service } from '../../../gen/synod/shard/v1/shard.js';
+import {
+  ShardServiceService as service,
+  type JoinRequest,
+  type JoinResponse,
+} from '../../../gen/synod/shard/v1/shard.js';
 import { printable } from '../../runtime/printable.js';
+import { lostAfterMs } from '../../state/shards/map.js';
 import type { ClientFlags } from '../client.js';
-import type { ExitCode } from '../errors.js';
+import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
+import { formatDuration } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { fetchAll, noReplicaReachable } from '../status/fetch.js';
 import { printResult, type Terminal } from '../terminal.js';
@@ -38,16 +44,54 @@ export async function listCommand(flags: ClientFlags, terminal: Terminal): Promi
   );
 }
 
-export async function addCommand(
+interface AddFlags extends WaitFlags {
+  readonly as?: number;
+  readonly acceptUnknownOrigin?: boolean;
+}
+
+/** The first call never accepts an unknown origin, so that the operator sees what the second one deletes. */
+async function replace(
+  request: JoinRequest,
   endpoint: string,
-  flags: WaitFlags & { readonly as?: number },
+  flags: AddFlags,
   terminal: Terminal,
-): Promise<ExitCode> {
+): Promise<JoinResponse> {
+  const join = async (acceptsUnknownOrigin: boolean): Promise<JoinResponse> => {
+    terminal.progress(
+      `checking for ${formatDuration(lostAfterMs)} that the group is lost; Ctrl-C does not stop the replacement`,
+    );
+    try {
+      const patient = { ...flags, timeout: lostAfterMs + flags.timeout };
+      return await call(service.join, { ...request, acceptsUnknownOrigin }, patient, terminal);
+    } finally {
+      terminal.progress('');
+    }
+  };
+  try {
+    return await join(false);
+  } catch (error) {
+    if (!(error instanceof CommandFailure) || error.details.reason !== 'UNKNOWN_ORIGIN') throw error;
+    const message = `${endpoint}: ${error.message}`;
+    if (!flags.acceptUnknownOrigin)
+      throw new CommandFailure({
+        ...error.details,
+        message: `${message}. Nothing was changed. If it is the right cluster, add --accept-unknown-origin`,
+      });
+    terminal.note(`warning: ${message}`);
+    return join(true);
+  }
+}
+
+export async function addCommand(endpoint: string, flags: AddFlags, terminal: Terminal): Promise<ExitCode> {
+  if (flags.acceptUnknownOrigin && flags.as === undefined)
+    throw wrongUsage('--accept-unknown-origin requires --as');
   const statuses = await fetchAll([endpoint], { ...flags, endpoints: [endpoint] }, terminal);
   const peerAddresses = statuses.flatMap((status) => (status.reachable ? status.peerAddress : []));
   if (peerAddresses.length === 0) throw noReplicaReachable(statuses.filter((status) => !status.reachable));
-  const [group = 0] = (await call(service.join, { peerAddresses, replaces: flags.as }, flags, terminal))
-    .groups;
+  const { groups } = await (flags.as === undefined
+    ? call(service.join, { peerAddresses }, flags, terminal)
+    : replace({ peerAddresses, replaces: flags.as }, endpoint, flags, terminal));
+  const [group = 0] = groups;
   await untilSpread(flags, terminal);
   return printResult(terminal, flags, { group }, `${endpoint} is in group ${group}\n`);
 }

@@ -24,7 +24,7 @@ import { lastRevision } from '../../state/mvcc/lanes.js';
 import type { Result } from '../../state/operation.js';
 import { shardCommandProblem } from '../../state/shards/command-check.js';
 import { notUpgraded } from '../../state/shards/commands.js';
-import { backupProblem } from '../../state/shards/holdings.js';
+import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { readPiece, type NextPiece } from '../../state/shards/pieces.js';
 import { invalidArgument, logCallError } from '../call-errors.js';
@@ -56,6 +56,9 @@ export const shardsRefused = (message: string): CallError =>
 export const notAcrossGroups = (message: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason: 'SEVERAL_GROUPS', message });
 
+export const replacedText =
+  'another cluster has replaced this group; stop its replicas, and use the endpoints of the other groups';
+
 function nameOf({ kind }: ShardCommand): string {
   if (kind?.$case === 'step')
     return kind.value.piece?.isLast ? 'last-import' : Step[kind.value.step].toLowerCase();
@@ -78,6 +81,9 @@ export class LocalGroup {
   saveAll: ((signal: CancelSignal) => AsyncIterable<TransferChunk>) | undefined;
   #advancing: Promise<unknown> | undefined;
   #wantedRevision = 0;
+  #searched: { readonly holdings?: Sharding['holdings'] | undefined; readonly isReplaced: boolean } = {
+    isReplaced: false,
+  };
 
   constructor(readonly options: LocalGroupOptions) {
     this.sampler = new RequestSampler(options.settings.random);
@@ -88,6 +94,18 @@ export class LocalGroup {
   /** Whether a group has ever been added. */
   get hasLanes(): boolean {
     return this.sharding?.map?.hasLanes === true;
+  }
+
+  /** Whether this group has released its keys because another cluster has taken its place. */
+  get isReplaced(): boolean {
+    // Each request that is passed on asks, and there can be thousands of holdings.
+    const holdings = this.sharding?.holdings;
+    if (holdings !== this.#searched.holdings)
+      this.#searched = {
+        holdings,
+        isReplaced: holdings?.some(({ move }) => move === lastMoveNumber) === true,
+      };
+    return this.#searched.isReplaced;
   }
 
   get revision(): number {

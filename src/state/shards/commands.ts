@@ -12,14 +12,20 @@ import type { Administration } from '../administration.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { initialCounters, type VersionedStore } from '../mvcc/store.js';
+import type { StateVersion } from '../versions.js';
 import { holdingOf, isLeaving, noKeys, unjoined } from './holdings.js';
 import { applyLeaseStep } from './leases.js';
-import { firstMap, rootGroup } from './map.js';
+import { firstMap, groupOf, rootGroup } from './map.js';
 import { changeMap } from './map-changes.js';
 import { withDifference } from './map-differences.js';
 import { mapOf, withNextMap } from './map-versions.js';
 import { applyMoveStep, type MoveContext } from './move-steps.js';
-import { isReclaimed, reclaim } from './reclaim.js';
+import { isEmpty, type StoreCounts } from './origin.js';
+import { isReclaimed, reclaim, reclaimProblem } from './reclaim.js';
+
+export interface ShardContext extends MoveContext {
+  readonly version: StateVersion;
+}
 
 export const noResult: ShardResult = { holding: undefined, group: undefined };
 
@@ -41,7 +47,7 @@ export const copyStamp = ({ sharding, auth, fence }: Administration): number =>
 /** Describes why a cluster cannot become a group. */
 export function enrolmentProblem(
   { sharding, auth, isImporting }: Administration,
-  store: { readonly keyCount: number; readonly leases: { readonly size: number } },
+  store: StoreCounts,
   rootClusterId: string,
 ): string | undefined {
   const remedy = 'start its replicas with empty data directories';
@@ -51,9 +57,7 @@ export function enrolmentProblem(
       sharding.holdings.every(({ phase }) => phase === Phase.UNSPECIFIED)
       ? undefined
       : `it has already been used as a group; ${remedy}`;
-  return isImporting || store.keyCount + store.leases.size + auth.users.size + auth.roles.size > 0
-    ? `it has keys, leases or users; ${remedy}`
-    : undefined;
+  return isImporting || !isEmpty(auth, store) ? `it has keys, leases or users; ${remedy}` : undefined;
 }
 
 function enrol(before: Administration, store: VersionedStore, rootClusterId: string): Administration {
@@ -92,12 +96,18 @@ export function withCompaction(before: Administration, revision: number): Admini
 
 function withChange(
   before: Administration,
-  store: VersionedStore,
-  { root, kind, byLoad }: MapChange,
+  { store, version }: ShardContext,
+  { root, kind, byLoad, lostClusterId }: MapChange,
 ): Administration | string {
   const { sharding = root && onlyGroup(root) } = before;
   if (sharding?.group !== rootGroup) return 'only group 1 changes the map';
   if (before.isImporting) return 'the cluster is closed until `synod migrate` completes';
+  if (kind?.$case === 'replace' && version.hasOrigins && lostClusterId !== undefined) {
+    // The evidence of a loss holds for one cluster, and not for a successor that a concurrent call has installed (S23).
+    const { clusterId = lostClusterId } = groupOf(mapOf(sharding), kind.value.number) ?? {};
+    if (clusterId !== lostClusterId && clusterId !== kind.value.clusterId)
+      return `another cluster has replaced group ${kind.value.number} meanwhile`;
+  }
   const map = changeMap(mapOf(sharding), kind, byLoad);
   if (typeof map === 'string') return map;
   // A new group begins at the revision of group 1, and can reuse the lane of a drained one (S1).
@@ -109,7 +119,7 @@ function withChange(
 /** @param result receives what the proposer needs to know */
 function applied(
   before: Administration,
-  context: MoveContext,
+  context: ShardContext,
   { kind }: ShardCommand,
   result: ShardResult,
 ): Administration | string {
@@ -119,7 +129,7 @@ function applied(
       store.advance(kind.value);
       return before;
     case 'change':
-      return withChange(before, store, kind.value);
+      return withChange(before, context, kind.value);
     case 'enrol':
       return enrolmentProblem(before, store, kind.value) ?? enrol(before, store, kind.value);
     case 'copy': {
@@ -150,6 +160,9 @@ function applied(
         ? before.sharding.group === 0 && before.sharding.rootClusterId === kind.value.rootClusterId
         : !before.isImporting;
       if (!isFree) return 'it is in use; restore the keys to a new cluster';
+      // A client can have written since the proposer checked.
+      const problem = context.version.hasOrigins ? reclaimProblem(before, store, kind.value) : undefined;
+      if (problem !== undefined) return problem;
       const sharding = reclaim(before.sharding, store, kind.value);
       result.hasMore = !isReclaimed(sharding, store);
       return { ...before, sharding };
@@ -167,7 +180,7 @@ export function configureStore(store: VersionedStore, sharding: Sharding | undef
 
 export function applyShardCommand(
   before: Administration,
-  context: MoveContext,
+  context: ShardContext,
   command: ShardCommand,
 ): { readonly administration: Administration; readonly result: ShardResult } {
   const result = { ...noResult };

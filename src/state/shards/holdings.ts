@@ -35,6 +35,9 @@ export const unjoined = (rootClusterId: string): Sharding => ({
   leaseFences: [],
 });
 
+/** The number of the move by which a replaced group releases its keys (S24). No step of another move can follow it (S6). */
+export const lastMoveNumber = Number.MAX_SAFE_INTEGER;
+
 export const isLeaving = ({ phase }: Holding): boolean => phase === Phase.COPYING || phase === Phase.FROZEN;
 
 export const isWritable = ({ phase }: Holding): boolean =>

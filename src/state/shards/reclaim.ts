@@ -1,9 +1,11 @@
 import { Phase, type Holding, type Reclaim, type Sharding } from '../../../gen/synod/shard/v1/state.js';
+import type { Administration } from '../administration.js';
 import { expireLease } from '../mvcc/operation.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { noKeys, unjoined } from './holdings.js';
 import { cursorAt, deleteSome } from './move-steps.js';
-import { updated } from './spans.js';
+import { isEmpty, isUntouched, type StoreCounts } from './origin.js';
+import { haveSameKeys, updated } from './spans.js';
 
 /** Part of the state version. The lost group can have written above the last revision that it reported. */
 const revisionMargin = 2 ** 36;
@@ -13,6 +15,36 @@ const isForeign = ({ phase }: Holding): boolean => phase === Phase.DISCARDING;
 
 export const isReclaimed = ({ holdings }: Sharding, { leases }: VersionedStore): boolean =>
   leases.size === 0 && !holdings.some(isForeign);
+
+export const unknownOrigin = 'the origin of its data is not recorded';
+
+/** Describes why a cluster must not give up data to take the place of a group (S22). Part of the state version. */
+export function reclaimProblem(
+  administration: Administration,
+  store: StoreCounts,
+  { rootClusterId, spans, group, acceptsUnknownOrigin }: Reclaim,
+): string | undefined {
+  const { sharding, origin, auth, isImporting } = administration;
+  const remedy = 'restore a backup of this cluster, or a salvaged file of the lost group, to a new cluster';
+  if (sharding !== undefined || isImporting) {
+    // An earlier step has checked the origin, but possibly for another group.
+    const kept = sharding?.holdings.filter(({ phase }) => phase === Phase.COMPLETE) ?? [];
+    const continues =
+      sharding?.group === 0 && sharding.rootClusterId === rootClusterId && haveSameKeys(kept, spans);
+    return continues ? undefined : `it is in use; ${remedy}`;
+  }
+  if (origin === undefined) {
+    if (!isEmpty(auth, store)) return `it has data that no restore of this release has put there; ${remedy}`;
+  } else {
+    if (origin.clusterId !== '' && origin.clusterId !== rootClusterId)
+      return `its data comes from cluster ${origin.clusterId}, and this is cluster ${rootClusterId}; ${remedy}`;
+    if (origin.group !== undefined && group !== undefined && origin.group !== group)
+      return `its data comes from group ${origin.group}; ${remedy}`;
+    if (!isUntouched(origin, administration, store))
+      return `it has been written to since its restore; ${remedy}`;
+  }
+  return origin?.clusterId === rootClusterId || acceptsUnknownOrigin === true ? undefined : unknownOrigin;
+}
 
 function opening({ rootClusterId, spans, lastMove }: Reclaim): Sharding {
   let holdings: Holding[] = [{ ...noKeys, phase: Phase.DISCARDING, move: lastMove }];

@@ -39,6 +39,19 @@ export const partsIn = <Part extends Span>(partition: readonly Part[], span: Spa
     countBefore(partition, ({ start }) => start < span.end),
   );
 
+/** The keys at which a sorted list of spans begins or ceases to cover keys. */
+const edgesOf = (spans: readonly Span[]): string[] =>
+  spans.flatMap(({ start, end }, index) => [
+    ...(spans[index - 1]?.end === start ? [] : [start]),
+    ...(spans[index + 1]?.start === end ? [] : [end]),
+  ]);
+
+/** Whether two sorted lists of spans cover the same keys, however they are divided. */
+export function haveSameKeys(one: readonly Span[], other: readonly Span[]): boolean {
+  const [edges, otherEdges] = [edgesOf(one), edgesOf(other)];
+  return edges.length === otherEdges.length && edges.every((edge, index) => edge === otherEdges[index]);
+}
+
 export function cutAt<Part extends Span>(partition: readonly Part[], keys: readonly string[]): Part[] {
   const parts = [...partition];
   for (const key of keys) {

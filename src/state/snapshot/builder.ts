@@ -40,6 +40,7 @@ export interface BuiltState {
   readonly membership: Membership;
   readonly limits: ClusterLimits | undefined;
   readonly administration: Administration;
+  readonly clusterId: string | undefined;
 }
 
 export type NewSink = (revisions: StoreRevisions, leases: Leases) => VersionSink;
@@ -133,7 +134,7 @@ export class StateBuilder implements SnapshotBuilder {
     return this.#whileBuilding(() => {
       const { completed } = this.#reader;
       if (completed === undefined) throw new InvalidSnapshot('it has no footer');
-      const { stateVersion, through, membership, limits } = completed.header;
+      const { stateVersion, through, membership, limits, clusterId } = completed.header;
       const version = stateVersionOf(stateVersion);
       const administration = this.#reader.administration();
       const rest = {
@@ -158,7 +159,7 @@ export class StateBuilder implements SnapshotBuilder {
       }
       const built = this.#versions ? new VersionedTexts(this.#versions.finish()) : this.#entries.finish();
       const store = isConverted ? textsOfThree(built) : built;
-      this.#phase = { kind: 'finished', state: { store, ...rest, through } };
+      this.#phase = { kind: 'finished', state: { store, ...rest, through, clusterId } };
       return { through, digest: isConverted ? digestOf({ store: store.counters, ...rest }) : digest };
     });
   }

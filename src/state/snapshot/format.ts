@@ -31,6 +31,8 @@ export interface SnapshotHeader {
   readonly revisions: StoreHeader | undefined;
   /** Absent before format 4. */
   readonly limits?: ClusterLimits | undefined;
+  /** The cluster that had the state; absent before state version 10. */
+  readonly clusterId?: string | undefined;
 }
 
 export type StoreHeader = StoreRevisions & Pick<LeasesView, 'lastRenewal'>;

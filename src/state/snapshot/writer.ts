@@ -34,6 +34,7 @@ export interface StateView extends StateContent {
   readonly membership: Membership;
   readonly limits: ClusterLimits | undefined;
   readonly sessionParameters: SessionParameters;
+  readonly clusterId?: string | undefined;
   /** Default 1,024. */
   readonly chunkLimitFragments?: number | undefined;
 }
@@ -58,6 +59,7 @@ const headerOf = (view: StateView): SnapshotHeader => ({
   sessionUses: view.sessions.uses,
   sessionCount: view.sessions.size,
   entryCount: view.store.counters.versionCount,
+  clusterId: view.version.hasOrigins ? view.clusterId : undefined,
   revisions: view.version.hasVersionedStore ? revisionsOf(view.store.counters) : undefined,
 });
 

@@ -1,12 +1,15 @@
 import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { exitCodes } from '../../../src/cli/errors.js';
 import { startReplica } from '../../../src/index.js';
 import { restoreSnapshot } from '../../../src/server/snapshot-save-restore.js';
+import { backupFile, fixturesDirectory } from '../../compatibility/fixture.js';
 import { temporaryDirectory } from '../../processes/temporary-directory.js';
 import { untilAllServe } from '../../support/all-serve.js';
 import { freePorts } from '../../support/free-ports.js';
 import type { Groups } from '../../support/groups.js';
+import { startLocalCluster } from '../../support/local-cluster.js';
 import { runClient } from '../../support/run-client.js';
 import { EtcdClient, put, range } from '../etcd/etcd-client.js';
 import { eventually, watchStream, withGroups } from './three-groups.js';
@@ -110,7 +113,7 @@ describe('a backup of several groups', () => {
       await clerk.transaction({
         then: [{ put: 't/a/lock', value: '', leaseId: await clerk.leases.grant(600) }],
       });
-      await synod(groups, 'snapshot', 'save', path);
+      await synod(groups, 'snapshot', 'save', path, '--format', 'etcd');
       const watch = watchStream(groups, at(3));
       await watch.create('t/', 't0');
       const lost = (await at(2).put(put('t/a/1', 'lost'))).header!.revision;
@@ -125,5 +128,46 @@ describe('a backup of several groups', () => {
       await clerk.append('t/a/1', '!');
       await groups.move('t/a/', 3);
       expect(await clerk.get('t/a/1')).to.equal('saved!');
+    }));
+
+  it('replaces no group by another cluster or its backups, and asks before it deletes data of an earlier release', () =>
+    withGroups(async (groups) => {
+      const add = (address: string, ...flags: string[]) =>
+        runClient([
+          'group',
+          'add',
+          address,
+          '--as',
+          '2',
+          ...flags,
+          '--endpoints',
+          groups.endpoints(1).join(),
+        ]);
+      const expectRefusal = async (address: string, text: string | RegExp, ...flags: string[]) => {
+        const { exitCode, stderr } = await add(address, ...flags);
+        expect(exitCode, stderr).to.equal(exitCodes.refused);
+        expect(stderr).to.match(new RegExp(text));
+      };
+      const other = groups.owned(await startLocalCluster(1, { clusterId: 'unrelated' }));
+      const address = other.endpoints[0]!;
+      await groups.owned(new EtcdClient(address)).put(put('precious', ''));
+      await expectRefusal(address, 'no restore of this release', '--accept-unknown-origin');
+      expect(other.replicas[0]!.status().keyCount).to.equal(1);
+      for (const format of ['synod', 'etcd']) {
+        const path = join(groups.directory, format);
+        await runClient(['snapshot', 'save', path, '--format', format, '--endpoints', address]);
+        const { replica } = await restored(groups, path);
+        await expectRefusal(replica.address, 'comes from cluster unrelated', '--accept-unknown-origin');
+      }
+      const { replica } = await restored(groups, join(fixturesDirectory, 'format-9', backupFile));
+      const { keyCount } = replica.status();
+      const deletion = `deletes ${keyCount} of its ${keyCount} keys`;
+      await expectRefusal(replica.address, `${deletion}.* add --accept-unknown-origin`);
+      await expectRefusal(
+        replica.address,
+        `warning: .*${deletion}[^]*group 2 still responds`,
+        '--accept-unknown-origin',
+      );
+      expect(replica.status().keyCount).to.equal(keyCount);
     }));
 });

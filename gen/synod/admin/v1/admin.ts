@@ -18,7 +18,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { Sharding } from "../../shard/v1/state.js";
+import { DataOrigin, Sharding } from "../../shard/v1/state.js";
 
 export const protobufPackage = "synod.admin.v1";
 
@@ -95,7 +95,11 @@ export interface Administration {
   /** The first changes of a revision that continues in the next step. */
   pending: ImportedChange[];
   /** From state version 9 on, and absent in a cluster without shards. */
-  sharding: Sharding | undefined;
+  sharding:
+    | Sharding
+    | undefined;
+  /** From state version 10 on, and absent unless the cluster was restored from a file. */
+  origin?: DataOrigin | undefined;
 }
 
 /** Auth contains the users and roles of the Auth API, ordered by name. */
@@ -631,6 +635,7 @@ function createBaseAdministration(): Administration {
     isImporting: false,
     pending: [],
     sharding: undefined,
+    origin: undefined,
   };
 }
 
@@ -656,6 +661,9 @@ export const Administration: MessageFns<Administration> = {
     }
     if (message.sharding !== undefined) {
       Sharding.encode(message.sharding, writer.uint32(58).fork()).join();
+    }
+    if (message.origin !== undefined) {
+      DataOrigin.encode(message.origin, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -727,6 +735,14 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.sharding = Sharding.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.origin = DataOrigin.decode(reader, reader.uint32());
             continue;
           }
         }

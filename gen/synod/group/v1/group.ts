@@ -93,6 +93,9 @@ export interface GroupRequest {
     | //
     /** Returns the Report of all groups. */
     { $case: "balance"; value: boolean }
+    | //
+    /** The version of the sender's map. Returns a ShardResult, also to a group that was replaced. */
+    { $case: "standing"; value: number }
     | undefined;
 }
 
@@ -593,6 +596,9 @@ export const GroupRequest: MessageFns<GroupRequest> = {
       case "balance":
         writer.uint32(72).bool(message.kind.value);
         break;
+      case "standing":
+        writer.uint32(80).uint64(message.kind.value);
+        break;
     }
     return writer;
   },
@@ -680,6 +686,14 @@ export const GroupRequest: MessageFns<GroupRequest> = {
             }
 
             message.kind = { $case: "balance", value: reader.bool() };
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.kind = { $case: "standing", value: longToNumber(reader.uint64()) };
             continue;
           }
         }

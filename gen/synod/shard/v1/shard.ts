@@ -27,8 +27,15 @@ export const protobufFileName = "synod/shard/v1/shard.proto";
 export interface JoinRequest {
   /** The peer address of one replica of each cluster. */
   peerAddresses: string[];
-  /** The lost group whose place the only cluster takes, with the keys that it has. */
-  replaces?: number | undefined;
+  /**
+   * The lost group whose place the only cluster takes, with the keys that it has.
+   * The call takes 10 s, for which that group must not respond.
+   */
+  replaces?:
+    | number
+    | undefined;
+  /** With `replaces`: accepts a cluster that is empty, or restored from a file without an origin. */
+  acceptsUnknownOrigin?: boolean | undefined;
 }
 
 export interface JoinResponse {
@@ -171,7 +178,7 @@ export interface LocateResponse {
 }
 
 function createBaseJoinRequest(): JoinRequest {
-  return { peerAddresses: [], replaces: undefined };
+  return { peerAddresses: [], replaces: undefined, acceptsUnknownOrigin: undefined };
 }
 
 export const JoinRequest: MessageFns<JoinRequest> = {
@@ -181,6 +188,9 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     }
     if (message.replaces !== undefined) {
       writer.uint32(16).uint32(message.replaces);
+    }
+    if (message.acceptsUnknownOrigin !== undefined) {
+      writer.uint32(24).bool(message.acceptsUnknownOrigin);
     }
     return writer;
   },
@@ -212,6 +222,14 @@ export const JoinRequest: MessageFns<JoinRequest> = {
             }
 
             message.replaces = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.acceptsUnknownOrigin = reader.bool();
             continue;
           }
         }

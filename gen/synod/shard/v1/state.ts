@@ -170,6 +170,26 @@ export interface Reclaim {
   spans: Span[];
   revision: number;
   lastMove: number;
+  /** The number of the lost group; absent if an earlier release asks. */
+  group?:
+    | number
+    | undefined;
+  /** The operator vouches for data whose origin is not recorded. */
+  acceptsUnknownOrigin?: boolean | undefined;
+}
+
+/** DataOrigin says where the data of a restored cluster comes from. */
+export interface DataOrigin {
+  /** Of group 1, or of a cluster without shards. Empty if the file does not record it. */
+  clusterId: string;
+  /** Present if the file has the keys of this group only. */
+  group?:
+    | number
+    | undefined;
+  /** The next three equal the counters of the cluster until a client changes it. */
+  revision: number;
+  lastRenewal: number;
+  authChanges: number;
 }
 
 export interface Move {
@@ -294,7 +314,11 @@ export interface MapChange {
     | { $case: "replace"; value: Group }
     | undefined;
   /** Takes the place of spreading the shards by count. */
-  byLoad?: Plan | undefined;
+  byLoad?:
+    | Plan
+    | undefined;
+  /** For `replace`, from state version 10 on: the cluster id that the group must still have. */
+  lostClusterId?: string | undefined;
 }
 
 export interface MapChange_Groups {
@@ -369,7 +393,15 @@ export interface ShardResult {
     | boolean
     | undefined;
   /** The quota has no room for the copy of a lease. */
-  isFull?: boolean | undefined;
+  isFull?:
+    | boolean
+    | undefined;
+  /** The cluster has checked its origin for a Reclaim, which earlier releases do not. */
+  hasCheckedOrigin?:
+    | boolean
+    | undefined;
+  /** A later version of the map lacks the group that asks. */
+  isUnlisted?: boolean | undefined;
 }
 
 function createBaseSharding(): Sharding {
@@ -1361,7 +1393,7 @@ export const Plan: MessageFns<Plan> = {
 };
 
 function createBaseReclaim(): Reclaim {
-  return { rootClusterId: "", spans: [], revision: 0, lastMove: 0 };
+  return { rootClusterId: "", spans: [], revision: 0, lastMove: 0, group: undefined, acceptsUnknownOrigin: undefined };
 }
 
 export const Reclaim: MessageFns<Reclaim> = {
@@ -1377,6 +1409,12 @@ export const Reclaim: MessageFns<Reclaim> = {
     }
     if (message.lastMove !== 0) {
       writer.uint32(32).uint64(message.lastMove);
+    }
+    if (message.group !== undefined) {
+      writer.uint32(40).uint32(message.group);
+    }
+    if (message.acceptsUnknownOrigin !== undefined) {
+      writer.uint32(48).bool(message.acceptsUnknownOrigin);
     }
     return writer;
   },
@@ -1424,6 +1462,112 @@ export const Reclaim: MessageFns<Reclaim> = {
             }
 
             message.lastMove = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.group = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.acceptsUnknownOrigin = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDataOrigin(): DataOrigin {
+  return { clusterId: "", group: undefined, revision: 0, lastRenewal: 0, authChanges: 0 };
+}
+
+export const DataOrigin: MessageFns<DataOrigin> = {
+  encode(message: DataOrigin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.clusterId !== "") {
+      writer.uint32(10).string(message.clusterId);
+    }
+    if (message.group !== undefined) {
+      writer.uint32(16).uint32(message.group);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(24).uint64(message.revision);
+    }
+    if (message.lastRenewal !== 0) {
+      writer.uint32(32).uint64(message.lastRenewal);
+    }
+    if (message.authChanges !== 0) {
+      writer.uint32(40).uint64(message.authChanges);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DataOrigin {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDataOrigin();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.clusterId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.group = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lastRenewal = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.authChanges = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -2289,7 +2433,7 @@ export const ShardCommand: MessageFns<ShardCommand> = {
 };
 
 function createBaseMapChange(): MapChange {
-  return { root: undefined, kind: undefined, byLoad: undefined };
+  return { root: undefined, kind: undefined, byLoad: undefined, lostClusterId: undefined };
 }
 
 export const MapChange: MessageFns<MapChange> = {
@@ -2346,6 +2490,9 @@ export const MapChange: MessageFns<MapChange> = {
     }
     if (message.byLoad !== undefined) {
       Plan.encode(message.byLoad, writer.uint32(138).fork()).join();
+    }
+    if (message.lostClusterId !== undefined) {
+      writer.uint32(146).string(message.lostClusterId);
     }
     return writer;
   },
@@ -2497,6 +2644,14 @@ export const MapChange: MessageFns<MapChange> = {
             }
 
             message.byLoad = Plan.decode(reader, reader.uint32());
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.lostClusterId = reader.string();
             continue;
           }
         }
@@ -2999,6 +3154,8 @@ function createBaseShardResult(): ShardResult {
     lease: undefined,
     hasMore: undefined,
     isFull: undefined,
+    hasCheckedOrigin: undefined,
+    isUnlisted: undefined,
   };
 }
 
@@ -3021,6 +3178,12 @@ export const ShardResult: MessageFns<ShardResult> = {
     }
     if (message.isFull !== undefined) {
       writer.uint32(48).bool(message.isFull);
+    }
+    if (message.hasCheckedOrigin !== undefined) {
+      writer.uint32(56).bool(message.hasCheckedOrigin);
+    }
+    if (message.isUnlisted !== undefined) {
+      writer.uint32(64).bool(message.isUnlisted);
     }
     return writer;
   },
@@ -3084,6 +3247,22 @@ export const ShardResult: MessageFns<ShardResult> = {
             }
 
             message.isFull = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.hasCheckedOrigin = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isUnlisted = reader.bool();
             continue;
           }
         }

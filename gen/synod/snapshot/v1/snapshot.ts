@@ -99,7 +99,11 @@ export interface Opening {
     | Membership
     | undefined;
   /** Present from format 4 on. */
-  limits: Limits | undefined;
+  limits:
+    | Limits
+    | undefined;
+  /** From state version 10 on: the cluster that had this state. The digest does not cover it. */
+  clusterId?: string | undefined;
 }
 
 /** Limits contains the limits and the alarms of the cluster. */
@@ -597,6 +601,7 @@ function createBaseOpening(): Opening {
     revisions: undefined,
     membership: undefined,
     limits: undefined,
+    clusterId: undefined,
   };
 }
 
@@ -640,6 +645,9 @@ export const Opening: MessageFns<Opening> = {
     }
     if (message.limits !== undefined) {
       Limits.encode(message.limits, writer.uint32(106).fork()).join();
+    }
+    if (message.clusterId !== undefined) {
+      writer.uint32(114).string(message.clusterId);
     }
     return writer;
   },
@@ -759,6 +767,14 @@ export const Opening: MessageFns<Opening> = {
             }
 
             message.limits = Limits.decode(reader, reader.uint32());
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.clusterId = reader.string();
             continue;
           }
         }

@@ -1,0 +1,228 @@
+import { expect } from 'chai';
+import { AuthService, KVService, LeaseService } from '../../gen/etcdserverpb/rpc.js';
+import { KVServiceService as keyValues } from '../../gen/synod/kv/v1/kv.js';
+import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
+import type { EngineName } from '../../src/replica/engine.js';
+import { CallError } from '../../src/rpc/call-error.js';
+import type { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';
+import { groupOf } from '../../src/state/shards/map.js';
+import { mapOf } from '../../src/state/shards/map-versions.js';
+import { put } from '../api/etcd/etcd-client.js';
+import { SimulatedGroups } from '../support/simulated-groups.js';
+
+/** The replacement of a lost group, with the mistakes of operators. Tests run these scenarios, and so do mutants. */
+
+/** Three groups. Group 1 has `plain`, group 2 `t/a/1` and a leased key, and group 3 `t/b/1`. */
+async function threeGroups(engine: EngineName, seed: number, earlierStateVersion?: number) {
+  const groups = new SimulatedGroups(engine, seed, earlierStateVersion);
+  const { root, control } = groups;
+  await groups.start(root);
+  const [two, three] = [await groups.add('two'), await groups.add('three')];
+  const addressOf = ({ machines }: VotingCluster) => machines[seed % machines.length]!.host;
+  const write = (at: VotingCluster, key: string, value = 'saved') =>
+    groups.call(at, KVService.put, put(key, value));
+  for (const key of ['plain', 't/a/1', 't/b/1']) await write(root, key);
+  const { ID } = await groups.call(root, LeaseService.leaseGrant, { TTL: 600n, ID: 0n });
+  await groups.call(root, KVService.put, put('t/a/lock', '', { lease: ID }));
+  await groups.call(root, shards.allow, { prefix: Buffer.from('t/'), depth: 1 });
+  const beforeGroups = await groups.save(root);
+  await groups.call(root, shards.join, { peerAddresses: [two, three].map(addressOf) });
+  const map = () => mapOf(groups.latest(root).group.sharding);
+  const move = async (prefix: string, value: number) => {
+    await groups.call(root, shards.move, { prefix: Buffer.from(prefix), action: { $case: 'group', value } });
+    await control.until(() => map().moves.length === 0);
+  };
+  await move('t/a/', 2);
+  await move('t/b/', 3);
+  await control.pass(1000);
+  /** Begins `synod group add --as`. Resolves with the error, or with an empty text. */
+  const replace = async (by: VotingCluster, acceptsUnknownOrigin = false, replaces = 2) => {
+    const request = { peerAddresses: [addressOf(by)], replaces, acceptsUnknownOrigin };
+    const response = await groups.send(root, shards.join, request, seed);
+    return response instanceof CallError ? response.message : '';
+  };
+  const contentOf = (cluster: VotingCluster) => {
+    const { store, versions, administration } = groups.latest(cluster).group.options.state;
+    const { sharding, auth } = administration;
+    return { keys: [...store.texts()], leases: versions!.leases.size, roles: auth.roles.size, sharding };
+  };
+  const expectRefusal = async (by: VotingCluster, text: string, acceptsUnknownOrigin = false) => {
+    const [content, group] = [contentOf(by), groupOf(map(), 2)!.clusterId];
+    const refusal = await control.run(replace(by, acceptsUnknownOrigin));
+    expect(contentOf(by), 'the data of the refused cluster').to.deep.equal(content);
+    expect(groupOf(map(), 2)!.clusterId, 'group 2').to.equal(group);
+    expect(refusal).to.include(text);
+  };
+  const expectReplacement = async (by: VotingCluster, acceptsUnknownOrigin = false) => {
+    expect(await control.run(replace(by, acceptsUnknownOrigin))).to.equal('');
+    expect(await groups.call(root, keyValues.get, { key: 't/a/1' })).to.include({ value: 'saved' });
+    expect(contentOf(by)).to.deep.include({ keys: [['t/a/1', 'saved']], leases: 0 });
+  };
+  const random = control.simulation.randomFor('scenario');
+  return {
+    ...{ groups, control, root, two, three, random, beforeGroups },
+    ...{ map, write, replace, contentOf, expectRefusal, expectReplacement },
+  };
+}
+
+async function replacementByStrangers(engine: EngineName, seed: number): Promise<void> {
+  const { groups, two, three, write, beforeGroups, expectRefusal, expectReplacement } = await threeGroups(
+    engine,
+    seed,
+  );
+  const [ofTwo, ofThree] = [groups.salvage(two), groups.salvage(three)];
+  groups.kill(two);
+  const unrelated = await groups.add('unrelated');
+  await expectRefusal(unrelated, 'deletes 0 of its 0 keys');
+  await write(unrelated, 'precious');
+  await expectRefusal(unrelated, 'no restore of this release', true);
+  const copy = await groups.restore('copy', await groups.save(unrelated));
+  await expectRefusal(copy, 'comes from cluster unrelated', true);
+  const wrongGroup = await groups.restore('wrong-group', ofThree);
+  await expectRefusal(wrongGroup, 'comes from group 3', true);
+  for (const cluster of [unrelated, copy, wrongGroup]) groups.kill(cluster);
+  await expectReplacement(await groups.restore('right', seed % 2 === 0 ? beforeGroups : ofTwo));
+}
+
+async function replacementByUsedCopies(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, write, replace, contentOf, expectRefusal, expectReplacement } =
+    await threeGroups(engine, seed);
+  const { ID } = await groups.call(root, LeaseService.leaseGrant, { TTL: 3n, ID: 0n });
+  await groups.call(root, KVService.put, put('brief', '', { lease: ID }));
+  const backup = await groups.save(root);
+  await control.until(() => groups.latest(root).versions!.get('brief') === undefined);
+  groups.kill(two);
+  const changes = [
+    (at: VotingCluster) => write(at, 'plain', 'new'),
+    (at: VotingCluster) => groups.call(at, LeaseService.leaseGrant, { TTL: 600n, ID: 0n }),
+    (at: VotingCluster) => groups.call(at, AuthService.roleAdd, { name: 'new' }),
+  ];
+  for (const [index, change] of changes.entries()) {
+    const used = await groups.restore(`used-${index}`, backup);
+    await change(used);
+    await expectRefusal(used, 'written to since its restore', true);
+    groups.kill(used);
+  }
+  // This write is ordered after the last check of the proposer, and before its command.
+  const late = await groups.restore('late', backup);
+  for (const { group } of groups.replicasOf(late)) {
+    const apply = group.apply.bind(group);
+    group.apply = async (command) => {
+      await groups.send(late, KVService.put, put('precious', ''));
+      return apply(command);
+    };
+  }
+  expect(await control.run(replace(late))).to.include('written to since its restore');
+  expect(contentOf(late).keys).to.deep.include(['precious', '']);
+  groups.kill(late);
+  // Reads and expiries change nothing that the backup lacks.
+  const right = await groups.restore('right', backup);
+  await groups.call(right, keyValues.get, { key: 'plain' });
+  expect(groups.latest(right).versions!.get('brief')).not.to.equal(undefined);
+  await control.until(() => groups.latest(right).versions!.get('brief') === undefined);
+  await expectReplacement(right);
+}
+
+async function replacementOfLiveGroup(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, three, random, map, replace, expectRefusal } = await threeGroups(
+    engine,
+    seed,
+  );
+  const copy = await groups.restore('copy', await groups.save(root));
+  const stalled = groups.cut(root.machines, two.machines);
+  control.clock.timer(random.between(2000, 8000), stalled);
+  await expectRefusal(copy, 'still responds');
+  for (const reachable of two.machines) {
+    const heal = groups.cut(
+      root.machines,
+      two.machines.filter((machine) => machine !== reachable),
+    );
+    await expectRefusal(copy, `still responds at ${reachable.host}`);
+    heal();
+  }
+  // The group returns while the copy deletes its keys.
+  const heal = groups.cut(root.machines, two.machines);
+  for (const { group } of groups.replicasOf(copy)) {
+    const apply = group.apply.bind(group);
+    group.apply = async (command) => {
+      heal();
+      await group.clock.sleep(2000);
+      return apply(command);
+    };
+  }
+  expect(await control.run(replace(copy))).to.include('still responds');
+  // What is left are the keys of group 2, which must not make it group 3.
+  groups.kill(three);
+  const before = map().groups;
+  expect(await control.run(replace(copy, true, 3))).to.include('it is in use');
+  expect(map().groups).to.deep.equal(before);
+}
+
+async function concurrentReplacements(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, replace } = await threeGroups(engine, seed);
+  const backup = await groups.save(root);
+  groups.kill(two);
+  const [one, other] = [await groups.restore('copy-1', backup), await groups.restore('copy-2', backup)];
+  const first = replace(one);
+  await control.pass(1000);
+  // The last call is a retry of the first.
+  const results = await control.run(Promise.all([first, replace(other), replace(one)]));
+  expect(results).to.deep.equal(['', 'another cluster has replaced group 2 meanwhile', '']);
+}
+
+/** @param earlierStateVersion its files record no origin */
+async function returnOfReplacedGroup(engine: EngineName, seed: number, earlierStateVersion?: number) {
+  const { groups, control, root, two, three, map, write, contentOf, expectRefusal, expectReplacement } =
+    await threeGroups(engine, seed, earlierStateVersion);
+  const copy = await groups.restore('copy', await groups.save(root));
+  const heals = [root, three].map(({ machines }) => groups.cut(two.machines, machines));
+  const isDown = seed % 2 === 0;
+  if (isDown) groups.kill(two);
+  if (earlierStateVersion !== undefined) await expectRefusal(copy, 'deletes 3 of its 4 keys, its 1 leases');
+  // Group 3 misses the change, so its map lacks the new group, and still has the old one.
+  const healOldMap = groups.cut(root.machines, three.machines);
+  await expectReplacement(copy, earlierStateVersion !== undefined);
+  const healRoot = groups.cut(root.machines, copy.machines);
+  await control.pass(4000);
+  await write(copy, 't/a/2');
+  healRoot();
+  healOldMap();
+  await control.until(() =>
+    groups.replicasOf(three).every(({ group }) => mapOf(group.sharding).version === map().version),
+  );
+
+  const expectNoService = async () => {
+    for (const index of two.machines.keys())
+      for (const response of await control.run(
+        Promise.all([
+          groups.send(two, KVService.put, put('t/a/1', 'unread'), index),
+          groups.send(two, keyValues.get, { key: 't/a/1' }, index),
+        ]),
+      ))
+        expect(response, 'a response of the replaced group').to.be.instanceOf(CallError);
+    expect(contentOf(two).keys).to.deep.include(['t/a/1', 'saved']);
+  };
+  // It reaches one other group, which is not always group 1.
+  heals[Math.floor(seed / 2) % 2]!();
+  if (isDown) for (const machine of two.machines) two.boot(machine);
+  await control.pass(3000);
+  await expectNoService();
+  groups.cut(two.machines, [...root.machines, ...three.machines]);
+  groups.kill(two);
+  for (const machine of two.machines) two.boot(machine);
+  await control.pass(3000);
+  await expectNoService();
+  for (const replica of groups.replicasOf(two)) {
+    expect(replica.serving).to.equal(false);
+    expect(replica.status().trouble).to.include('has replaced this group');
+  }
+}
+
+export const groupScenarios = {
+  'replacement-by-strangers': replacementByStrangers,
+  'replacement-by-used-copies': replacementByUsedCopies,
+  'replacement-of-live-group': replacementOfLiveGroup,
+  'concurrent-replacements': concurrentReplacements,
+  'return-of-replaced-group': (engine: EngineName, seed: number) => returnOfReplacedGroup(engine, seed),
+  'return-at-state-version-9': (engine: EngineName, seed: number) => returnOfReplacedGroup(engine, seed, 9),
+} as const;
