@@ -64,6 +64,7 @@ export const shardCounters = [
     'changes watched',
     'plans',
     'drains',
+    'groups killed at a response',
     'advances',
   ].map((name) => `shards: ${name}`),
 ];

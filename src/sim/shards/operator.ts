@@ -15,6 +15,7 @@ import type { Simulation } from '../core/simulation.js';
 import { logUniform } from '../faults/schedule.js';
 import { leasedPrefix } from '../monitors/store-changes.js';
 import { movingPrefix, unitPrefix } from './monitor.js';
+import { drawRemoval, type Removal } from './removal.js';
 
 const callOptions = { timeoutMs: 1500 };
 
@@ -24,6 +25,8 @@ export class ShardOperator {
   readonly withOldMap = new Set<number>();
   readonly #process: SimulatedProcess;
   readonly #random: Random;
+  /** In some seeds, one group is removed. */
+  readonly #removal: Removal | undefined;
   #hasJoined = false;
   #isHealed = false;
 
@@ -31,13 +34,17 @@ export class ShardOperator {
     private readonly simulation: Simulation,
     private readonly groups: readonly VotingCluster[],
     private readonly keys: readonly string[],
+    hasQuota: boolean,
   ) {
     this.#process = simulation.newProcess('shard-operator');
     this.#random = simulation.randomFor('shard operator');
+    // A quota can leave no room for the keys of a drained group.
+    this.#removal = hasQuota ? undefined : drawRemoval({ simulation, groups, keys, process: this.#process });
   }
 
-  get hasJoined(): boolean {
-    return this.#hasJoined;
+  /** What the operator still waits for; undefined if nothing. */
+  get unfinished(): string | undefined {
+    return this.#hasJoined ? this.#removal?.unfinished : 'the groups have not joined';
   }
 
   start(): void {
@@ -46,6 +53,7 @@ export class ShardOperator {
 
   onHealed(): void {
     this.#isHealed = true;
+    this.#removal?.onHealed();
   }
 
   /** Must be called once for each command. A copy of it can arrive late, and a cancellation or a compaction at the worst moment. */
@@ -53,7 +61,9 @@ export class ShardOperator {
     if (this.#isHealed) return;
     const random = this.#random;
     const { kind } = command;
-    if (random.below(8) === 0)
+    // A join that an operator repeats after a removal is a new order, and not a late copy.
+    const undoesRemoval = this.#removal && kind?.$case === 'change' && kind.value.kind?.$case === 'join';
+    if (random.below(8) === 0 && !undoesRemoval)
       this.#applyLater(group, command, logUniform(random, 5, 5000), 'shards: late commands');
     if (kind?.$case !== 'step' || kind.value.move === undefined) return;
     const { move, step, piece } = kind.value;
@@ -76,6 +86,7 @@ export class ShardOperator {
     while (!(await this.#call(service.join, { peerAddresses: peerAddresses() }, 1))) await clock.sleep(100);
     this.#hasJoined = true;
     while (!this.#isHealed) {
+      await this.#removal?.runIfDue();
       this.#act();
       await clock.sleep(this.#random.between(0, 500));
     }
@@ -140,6 +151,7 @@ export class ShardOperator {
   }
 
   async #drain(group: number): Promise<void> {
+    if (group === this.#removal?.group) return;
     if (await this.#call(service.leave, { groups: [group] })) this.simulation.counters.add('shards: drains');
     await this.#process.clock.sleep(1000);
     await this.#call(service.join, { peerAddresses: [this.#pick(this.#group(group).machines).host] });

@@ -68,7 +68,12 @@ export class ShardedCluster implements SimulatedCluster, Activity {
       ...period,
       applyOrder: this.#applyOrder,
     }));
-    this.#operator = new ShardOperator(simulation, this.#groups, workloadKeys(plan.keyPrefix, plan.keyCount));
+    this.#operator = new ShardOperator(
+      simulation,
+      this.#groups,
+      workloadKeys(plan.keyPrefix, plan.keyCount),
+      plan.proposedLimits !== undefined,
+    );
   }
 
   get leased(): ShardMonitor {
@@ -132,7 +137,7 @@ export class ShardedCluster implements SimulatedCluster, Activity {
   unconvergedReason(machines: readonly Machine[]): string | undefined {
     if (this.simulation.counters.of('shard-task-failed') > 0)
       return 'a task for shards has thrown an unexpected error';
-    if (!this.#operator.hasJoined) return 'the groups have not joined';
+    if (this.#operator.unfinished !== undefined) return this.#operator.unfinished;
     if (this.#runningClients > 0) return 'a transaction has not completed';
     if (!this.#informer.isUpToDate) return 'a watch over several groups has not received all changes';
     for (const group of this.#groups) {
