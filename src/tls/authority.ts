@@ -60,19 +60,39 @@ export async function issueCertificates(
   { names, hosts, days }: IssueOptions,
 ): Promise<readonly CertificateFile[]> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
+  await checkReplaceable(directory, names);
   const { issuer, file } = await openAuthority(directory, names.includes('ca'));
   const issued = file === undefined ? [] : [file];
   for (const name of names.filter((name) => name !== 'ca')) {
     const existing = await readCertificate(directory, name);
-    if (existing !== undefined && !existing.checkIssued(issuer.certificate)) {
-      throw new AuthorityError(
-        `${pathsOf(directory, name).certificate} was not issued by the CA in this directory`,
-      );
-    }
     const content = { ...contentOf(name, hosts ?? hostsOf(existing)), ...validity(days, issuer) };
     issued.push(await writePair(directory, name, issueCertificate(content, issuer)));
   }
   return issued;
+}
+
+/** A private key cannot be recovered, so nothing is written unless all files to be replaced are this authority's. */
+async function checkReplaceable(directory: string, names: readonly string[]): Promise<void> {
+  const authority = await readCertificate(directory, 'ca');
+  const keyPath = pathsOf(directory, 'ca').key;
+  const keyText = await readIfPresent(keyPath);
+  if (keyText === undefined && authority !== undefined)
+    throw new AuthorityError(`${keyPath} is missing; issue certificates on the machine that has the CA key`);
+  const authorityKey = keyText === undefined ? undefined : createPublicKey(keyText);
+  for (const name of names) {
+    const [existing, paths] = [await readCertificate(directory, name), pathsOf(directory, name)];
+    if (name === 'ca') {
+      if (existing === undefined || authorityKey === undefined) continue;
+      if (existing.subject !== `CN=${authorityName(authorityKey)}`)
+        throw new AuthorityError(
+          `${paths.certificate} was not issued by this command; renew it where it was issued`,
+        );
+    } else if (existing === undefined) {
+      if ((await readIfPresent(paths.key)) !== undefined)
+        throw new AuthorityError(`${paths.key} has no certificate; remove it if it is not needed`);
+    } else if (authorityKey === undefined || !existing.verify(authorityKey))
+      throw new AuthorityError(`${paths.certificate} was not issued by the CA in this directory`);
+  }
 }
 
 /** Opens or creates the authority. `file` is set if its certificate is new. */
@@ -83,10 +103,6 @@ async function openAuthority(
   const certificate = await readCertificate(directory, 'ca');
   const paths = pathsOf(directory, 'ca');
   const keyText = await readIfPresent(paths.key);
-  if (keyText === undefined && certificate !== undefined)
-    throw new AuthorityError(
-      `${paths.key} is missing; issue certificates on the machine that has the CA key`,
-    );
   const key = keyText === undefined ? undefined : createPrivateKey(keyText);
   if (certificate !== undefined && key !== undefined && !renew)
     return { issuer: { certificate, key }, file: undefined };
@@ -183,8 +199,12 @@ async function writePair(
   issued: IssuedCertificate,
 ): Promise<CertificateFile> {
   const paths = pathsOf(directory, name);
-  await replaceFile(paths.key, issued.key, 0o600);
-  await replaceFile(paths.certificate, issued.certificate, 0o644);
+  const writes = [
+    (): Promise<void> => replaceFile(paths.certificate, issued.certificate, 0o644),
+    (): Promise<void> => replaceFile(paths.key, issued.key, 0o600),
+  ];
+  // An interruption must leave what the next run accepts: the CA's key alone, or another certificate alone.
+  for (const write of name === 'ca' ? writes.toReversed() : writes) await write();
   const certificate = new X509Certificate(issued.certificate);
   return { name, ...paths, names: valuesOf(certificate), expires: new Date(certificate.validTo) };
 }

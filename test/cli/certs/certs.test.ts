@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { X509Certificate } from 'node:crypto';
-import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { copyFile, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { exitCodes } from '../../../src/cli/errors.js';
@@ -87,6 +87,25 @@ describe('synod certs', () => {
 
     await writeFile(join(directory, 'peer.crt'), 'text');
     expect((await run('--for', 'peer')).stderr).to.contain('peer.crt is not a certificate');
+  });
+
+  it('keeps a key that has no certificate, and changes nothing else either', async () => {
+    await issue('--for', 'peer');
+    const peer = await certificate('peer');
+    await writeFile(join(directory, 'server.key'), 'the key of a pending request');
+    const { exitCode, stderr } = await run();
+    expect(exitCode).to.equal(exitCodes.directory);
+    expect(stderr).to.contain('server.key has no certificate');
+    expect(await readFile(join(directory, 'server.key'), 'utf8')).to.equal('the key of a pending request');
+    expect((await certificate('peer')).raw).to.deep.equal(peer.raw);
+  });
+
+  it('does not renew the certificate of another authority', async () => {
+    await issue();
+    for (const suffix of ['crt', 'key'])
+      await copyFile(join(directory, `client.${suffix}`), join(directory, `ca.${suffix}`));
+    expect((await run('--for', 'ca')).stderr).to.contain('ca.crt was not issued by this command');
+    expect((await certificate('ca')).subject).to.equal('CN=client');
   });
 
   it('rejects names that are no file names, and hosts with ports', async () => {
