@@ -5,6 +5,8 @@ import { bufferOf, toBinaryString } from '../runtime/bytes.js';
 import type { Auth, Permission, StoredUser } from '../state/auth/auth.js';
 import type { ImportAction, ImportedLease } from '../state/import-steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
+import type { SnapshotHeader } from '../state/snapshot/format.js';
+import { decodeChunk } from '../state/snapshot/wire.js';
 import { BoltReader, type ReadableFile } from './bolt-reader.js';
 import {
   changeFromEtcd,
@@ -55,6 +57,16 @@ export class EtcdDatabase {
   /** Whether Synod wrote the file. etcd keeps Synod's bucket when it restores one, but adds its members. */
   async isOwn(): Promise<boolean> {
     return this.bolt.bucketNames.includes(ownBucket) && (await this.fields('members')).size === 0;
+  }
+
+  /** The header of the state that Synod has saved; undefined in a file without Synod's bucket. */
+  async ownHeader(): Promise<SnapshotHeader | undefined> {
+    if (!this.bolt.bucketNames.includes(ownBucket)) return undefined;
+    for await (const { value } of this.bolt.entries(ownBucket)) {
+      const content = decodeChunk(value);
+      if (content.kind === 'header') return content.header;
+    }
+    return undefined;
   }
 
   /** All entries of a small bucket. */

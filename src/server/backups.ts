@@ -1,6 +1,7 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { partialSuffix } from '../etcd-data/file.js';
+import { EtcdDatabase } from '../etcd-data/database.js';
+import { partialSuffix, withFile } from '../etcd-data/file.js';
 import { saveAsEtcd } from '../etcd-data/save.js';
 import { realClock } from '../nodejs/clock.js';
 import { directoryMode } from '../nodejs/directory.js';
@@ -43,7 +44,7 @@ export class Backups {
     readonly options: Required<BackupOptions>,
     private readonly replica: Pick<
       Replica,
-      'save' | 'stateToSave' | 'group' | 'identity' | 'serving' | 'view'
+      'save' | 'stateToSave' | 'group' | 'identity' | 'registry' | 'serving' | 'view'
     >,
     private readonly logger: Logger,
   ) {
@@ -101,7 +102,8 @@ export class Backups {
       revision: state.store.counters.revision,
     }));
     this.lastMs = timeMs;
-    for (const old of earlier.reverse().slice(keep - 1)) await rm(old.path, { force: true });
+    for (const old of earlier.reverse().slice(keep - 1))
+      if (!(await this.#isOfPredecessor(old.path))) await rm(old.path, { force: true });
     this.logger.info('backup-saved', 'saved and verified a backup', { path, ...saved });
   }
 
@@ -122,6 +124,22 @@ export class Backups {
       await incoming.install();
       return use(state.snapshot().view);
     }).finally(clear);
+  }
+
+  /**
+   * A cluster that has lost all of its data starts again with the same ids, and so with the same names of files. Its backups must not
+   * displace those that have the lost data. A file that cannot be read is of no use to anyone.
+   */
+  async #isOfPredecessor(path: string): Promise<boolean> {
+    const { me, incarnation } = this.replica.registry;
+    const header = await withFile(path, async (file) =>
+      (await EtcdDatabase.open(file, false)).ownHeader(),
+    ).catch((error: unknown) => {
+      if (error instanceof Error && 'errno' in error) throw error;
+      return undefined;
+    });
+    const saver = header?.membership.replicas.find(({ id }) => id === me);
+    return saver?.directory !== undefined && saver.directory !== incarnation;
   }
 
   /** The files of this replica, oldest first. */

@@ -3,8 +3,11 @@ import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { loadSnapshot } from '../../src/server/snapshot-load.js';
+import { startReplica } from '../../src/server/start-replica.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { untilAllServe } from '../support/all-serve.js';
+import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster } from '../support/local-cluster.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -40,6 +43,46 @@ describe('scheduled backups', () => {
       const { state } = await loadSnapshot({ path: join(directory, name) }, []);
       expect(state.versions!.get('k')!.value).to.have.lengthOf(1e6);
     }
+    await parent.remove();
+  });
+
+  it('of a cluster that has lost its data do not displace those that have it', async () => {
+    const parent = await temporaryDirectory();
+    const directory = join(parent.path, 'backups');
+    const [port] = await freePorts(1);
+    const listed = async () =>
+      (await readdir(directory).catch(() => [])).filter((name) => name.endsWith('.db'));
+    /** Runs the same command line on a new disk, until it has saved three backups after a write. */
+    const runOn = async (disk: string) => {
+      const replica = await startReplica({
+        ...{
+          id: 1,
+          peers: [{ id: 1, address: `127.0.0.1:${port!}` }],
+          dataDirectory: join(parent.path, disk),
+        },
+        backups: { directory, intervalMs: 100, keep: 1 },
+      });
+      try {
+        await untilAllServe([replica]);
+        await callAt(replica.address)(KVService.put, put('disk', disk));
+        const seen = new Set(await listed());
+        const { size } = seen;
+        await until('three backups are saved', hangLimitMs, async () => {
+          for (const name of await listed()) seen.add(name);
+          return seen.size >= size + 3 || undefined;
+        });
+      } finally {
+        await replica.close();
+      }
+    };
+    await runOn('lost');
+    await runOn('new');
+    const disks = [];
+    for (const name of (await listed()).sort())
+      disks.push(
+        (await loadSnapshot({ path: join(directory, name) }, [])).state.versions!.get('disk')!.value,
+      );
+    expect(disks).to.deep.equal(['lost', 'new']);
     await parent.remove();
   });
 });
