@@ -16,7 +16,7 @@ const firstInMemory = 2 ** 32;
  * more, because it drops history in chunks. A stored key needs 8 bytes of memory.
  */
 export async function keptVersions(
-  { reader, revision, compactRevision }: StoreView,
+  { reader, revision, compactRevision, historyRevision }: StoreView,
   slices: TimeSlices,
 ): Promise<() => Iterable<Version>> {
   const groups = new Map<number, number[]>();
@@ -25,6 +25,8 @@ export async function keptVersions(
   const atCompaction: Version[] = [];
   const steps = compactRevision === 0 ? [] : reader.steps(withPrefix(''), { revision: compactRevision });
   await slices.forEach(steps, (version) => {
+    // Replicas remove a tombstone at different times once it has left the history.
+    if (version !== undefined && isTombstone(version) && version.modRevision < historyRevision) return;
     if (version?.modRevision === compactRevision) atCompaction.push(version);
     else if (version !== undefined && !isTombstone(version)) {
       const offset = version.modRevision % groupRevisions;

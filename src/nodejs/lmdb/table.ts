@@ -1,6 +1,6 @@
 // A table in an LMDB file. The main thread reads through the memory map, and a worker commits. Both share one environment of the
-// library, which refuses all new transactions once a write of a meta page has failed. So reads use a transaction from before the running
-// commit, and the file is opened again after a failed one. Only the content of a file can mark it as damaged, never an error of the
+// library, which refuses all new transactions once a write of a meta page has failed. So reads fall back to a transaction from before the
+// running commit, and the file is opened again after a failed one. Only the content of a file can mark it as damaged, never an error of the
 // system: that can strike all replicas alike, and each would discard its intact state.
 
 import { statSync, writeFileSync } from 'node:fs';
@@ -99,7 +99,9 @@ class LmdbTable implements Table {
   readonly #writer = WriterThread.take();
   #mapping: Mapping;
   #statistics: Statistics;
-  /** The options of all reads. They have a transaction while a commit runs. */
+  /** Begun before the running commit. Reads use it only if they must, because it makes their ranges take twice as long. */
+  #fallback: Transaction | undefined;
+  /** The options of all reads. */
   #reading: { readonly transaction?: Transaction } = {};
   #isReopening = false;
   #committed: Promise<unknown> = Promise.resolve();
@@ -242,7 +244,7 @@ class LmdbTable implements Table {
     const before = this.#statistics;
     const neededBytes = reachBytes(allocatedBytes(before), before.pageSize, batch);
     if (neededBytes > this.#mapping.bytes) await this.#reopen(neededBytes);
-    this.#reading = { transaction: this.#mapping.database.useReadTransaction() };
+    this.#fallback = this.#mapping.database.useReadTransaction();
     let failure: WriterResponse;
     try {
       failure = await this.#writer.commit(this.path, batch);
@@ -263,7 +265,8 @@ class LmdbTable implements Table {
   }
 
   #endTransaction(): void {
-    this.#reading.transaction?.done();
+    this.#fallback?.done();
+    this.#fallback = undefined;
     this.#reading = {};
     this.#mapping.database.resetReadTxn();
   }
@@ -283,12 +286,22 @@ class LmdbTable implements Table {
     if (this.#closed === undefined && !this.#isReopening) await this.#mapping.database.prefetch(keys);
   }
 
+  /** Each read begins here. If this succeeds, its transaction is valid for the rest of the turn. */
   #lookUp(key: string): Buffer | undefined {
-    return this.#mapping.database.getBinaryFast(key, this.#reading);
+    try {
+      return this.#mapping.database.getBinaryFast(key, this.#reading);
+    } catch (error) {
+      if (this.#fallback === undefined || isDamage(error)) throw error;
+      this.#reading = { transaction: this.#fallback };
+      return this.#mapping.database.getBinaryFast(key, this.#reading);
+    }
   }
 
   #range(start: string, reverse: boolean): Iterable<{ key: string; value: Buffer }> {
-    return this.#mapping.database.getRange({ start, reverse, ...this.#reading });
+    const { transaction } = this.#reading;
+    return this.#mapping.database.getRange(
+      transaction ? { start, reverse, transaction } : { start, reverse },
+    );
   }
 
   #readError(cause: unknown): Error {
