@@ -174,6 +174,8 @@ function applied(
 
 /** Sets what follows for a store from the state of its group: the lane (S1), and the history that moves need (S8). */
 export function configureStore(store: VersionedStore, sharding: Sharding | undefined): void {
+  // A move copies the changes from the compacted revision on.
+  if (sharding !== undefined) store.compactToHistory();
   store.lane = mapOf(sharding).hasLanes ? sharding?.group : undefined;
   store.holdHistory(Math.min(...(sharding?.holdings.filter(isLeaving).map(({ base }) => base) ?? [])));
 }
