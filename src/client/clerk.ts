@@ -6,7 +6,7 @@ import { backgroundClock, realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { formatAddress, parseAddress } from '../rpc/address.js';
 import type { CallOptions } from '../rpc/call.js';
-import { streamTo, unaryCall } from '../rpc/channel.js';
+import { openQuietChannel, streamTo, unaryCall } from '../rpc/channel.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
 import { Listeners } from '../runtime/events.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
@@ -31,6 +31,7 @@ import { locateOver } from './shard-service.js';
 import { StoreClient, type ListOptions, type WatchOptions } from './store-client.js';
 import { memberListCall, storeConnection } from './store-service.js';
 import type { Bytes, Change, Entry, Keys, Transaction, TransactionResult } from './store.js';
+import { WatchChannel } from './watch-channel.js';
 
 /** Addresses of the cluster: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. */
 export type ClerkTarget =
@@ -302,7 +303,11 @@ function connectToReplica(
   onMembers: (hash: number) => void,
 ): ReplicaConnection {
   const address = parseAddress(endpoint);
-  const channel = openClientChannel(address, credentials, traceparent && [sendTraceparent(traceparent)]);
+  const interceptors = traceparent && [sendTraceparent(traceparent)];
+  const channel = openClientChannel(address, credentials, interceptors);
+  const forWatches = new WatchChannel(channel, () =>
+    openClientChannel(address, credentials, interceptors, openQuietChannel),
+  );
   const openSession = unaryCall(channel, definition.openSession);
   const closeSession = unaryCall(channel, definition.closeSession);
   const newPipeline = () =>
@@ -330,9 +335,12 @@ function connectToReplica(
   return {
     address: formatAddress(address),
     execute,
-    store: storeConnection(channel),
+    store: storeConnection(channel, forWatches),
     locate: locateOver({ unary: (method) => unaryCall(channel, method) }),
     listMembers: memberListCall(channel),
-    close: () => channel.close(),
+    close: () => {
+      forWatches.close();
+      channel.close();
+    },
   };
 }

@@ -20,6 +20,7 @@ import {
   transactionToWire,
   watchToWire,
 } from './store-wire.js';
+import type { WatchChannel } from './watch-channel.js';
 
 /** Header of clients of etcd: a replica ends the stream if it has no leader, and would therefore be silent. */
 const requiresLeader = new Metadata();
@@ -37,11 +38,13 @@ export interface StoreTransport {
 }
 
 /** The versioned store of the replica at the other end of a channel. */
-export const storeConnection = (channel: Client): StoreConnection =>
+export const storeConnection = (channel: Client, forWatches?: WatchChannel): StoreConnection =>
   storeOver({
     unary: (method) => unaryCall(channel, method),
-    stream: (method, request, { signal, timeoutMs }) =>
-      duplexCall(channel, method, [request], requiresLeader, signal, timeoutMs),
+    async *stream(method, request, { signal, timeoutMs }) {
+      const chosen = forWatches && method.path === watches.watch.path ? await forWatches.get() : channel;
+      yield* duplexCall(chosen, method, [request], requiresLeader, signal, timeoutMs);
+    },
   });
 
 /** The versioned store of a replica, through its etcd API. */

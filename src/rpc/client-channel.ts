@@ -31,13 +31,14 @@ export function openClientChannel(
   address: Address,
   credentials: ClientCredentials,
   further: readonly Interceptor[] = [],
+  open = openChannel,
 ): Client {
   checkLogin(address, credentials);
   const { token, user, password = '', tls } = credentials;
   const interceptors = token === undefined ? [] : [bearerToken(token, address, tls !== undefined)];
   if (user !== undefined) interceptors.push(passwordLogin(() => channel, user, password));
   const files = tls && clientFiles(tls);
-  const channel = openChannel(address, [...interceptors, ...further], files && { files, expects: 'host' });
+  const channel = open(address, [...interceptors, ...further], files && { files, expects: 'host' });
   return channel;
 }
 
