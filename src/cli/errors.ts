@@ -1,5 +1,8 @@
 import { CommanderError } from 'commander';
 import type { EndpointFailure } from '../client/errors.js';
+import { errorMessage } from '../runtime/errors.js';
+import { NoSpaceError } from '../storage/disk.js';
+import { isSystemError } from './format.js';
 
 /** Exit codes of the command, documented in docs/interface.md. */
 export const exitCodes = {
@@ -86,8 +89,15 @@ export const storageFailure = (message: string): CommandFailure =>
 export const directoryRefused = (message: string): CommandFailure =>
   new CommandFailure({ kind: 'directory-refused', message });
 
+/** Ends the message of a command that has failed for a full disk. */
+export const diskFullRemedy = 'Free disk space, then run the command again';
+
+export const isNoSpace = (error: unknown): boolean =>
+  error instanceof NoSpaceError || isSystemError(error, 'ENOSPC') || isSystemError(error, 'EDQUOT');
+
 export function toCommandFailure(error: unknown): CommandFailure {
   if (error instanceof CommandFailure) return error;
+  if (isNoSpace(error)) return storageFailure(`${oneLine(errorMessage(error))}. ${diskFullRemedy}`);
   if (error instanceof CommanderError) {
     return new CommandFailure({ kind: 'usage', message: oneLine(error.message).replace(/^error: /, '') });
   }

@@ -65,7 +65,7 @@ export async function directoryContent(path: string): Promise<string[]> {
 export async function openDirectory(path: string, syncEntries = syncNodeDirectory): Promise<Disk> {
   const directory = resolve(path);
   try {
-    const firstCreated = await mkdir(directory, { recursive: true, mode: directoryMode });
+    const firstCreated = await makeDirectories(directory);
     await probe(directory);
     for (const created of pathsUpTo(directory, firstCreated ?? directory)) {
       await syncParent(created, syncEntries);
@@ -74,6 +74,19 @@ export async function openDirectory(path: string, syncEntries = syncNodeDirector
     throw unusableDirectory(path, error);
   }
   return nodeDisk(directory);
+}
+
+/** Returns the first directory that it has created. */
+async function makeDirectories(directory: string): Promise<string | undefined> {
+  try {
+    return await mkdir(directory, { recursive: true, mode: directoryMode });
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT') throw error;
+    // Node.js reports a full disk and other causes as ENOENT, unless it creates a single directory.
+    const first = await makeDirectories(dirname(directory));
+    await mkdir(directory, { mode: directoryMode });
+    return first ?? directory;
+  }
 }
 
 /** Creates and removes a file. Permission bits alone do not show read-only mounts or capabilities of the process. */

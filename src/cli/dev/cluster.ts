@@ -183,6 +183,7 @@ export class DevCluster {
 
 const kindOfCode = new Map<number | undefined, FailureKind>([
   [exitCodes.cannotListen, 'cannot-listen'],
+  [exitCodes.storage, 'storage-failed'],
   [exitCodes.directory, 'directory-refused'],
 ]);
 

@@ -1,6 +1,6 @@
 import type { ProcessState } from '../../page/protocol.js';
 import type { Clock } from '../../runtime/clock.js';
-import { exitCodes } from '../errors.js';
+import { diskFullRemedy, exitCodes } from '../errors.js';
 import type { DevMessage } from '../serve/ipc.js';
 import { whenAborted } from '../terminal.js';
 
@@ -98,7 +98,7 @@ export class SupervisedProcess {
   readonly address: string;
   /**
    * The exit of the first run if it never listened. Undefined for a storage failure or a removal, which `onExit` reports, because the
-   * cluster can run without this replica.
+   * cluster can run without this replica. A full disk is no such failure, because all replicas share it.
    */
   readonly startFailure: Promise<ProcessExit | undefined>;
   /** Resolves after the last exit, when no restart follows. */
@@ -182,6 +182,7 @@ export class SupervisedProcess {
   async #startFailureOf(first: ProcessRun): Promise<ProcessExit | undefined> {
     if (await first.listening) return undefined;
     const exit = await first.exited;
+    if (exit.reason?.endsWith(diskFullRemedy) === true) return exit;
     return exit.exitCode === exitCodes.storage || exit.exitCode === exitCodes.removed ? undefined : exit;
   }
 

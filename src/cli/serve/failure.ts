@@ -13,7 +13,7 @@ import { CredentialsError } from '../../tls/credentials.js';
 import { JoinError } from '../../server/join.js';
 import { OptionsError } from '../../server/members.js';
 import { StorageDamage, StorageFailure } from '../../storage/errors.js';
-import { CommandFailure, toCommandFailure, type FailureKind } from '../errors.js';
+import { CommandFailure, isNoSpace, toCommandFailure, type FailureKind } from '../errors.js';
 
 type ErrorClass = abstract new (...args: never[]) => Error;
 
@@ -46,7 +46,9 @@ export function startFailure(error: unknown): CommandFailure {
 
 /** Converts an error that stopped a running server. */
 export const stopFailure = (error: unknown): CommandFailure =>
-  new CommandFailure({ kind: kindOf(error) ?? 'internal', message: messageOf(error) });
+  isNoSpace(error)
+    ? toCommandFailure(error)
+    : new CommandFailure({ kind: kindOf(error) ?? 'internal', message: messageOf(error) });
 
 const kindOf = (error: unknown): FailureKind | undefined =>
   kinds.find(([errorClass]) => error instanceof errorClass)?.[1];
