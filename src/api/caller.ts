@@ -67,14 +67,14 @@ export class Caller {
   /**
    * @param writes `one` for a call that makes at most one write, to which its request id applies; `many` for a stream; `uncancelled`
    * for a call whose writes must complete even if the client gives up
-   * @param waitsForLeader see `Origin`; it does not apply to a clerk, which names its cluster and fails over by itself
+   * @param patience see `Origin`; it does not apply to a clerk, which names its cluster and fails over by itself
    */
   static of(
     replica: CalledReplica,
     access: AccessControl | undefined,
     context: MethodContext,
     writes: 'one' | 'many' | 'uncancelled',
-    waitsForLeader = false,
+    patience: Pick<Origin, 'waitsForLeader' | 'waitsForOutcome'> = {},
     leases?: SharedLeases,
   ): Caller {
     const { metadata, connection, intercept } = context;
@@ -85,7 +85,13 @@ export class Caller {
       intercept?.(replica.frontend) ?? replica.frontend,
       context.isPassedOn && !context.isAnonymous ? undefined : access,
       context,
-      { signal, clusterId, client: connection, waitsForLeader: waitsForLeader && clusterId === undefined },
+      {
+        signal,
+        clusterId,
+        client: connection,
+        waitsForLeader: patience.waitsForLeader === true && clusterId === undefined,
+        waitsForOutcome: patience.waitsForOutcome === true && clusterId === undefined,
+      },
       writes === 'one' ? metadata.get(requestIdKey) : undefined,
       leases,
     );

@@ -63,8 +63,8 @@ const isRenewalLost = (error: unknown): boolean =>
   lacksLeader(error) || (error instanceof LogError && error.failure.kind === 'outcome-unknown');
 
 /** A client that can retry a write is better served by an early error, after which it uses another replica. */
-const outcomeWaitMsOf = ({ waitsForLeader }: Origin): number =>
-  waitsForLeader === true ? leaderWaitLimitMs : 0;
+const outcomeWaitMsOf = ({ waitsForOutcome }: Origin): number =>
+  waitsForOutcome === true ? leaderWaitLimitMs : 0;
 
 /** Admits the requests of clients in turn, gives each write a session, and proposes it. A read waits for a read barrier. */
 export class KeyValueFrontend implements Frontend {

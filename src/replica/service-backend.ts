@@ -59,6 +59,8 @@ export interface Origin {
   readonly client?: object;
   /** Whether a request waits up to 7 s for a leader. Default: it is rejected as not executed. */
   readonly waitsForLeader?: boolean;
+  /** Whether a write that was sent to a lost leader waits up to 7 s for its outcome. Default: only for an election. */
+  readonly waitsForOutcome?: boolean;
 }
 
 /** Executes the requests of clients. All methods reject with `CallError`. */

@@ -12,7 +12,7 @@ import { unary, type Method } from '../method.js';
 /** The method of `ImportService`. */
 export const importMethod = (replica: CalledReplica, access: AccessControl | undefined): Method =>
   unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
-    const caller = Caller.of(replica, access, context, 'many', true);
+    const caller = Caller.of(replica, access, context, 'many', { waitsForLeader: true });
     const step = message && parseField(() => importStepFromWire(message));
     if (step === undefined) await caller.barrier();
     if (!replica.view().hasAdministration) throw notUpgraded('data cannot be imported');

@@ -83,7 +83,17 @@ export function etcdMethods(
     replica,
     traits: { ...traits, permission: 'keys' },
     callerOf: (context, writes) =>
-      Caller.of(replica, access, context, writes, waitsForLeader(context, writes === 'many'), shared),
+      Caller.of(
+        replica,
+        access,
+        context,
+        writes,
+        {
+          waitsForLeader: waitsForLeader(context, writes === 'many'),
+          waitsForOutcome: context.metadata.get(requestIdKey) === undefined,
+        },
+        shared,
+      ),
   };
   const watches = new WatchApi(replica, clock, { ...defaultWatchSettings, ...settings.watches }, queries);
   const leases = new LeaseApi(replica, clock, random, shared);

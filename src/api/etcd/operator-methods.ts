@@ -27,7 +27,7 @@ export function operatorMethods(
   return [
     unary(maintenanceService.status, user, () => maintenance.status()),
     unary(maintenanceService.alarm, user, (request, context) =>
-      maintenance.alarm(request, Caller.of(replica, access, context, 'one')),
+      maintenance.alarm(request, Caller.of(replica, access, context, 'one', { waitsForOutcome: true })),
     ),
     unary(maintenanceService.defragment, localAdmin, () => maintenance.defragment()),
     unary(maintenanceService.hash, localAdmin, () => maintenance.hash()),

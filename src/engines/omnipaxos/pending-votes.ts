@@ -9,7 +9,7 @@ const acceptedIn = (outgoing: Outgoing): Accepted | undefined =>
   outgoing.kind === 'send' && outgoing.message.kind === 'accepted' ? outgoing.message : undefined;
 
 /**
- * A leader cannot tell a slow sync of a follower from a lost Accepted. After two rounds it sends a new Prepare, and the follower cannot
+ * A leader cannot distinguish a slow sync of a follower from a lost Accepted. After two rounds it sends a new Prepare, and the follower cannot
  * serve until its disk has caught up. While an Accepted waits for the disk, the follower therefore repeats its previous one in each
  * round, which restarts the leader's timeout. The repeated message is already durable (R2). Repetition ends when the disk appears to
  * hang, so that entries do not pile up in memory.

@@ -71,7 +71,7 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
       if (role === 'leader') [id, table] = [cluster.proposer, etcdApiOf(cluster, cluster.proposer)];
       await cluster.run(putting());
       cluster.isolate(id);
-      const calls = [putting(), putting()];
+      const calls = [putting(), putting(hasleader)];
       await cluster.pass(5000);
       cluster.heal();
       const ends = await cluster.run(Promise.all(calls));
