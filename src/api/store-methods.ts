@@ -60,7 +60,7 @@ export function storeMethods({
   return {
     methods: [...ofKeyValues, ...routedMethods(others, router)],
     peerMethods: [
-      exchangeMethod(router.local, groupCalls(group, [...ofKeyValues, ...others.filter(isRouted)])),
+      exchangeMethod(router.local, groupCalls(group, [...ofKeyValues, ...others.filter(isRouted)], access)),
     ],
     watches,
   };

@@ -75,7 +75,9 @@ export class Replica<Opened extends Engine = Engine> {
   readonly #leaseExpiry: LeaseExpiry;
   readonly #membership: MembershipManager;
   readonly #closing = new AbortController();
+  readonly #missingThrough: Slot | undefined;
   #isSuspended = false;
+  #hasState = false;
   #isRemoved = false;
 
   /**
@@ -138,6 +140,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.#settings = settings;
     this.#engineName = parts.engineName;
     this.#state = state;
+    this.#missingThrough = missingThrough;
     this.#divergenceDetector = divergenceDetector;
     this.registry = registry;
     const membershipStore = directory && new MembershipStore(directory, registry);
@@ -277,6 +280,12 @@ export class Replica<Opened extends Engine = Engine> {
 
   get hasLeader(): boolean {
     return this.engine.isReady && this.registry.hasActiveMajority(this.helloProtocol.contactLimitMs);
+  }
+
+  get hasState(): boolean {
+    return (this.#hasState ||=
+      (this.#state.applied ?? -1) >= (this.#missingThrough ?? -1) &&
+      (!hasJoined(this.#settings) || hasRegistered(this.#state.membership, this.registry.me)));
   }
 
   get electionTimeoutMs(): number {
@@ -469,6 +478,10 @@ export class Replica<Opened extends Engine = Engine> {
     };
   }
 }
+
+/** Whether the command by which a replica joined was applied. It can have been removed since. */
+const hasRegistered = ({ nextId, replicas }: Membership, me: ReplicaId): boolean =>
+  me < nextId && !replicas.some(({ id, directory }) => id === me && directory === undefined);
 
 /** Whether the replica was not there from the beginning. The log has given its id to its directory then, and to no other one (R19). */
 const hasJoined = ({ members, me }: ReplicaSettings): boolean => !members.some(({ id }) => id === me);

@@ -138,7 +138,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     faults,
     enabledFaults: options.onlyFaults ?? faults.map((_fault, index) => index),
     hasImpostor: options.hasImpostor ?? false,
-    enablesAuth: engine !== 'primary-backup' && (options.enablesAuth ?? false),
+    enablesAuth: engine !== 'primary-backup' && (options.enablesAuth ?? deriveSeed(seed, 'auth') % 4 === 0),
   };
 }
 

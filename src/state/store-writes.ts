@@ -38,8 +38,10 @@ export class StoreWrites {
   ) {}
 
   execute(store: VersionedStore, command: StoreCommand, issued: Uint8Array): Result {
-    if (command.kind === 'renew-leases')
-      return { kind: 'leases-renewed', ids: renewLeases(store, command.ids) };
+    if (command.kind === 'renew-leases') {
+      const refusal = this.state.version.fencesRenewals ? this.ledger().fenced(issued) : undefined;
+      return refusal ?? { kind: 'leases-renewed', ids: renewLeases(store, command.ids) };
+    }
     if (command.kind === 'expire-lease') {
       const { revision } = store;
       const expired = !this.#defersExpiry(store, command) && expireLease(store, command.id, command.renewal);

@@ -35,7 +35,7 @@ export class AccessControl {
     return this.file !== undefined || this.stored?.auth.isEnabled === true;
   }
 
-  /** While false, the replica cannot know whether Auth is enabled, and admits nobody. An access file needs no state. */
+  /** While false, the replica cannot know whether Auth is enabled, and admits no client. An access file needs no state. */
   get hasState(): boolean {
     return this.file !== undefined || this.stored?.replica.hasState !== false;
   }

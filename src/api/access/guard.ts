@@ -131,7 +131,7 @@ class Guard {
     }
   }
 
-  /** A new member can need minutes to fetch the state, so a client that asks for its status is told that at once. */
+  /** A new member can need minutes to fetch the state, so a client that asks for its status gets an error at once. */
   #untilState(context: MethodContext): Promise<void> {
     if (this.method.permission === 'user') return Promise.reject(noState());
     // These clients try another replica by themselves.

@@ -16,7 +16,9 @@ import type { ReadView } from '../../state/read-view.js';
 import { enrolmentProblem, noResult, notUpgraded } from '../../state/shards/commands.js';
 import { reclaimProblem, unknownOrigin } from '../../state/shards/reclaim.js';
 import { keyRangeOf } from '../../state/shards/spans.js';
+import type { AccessControl } from '../access/access-control.js';
 import type { Method, MethodContext } from '../method.js';
+import { executeAnonymously, forAnonymous } from './anonymous-calls.js';
 import { checkSender, type ExecuteCall } from './exchange-service.js';
 import { notSent } from './group-stream.js';
 import type { ExecuteQuery } from './queries.js';
@@ -100,15 +102,29 @@ async function executeRequest(
   checkSender(group.local, frame);
   if (kind === undefined) throw invalidArgument('BAD_REQUEST', 'the request is of an unknown kind');
   if (kind.$case === 'command') return encoded(await group.local.apply(kind.value));
-  if (kind.$case !== 'login') return group.execute(kind, context.signal);
+  if (kind.$case !== 'login')
+    return context.isAnonymous
+      ? executeAnonymously(group.replica, group.execute, kind, context)
+      : group.execute(kind, context.signal);
   await group.replica.frontend.propose(loginFromWire(kind.value), context);
   return encoded(noResult);
 }
 
 /** Executes the calls of other groups. @param methods those that they may pass on */
-export function groupCalls(group: CalledGroup, methods: readonly Method[]): ExecuteCall {
+export function groupCalls(
+  group: CalledGroup,
+  methods: readonly Method[],
+  access: AccessControl | undefined,
+): ExecuteCall {
   const byPath = new Map(methods.map((method) => [method.path, method]));
-  return async ({ path, request, requestId }, frame, { connection, signal }) => {
+  // With an access file, the sender checks every client.
+  const forUnchecked =
+    access === undefined || group.hasAccessFile
+      ? undefined
+      : new Map(methods.map((method) => [method.path, forAnonymous(method, access)]));
+  return async (call, frame, { connection, signal }) => {
+    const { path, request, requestId } = call;
+    const isAnonymous = call.isAnonymous === true && forUnchecked !== undefined;
     const own = path === '' ? parseField(() => GroupRequest.decode(request)) : undefined;
     // Any replica's map is committed, so a replaced group can rely on it.
     if (!group.replica.hasLeader && own?.kind?.$case !== 'standing') throw notSent('the group has no leader');
@@ -117,10 +133,11 @@ export function groupCalls(group: CalledGroup, methods: readonly Method[]): Exec
       signal,
       metadata: metadataOf({ [requestIdKey]: requestId }),
       isPassedOn: true,
+      isAnonymous,
     };
     if (own !== undefined) return executeRequest(group, own, frame, context);
     checkSender(group.local, frame);
-    const method = byPath.get(path);
+    const method = (isAnonymous ? forUnchecked : byPath).get(path);
     if (method?.kind !== 'unary') throw invalidArgument('BAD_REQUEST', 'this method cannot be passed on');
     return (await method.handle(request, context))();
   };

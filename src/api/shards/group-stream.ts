@@ -70,14 +70,14 @@ export class GroupStream {
   }
 
   /** Rejects with `CallError`. */
-  call({ path, request, requestId }: Outgoing): Promise<Buffer> {
+  call({ path, request, requestId, isAnonymous }: Outgoing): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       const [tag, bytes] = [(this.#lastTag += 1), request.length + callOverheadBytes];
       if (this.#pendingBytes + bytes > pendingLimitBytes) throw tooManyCalls();
       if (this.#pending.size === 0) this.#silentTicks = 0;
       this.#pendingBytes += bytes;
       this.#pending.set(tag, { tick: this.#tick, bytes, parts: [], resolve, reject });
-      if (this.#unsent.push({ tag, path, request, requestId }) === 1 && this.#isConnected)
+      if (this.#unsent.push({ tag, path, request, requestId, isAnonymous }) === 1 && this.#isConnected)
         this.options.clock.timer(0, () => this.#flush());
     });
   }

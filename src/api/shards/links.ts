@@ -47,6 +47,11 @@ export class GroupLinks {
     });
   }
 
+  /** Whether this replica has applied `AuthEnable`. */
+  get hasAuth(): boolean {
+    return this.local.options.state.administration.auth.isEnabled;
+  }
+
   /** Tries one replica after the other, as long as none can have executed the call. */
   async call(to: number | Destination, call: Outgoing): Promise<Buffer> {
     const group = typeof to === 'number' ? groupOf(mapOf(this.local.sharding), to) : to;
@@ -55,10 +60,11 @@ export class GroupLinks {
     const name = group.clusterId || group.peerAddresses.join();
     const link = this.#links.get(name) ?? { failedMs: new Map<string, number>() };
     this.#links.set(name, link);
+    const marked = this.hasAuth ? call : { ...call, isAnonymous: true };
     for (let attempt = 1; ; attempt += 1) {
       const stream = link.stream?.isOpen ? link.stream : this.#open(link, group);
       try {
-        return await stream.call(call);
+        return await stream.call(marked);
       } catch (error) {
         const mayRetry =
           error instanceof CallError && (error.reason === 'NOT_PROPOSED' || error.reason === 'DISK_FULL');

@@ -233,7 +233,7 @@ class ShardApi {
 
 export function shardMethods(group: CalledGroup, queries: GroupQueries): Method[] {
   const api = new ShardApi(group, queries);
-  const admin: Traits = { permission: 'admin' };
+  const admin: Traits = { permission: 'admin', waitsForLeader: true };
   const user: Traits = { permission: 'user' };
   return [
     unary(service.join, admin, (request, context) => api.join(request, context)),

@@ -64,6 +64,7 @@ export class RoutedOperations {
     const { router, caller, context } = this;
     const { write, session } = request;
     const { sharding, number } = router.local;
+    const { hasAuth } = router.links;
     const home = requestedCluster(context.metadata) === undefined ? rootGroup : number;
     if (session !== undefined && home !== number) {
       try {
@@ -81,7 +82,7 @@ export class RoutedOperations {
     };
     const first =
       session && sharding ? new NotHere(ownerOf(sharding, toBinaryString(keyOf(write)))) : failure;
-    return router.follow(first, attempts, context.signal);
+    return router.follow(first, attempts, context.signal, hasAuth);
   }
 
   async #writeAt(

@@ -33,11 +33,16 @@ export class Router {
     this.#duties = new ShardDuties(local, this.links.applyIn);
   }
 
-  /** Continues a request that has failed here. A write is tried again only if it was certainly not executed. @throws CallError */
+  /**
+   * Continues a request that has failed here. A write is tried again only if it was certainly not executed.
+   * @param hadAuth whether Auth was enabled when the client was checked
+   * @throws CallError
+   */
   async follow<Response>(
     failure: unknown,
     { here, there }: Attempts<Response>,
     signal: CancelSignal,
+    hadAuth = this.links.hasAuth,
   ): Promise<Response> {
     if (!(failure instanceof NotHere)) throw failure;
     const { local } = this;
@@ -50,6 +55,8 @@ export class Router {
     for (let hop = 0; !signal.aborted && clock.now() - startMs < searchLimitMs; hop += 1) {
       const isLocal = owner === local.number;
       if (isLocal || hop > 1) await clock.sleep(pauseAfterMs(clock.now() - startMs), signal);
+      // The other group would take the client for one that was checked.
+      if (this.links.hasAuth && !hadAuth) throw new GroupUnavailable('authentication was enabled meanwhile');
       try {
         return await (isLocal ? here() : there(owner));
       } catch (error) {

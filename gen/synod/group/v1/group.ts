@@ -41,7 +41,11 @@ export interface GroupCall {
    */
   path: string;
   request: Buffer;
-  requestId?: string | undefined;
+  requestId?:
+    | string
+    | undefined;
+  /** The sender has not applied AuthEnable, so it has checked no client. A receiver that has applied it reveals and changes nothing. */
+  isAnonymous?: boolean | undefined;
 }
 
 export interface ExchangeResponse {
@@ -273,7 +277,7 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
 };
 
 function createBaseGroupCall(): GroupCall {
-  return { tag: 0, path: "", request: Buffer.alloc(0), requestId: undefined };
+  return { tag: 0, path: "", request: Buffer.alloc(0), requestId: undefined, isAnonymous: undefined };
 }
 
 export const GroupCall: MessageFns<GroupCall> = {
@@ -289,6 +293,9 @@ export const GroupCall: MessageFns<GroupCall> = {
     }
     if (message.requestId !== undefined) {
       writer.uint32(34).string(message.requestId);
+    }
+    if (message.isAnonymous !== undefined) {
+      writer.uint32(40).bool(message.isAnonymous);
     }
     return writer;
   },
@@ -336,6 +343,14 @@ export const GroupCall: MessageFns<GroupCall> = {
             }
 
             message.requestId = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isAnonymous = reader.bool();
             continue;
           }
         }
