@@ -398,7 +398,7 @@ export const shardMutants: readonly Mutant[] = [
     'isInUse ||',
     '',
   ]),
-  simulated('drained-during-move', 'S25: a drain ends with its last move', [
+  inScenario('power-cut-after-drain')('drained-during-move', 'S25: a drain ends with its last move', [
     'api/shards/methods',
     'isMoving: moving.has(shard)',
     'isMoving: false',

@@ -10,7 +10,7 @@ import { mapOf } from '../../src/state/shards/map-versions.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { SimulatedGroups } from '../support/simulated-groups.js';
 
-/** The replacement of a lost group, with the mistakes of operators. Tests run these scenarios, and so do mutants. */
+/** The loss and the replacement of a group, with the mistakes of operators. Tests run these scenarios, and so do mutants. */
 
 /** Three groups. Group 1 has `plain`, group 2 `t/a/1` and a leased key, and group 3 `t/b/1`. */
 async function threeGroups(engine: EngineName, seed: number, earlierStateVersion?: number) {
@@ -218,7 +218,31 @@ async function returnOfReplacedGroup(engine: EngineName, seed: number, earlierSt
   }
 }
 
+/** Group 2 loses its power for good in the event in which `synod group drain` would return. */
+async function powerCutAfterDrain(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, three, map, write } = await threeGroups(engine, seed);
+  await groups.call(two, shards.leave, { groups: [2] });
+  const isDrained = async () =>
+    (await groups.call(root, shards.query, {})).shards.every(
+      ({ group, isMoving }) => group !== 2 && !isMoving,
+    );
+  for (let polls = 0; !(await isDrained()); polls += 1) expect(polls).to.be.below(5000);
+  groups.kill(two);
+  await groups.call(three, shards.remove, { group: 2 });
+  for (const at of [root, three]) {
+    expect(await groups.call(at, keyValues.get, { key: 't/a/1' })).to.include({ value: 'saved' });
+    await write(at, 't/a/2');
+  }
+  // A range whose last move has not finished could never move again.
+  await groups.call(root, shards.move, { prefix: Buffer.from('t/'), action: { $case: 'group', value: 3 } });
+  await control.until(() => map().moves.length === 0);
+  const { ID } = (await groups.call(root, LeaseService.leaseLeases, {})).leases[0]!;
+  await groups.call(root, LeaseService.leaseRevoke, { ID });
+  expect(groups.latest(three).versions!.get('t/a/lock')).to.equal(undefined);
+}
+
 export const groupScenarios = {
+  'power-cut-after-drain': powerCutAfterDrain,
   'replacement-by-strangers': replacementByStrangers,
   'replacement-by-used-copies': replacementByUsedCopies,
   'replacement-of-live-group': replacementOfLiveGroup,

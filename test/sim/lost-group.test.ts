@@ -2,7 +2,7 @@ import { variantsOfRun } from '../support/exhaustive.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { groupScenarios } from './group-scenarios.js';
 
-describe('the replacement of a lost group', () => {
+describe('the loss of a group', () => {
   for (const engine of variantsOfRun(['paxos', 'omnipaxos'] as const))
     for (const [name, scenario] of Object.entries(groupScenarios))
       it(`${name} (${engine}, seed ${seed})`, async () => {
