@@ -54,10 +54,8 @@ export class StoreWrites {
       operation.kind === 'change-auth'
         ? this.#changeAuth(operation.change, store)
         : (this.#denial(issued, operation, store) ??
-          this.#overGroups(operation, store) ?? {
-            kind: 'stored',
-            outcome: run(store, operation, this.quota.admits),
-          });
+          this.#overGroups(operation, store) ??
+          this.#run(operation, store));
     // A client that compacts expects the history to stay until it does, even if the limit has overtaken this request.
     const keepsHistory = operation.kind === 'compact' && this.state.version.hasLargeStores;
     store.raiseHistoryLimit(keepsHistory ? untilCompacted : this.state.usedHistoryLimitBytes);
@@ -96,6 +94,18 @@ export class StoreWrites {
     result ??= this.#denial(issued, operation, store) ?? this.#overGroups(operation, store);
     result ??= { kind: 'stored', outcome: yield* runInSlices(store, operation, budget, this.quota.admits) };
     return this.ledger().runOnce(session, requestId, identity, () => result, operation);
+  }
+
+  #run(operation: StoreOperation, store: VersionedStore): WriteResult {
+    const outcome = run(store, operation, this.quota.admits);
+    const { version, administration } = this.state;
+    if (
+      operation.kind === 'compact' &&
+      version.dropsLargeCompactedRevisions &&
+      administration.sharding === undefined
+    )
+      store.dropLargeCompactedRevision();
+    return { kind: 'stored', outcome };
   }
 
   #defersExpiry(store: VersionedStore, { id, renewal }: Pick<Lease, 'id' | 'renewal'>): boolean {

@@ -3,7 +3,7 @@ import { startLocalCluster, type LocalCluster } from '../../support/local-cluste
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
-import { EtcdClient, put } from './etcd-client.js';
+import { EtcdClient, put, range, remove } from './etcd-client.js';
 
 const quotaBytes = 16 * 2 ** 20;
 const value = 'x'.repeat(100_000);
@@ -55,6 +55,20 @@ describe('the space that a replica reports', () => {
       Number(dbSizeInUse),
     ];
     for (const bytes of sizes) expect(bytes / quotaBytes).to.be.within(0.98, 1.02);
+  });
+
+  it('is freed by a deletion, a compaction at its revision and a defragmentation', async () => {
+    await fill((number) => `key ${number}`);
+    await client.defragment({});
+    const { revision } = (await client.deleteRange(remove('key', 'kez'))).header!;
+    await client.compact({ revision, physical: true });
+    const compacted = await client.status({});
+    expect(Number(compacted.dbSize) / quotaBytes).to.be.within(0.9, 1);
+    await client.defragment({});
+    const defragmented = await client.status({});
+    const sizes = [compacted.dbSizeInUse, defragmented.dbSize, (await metrics())('synod_snapshot_bytes')];
+    for (const bytes of sizes) expect(Number(bytes)).to.be.below(value.length);
+    expect((await client.range(range('key', 'kez', { revision }))).header!.revision).to.equal(revision);
   });
 
   it('comes with the times of the commits to the state file', async () => {
