@@ -215,6 +215,9 @@ export class StateKeeper {
 
   async #defragment(): Promise<void> {
     const { state, files, clock } = this.options;
+    // A move from memory writes the keys that were deleted since it began.
+    if (state.versions?.stored === undefined && (this.isInCharge || this.#running !== undefined))
+      await this.commit();
     const stored = state.versions?.stored;
     if (stored === undefined) return;
     const needed = stored.neededRevision();

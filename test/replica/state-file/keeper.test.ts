@@ -48,6 +48,14 @@ describe('a state in a state file', () => {
     await pair.expectNoLeak();
   });
 
+  it('defragments the file that it is still moving to', async () => {
+    const pair = new PairedStates(newDisk());
+    putAll(pair, 'first');
+    const moved = pair.keeper.commit().then(() => pair.files.current!.name);
+    await pair.keeper.defragment();
+    expect(await moved).not.to.equal(pair.files.current!.name);
+  });
+
   it('opens with a whole commit after a crash at any operation, and with every commit that had returned', async () => {
     let crashes = 0;
     for (let isComplete = false; !isComplete; crashes += 1) {
