@@ -61,7 +61,10 @@ describe('synod group and synod shard', () => {
         const before = await groups.query();
         for (const [line, error] of [
           [`group add ${groups.endpoints(3)[0]!}`, /^3 .*has keys.*empty data directories/],
-          [`group add ${groups.endpoints(3)[0]!} --as 2`, /^3 .*group 2 still responds/],
+          [
+            `group add ${groups.endpoints(3)[0]!} --as 2`,
+            /^3 .*no restore of this release.*restore a backup/,
+          ],
           [`group add ${groups.endpoints(3)[0]!} --as 1`, /^3 .*restore a backup/],
           ['shard balance now', /^64 .*on, off, plan/],
           ['group drain 7', /^3 .*no group 7; see `synod group list`/],
