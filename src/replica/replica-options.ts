@@ -3,6 +3,7 @@ import type { SessionParameters } from '../state/limits.js';
 import type { ApplyObserver } from '../state/machine.js';
 import type { Incarnation, ReplicaId } from '../replicated-log/ids.js';
 import type { Member, PeerRegistry } from '../replicated-log/peer-registry.js';
+import type { PeerUrlSettings } from '../replicated-log/peer-urls.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
 import type { Random } from '../runtime/random.js';
@@ -41,6 +42,7 @@ export interface ReplicaSettings {
   /** Without it, the replica proposes no limits. */
   readonly proposedLimits?: LimitsProposal | undefined;
   readonly listing?: MemberListing | undefined;
+  readonly peerUrls?: PeerUrlSettings | undefined;
   /** For tests: the latest state version that earlier software applies. */
   readonly maximumStateVersion?: number;
   /** For tests: smaller limits of the store's history. */

@@ -14,6 +14,8 @@ export interface PeerStatus {
   readonly address: string | undefined;
   /** The address for the other replicas. */
   readonly peerAddress: string;
+  /** All its URLs for the other replicas; absent if it has only `peerAddress`. */
+  readonly peerUrls?: readonly string[];
   readonly incarnation: Incarnation | undefined;
   readonly doneThrough: Slot | undefined;
   readonly reach: Slot | undefined;
@@ -193,10 +195,12 @@ function peerStatus(
   const self = id === registry.me;
   const peer = registry.peer(id);
   const hello = helloProtocol.lastHello(id);
+  const peerUrls = registry.urlsOf(id);
   return {
     id,
     address: registry.clientAddresses.get(id),
     peerAddress,
+    ...(peerUrls && { peerUrls }),
     incarnation: self ? registry.incarnation : peer.incarnation,
     doneThrough: registry.watermarks.throughOf(id),
     reach: self ? log.lastSlot : hello?.lastSlot,

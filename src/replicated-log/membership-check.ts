@@ -1,7 +1,11 @@
 import type { MemberCommand, Membership } from './membership.js';
+import { addressOfUrl } from './peer-urls.js';
 
 /** Longer than any socket path, and than any host name with a port. */
 const addressLimit = 512;
+
+/** Peer URLs of one replica. */
+export const urlLimit = 64;
 
 /** Ids in one command. A cluster has fewer replicas. */
 const idLimit = 64;
@@ -14,10 +18,14 @@ export function memberCommandProblem(command: MemberCommand): string | undefined
   switch (command.kind) {
     case 'register':
     case 'announce': {
-      const { length } = command.address;
-      return length > 0 && length <= addressLimit
+      const { address, urls = [] } = command;
+      if (urls.length > urlLimit) return `a replica has ${urls.length} peer URLs; the limit is ${urlLimit}`;
+      const wrong = [address, ...urls.map(addressOfUrl)].find(
+        ({ length }) => length === 0 || length > addressLimit,
+      );
+      return wrong === undefined
         ? undefined
-        : `a replica address has ${length} characters; it must have 1 to ${addressLimit}`;
+        : `a replica address has ${wrong.length} characters; it must have 1 to ${addressLimit}`;
     }
     case 'change-members': {
       const count = command.add.length + command.remove.length;

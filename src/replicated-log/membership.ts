@@ -1,4 +1,5 @@
 import { majorityOf, replicaId, type Incarnation, type ReplicaId, type Slot } from './ids.js';
+import { addressOfUrl, areSameUrls, sortedUrls } from './peer-urls.js';
 
 /**
  * Distance from a change of the voters to the first slot that the new ones decide (R17). Replicas have fewer slots open at a time,
@@ -53,6 +54,10 @@ export interface RegisteredReplica {
   readonly directory: Incarnation | undefined;
   /** Its address for the other replicas; empty for a founder that has not registered yet. */
   readonly address: string;
+  /** Its peer URLs, if it has registered any. */
+  readonly urls?: readonly string[];
+  /** The URLs that an operator has given it. They take precedence, so that a member which still runs with its old flags does not undo them. */
+  readonly announcedUrls?: readonly string[];
   /** Set if it was announced as a voter: it is promoted as soon as it has caught up. */
   readonly becomesVoter?: true;
 }
@@ -80,12 +85,15 @@ export type MemberCommand =
       readonly id: ReplicaId | undefined;
       readonly directory: Incarnation;
       readonly address: string;
+      readonly urls?: readonly string[];
     }
   /** Stores the address at which a replica will start. Without an id, reserves one for the new directory that joins from there. */
   | {
       readonly kind: 'announce';
       readonly id: ReplicaId | undefined;
       readonly address: string;
+      /** All URLs, one of which has `address`. */
+      readonly urls?: readonly string[];
       readonly becomesVoter: boolean;
     }
   /** 0 turns automatic replacement off. */
@@ -163,6 +171,22 @@ export const leavingReplicas = (membership: Membership): readonly ReplicaId[] =>
 
 export const isSettled = ({ epochs }: Pick<Membership, 'epochs'>): boolean => epochs.length === 1;
 
+/** The URLs at which a replica is to be reached; undefined if the log has only its address. */
+export const urlsOfReplica = ({ announcedUrls, urls }: RegisteredReplica): readonly string[] | undefined =>
+  announcedUrls ?? urls;
+
+const addressesIn = (urls: readonly string[]): string[] => sortedUrls(urls.map(addressOfUrl));
+
+const addressesOfReplica = (replica: RegisteredReplica): string[] =>
+  addressesIn(urlsOfReplica(replica) ?? [replica.address]);
+
+/** The command as a release without lists of peer URLs decodes it. */
+export function withoutUrls(command: MemberCommand): MemberCommand {
+  if (command.kind !== 'register' && command.kind !== 'announce') return command;
+  const { urls: _urls, ...rest } = command;
+  return rest;
+}
+
 interface Applied {
   readonly membership: Membership;
   readonly result: MemberResult;
@@ -196,7 +220,7 @@ const refused = (membership: Membership, refusal: MemberRefusal): Applied => ({
 
 function register(
   membership: Membership,
-  { id, directory, address }: Extract<MemberCommand, { readonly kind: 'register' }>,
+  { id, directory, address, urls }: Extract<MemberCommand, { readonly kind: 'register' }>,
 ): Applied {
   const { replicas } = membership;
   const known =
@@ -204,31 +228,64 @@ function register(
       ? (replicas.find((replica) => replica.directory === directory) ?? announcedAt(membership, address))
       : replicas.find((replica) => replica.id === id);
   if (known === undefined)
-    return id === undefined ? addLearner(membership, { directory, address }) : refused(membership, 'removed');
+    return id === undefined
+      ? addLearner(membership, { directory, address, ...(urls && { urls }) })
+      : refused(membership, 'removed');
   const isOther = known.directory !== undefined && known.directory !== directory;
   if (isOther || replicas.some((replica) => replica !== known && replica.directory === directory))
     return refused(membership, 'other-directory');
-  return update(membership, { ...known, directory, address });
+  const { urls: _urls, announcedUrls, ...rest } = known;
+  const isKept = announcedUrls !== undefined && outlastsRegistration(announcedUrls, known, address, urls);
+  return update(membership, {
+    ...{ ...rest, directory, address },
+    ...(urls && { urls }),
+    ...(isKept && { announcedUrls }),
+  });
+}
+
+/** The URLs of an operator hold until the replica itself registers them, or other addresses than before. */
+function outlastsRegistration(
+  announcedUrls: readonly string[],
+  before: RegisteredReplica,
+  address: string,
+  urls: readonly string[] | undefined,
+): boolean {
+  if (urls === undefined) return addressesIn(announcedUrls).includes(address);
+  if (areSameUrls(urls, announcedUrls)) return false;
+  if (before.urls === undefined) return addressesIn(urls).includes(before.address);
+  return areSameUrls(addressesIn(urls), addressesIn(before.urls));
 }
 
 /** Never a founder, which may have voted before it has registered (R19). */
 const announcedAt = (membership: Membership, at: string): RegisteredReplica | undefined =>
   membership.replicas.find(
-    ({ id, directory, address }) =>
-      directory === undefined && address === at && !neededReplicas(membership).includes(id),
+    (replica) =>
+      replica.directory === undefined &&
+      addressesOfReplica(replica).includes(at) &&
+      !neededReplicas(membership).includes(replica.id),
   );
 
 function announce(
   membership: Membership,
-  { id, address, becomesVoter }: Extract<MemberCommand, { readonly kind: 'announce' }>,
+  { id, address, urls, becomesVoter }: Extract<MemberCommand, { readonly kind: 'announce' }>,
 ): Applied {
   const { replicas } = membership;
-  if (replicas.some((replica) => replica.address === address && replica.id !== id))
+  const taken = replicas.filter((replica) => replica.id !== id).flatMap(addressesOfReplica);
+  if (addressesIn(urls ?? [address]).some((each) => taken.includes(each)))
     return refused(membership, 'address-in-use');
+  const announced = { address, ...(urls && { announcedUrls: urls }) };
   if (id === undefined)
-    return addLearner(membership, { directory: undefined, address, ...(becomesVoter && { becomesVoter }) });
+    return addLearner(membership, {
+      directory: undefined,
+      ...announced,
+      ...(becomesVoter && { becomesVoter }),
+    });
   const known = replicas.find((replica) => replica.id === id);
-  return known === undefined ? refused(membership, 'unknown') : update(membership, { ...known, address });
+  if (known === undefined) return refused(membership, 'unknown');
+  // A running replica would register again if it found another address than its own.
+  const keepsAddress = urls !== undefined && known.directory !== undefined;
+  const { announcedUrls: _earlier, ...rest } = known;
+  return update(membership, { ...rest, ...announced, ...(keepsAddress && { address: known.address }) });
 }
 
 function addLearner(membership: Membership, learner: Omit<RegisteredReplica, 'id'>): Applied {

@@ -7,8 +7,16 @@ import type { Incarnation, ReplicaId, Slot } from './ids.js';
 import { limits } from './limits.js';
 import { isFarAhead, logPositionAt, mergeLogPosition, unknownLogPosition } from './log-position.js';
 import type { LogPosition } from './log-position.js';
-import { countVoters, fixedEpochs, includesMajority, type Epochs, type Membership } from './membership.js';
+import {
+  countVoters,
+  fixedEpochs,
+  includesMajority,
+  urlsOfReplica,
+  type Epochs,
+  type Membership,
+} from './membership.js';
 import type { PeerInfo, PeerRecord, RecordedPeer, RecordedPeers } from './peer-facts.js';
+import { addressOfUrl, isSameRoute, type PeerScheme, type PeerUrlSettings } from './peer-urls.js';
 import { TruncationWatermarks, type TruncationWatermark } from './truncation-watermarks.js';
 
 export type { PeerInfo, RecordedPeer, RecordedPeers };
@@ -17,6 +25,8 @@ export interface Member {
   readonly id: ReplicaId;
   /** The address for the other replicas. */
   readonly address: string;
+  /** How this replica dials the member; set only if that differs from its own scheme. */
+  readonly scheme?: PeerScheme;
 }
 
 /** Why a message between replicas was refused. */
@@ -48,6 +58,7 @@ const answerValidMs = 10_000;
 export interface PeerRegistryOptions {
   /** The members before the first change. */
   readonly members: readonly Member[];
+  readonly peerUrls?: PeerUrlSettings | undefined;
   /** Default: all members are voters for ever. */
   readonly epochs?: Epochs;
   readonly me: ReplicaId;
@@ -75,6 +86,7 @@ export interface PeerRegistryOptions {
  */
 export class PeerRegistry {
   readonly epochs: Epochs;
+  readonly peerUrls: PeerUrlSettings | undefined;
   /** Emits after `follow` has added, moved or removed members. */
   readonly membersChanged = new Listeners<[]>();
   readonly me: ReplicaId;
@@ -101,12 +113,15 @@ export class PeerRegistry {
   #nextId: number;
   /** The members that the log names. Undefined until this replica is one of them. */
   #membership: Membership | undefined;
-  readonly #addresses = new AddressBook();
+  readonly #addresses: AddressBook;
   readonly #recordedAtStart: ReadonlyMap<ReplicaId, RecordedPeer>;
 
   constructor(options: PeerRegistryOptions) {
     this.#members = options.members;
-    for (const { id, address } of options.members) this.#addresses.set(id, 'configuration', address);
+    this.peerUrls = options.peerUrls;
+    this.#addresses = new AddressBook(options.peerUrls?.scheme);
+    for (const { id, address } of options.members)
+      this.#addresses.set(id, 'configuration', this.#listedUrls(address) ?? [address]);
     this.#nextId = Math.max(...options.members.map(({ id }) => id)) + 1;
     this.#handshake = options.handshake;
     this.epochs = options.epochs ?? fixedEpochs(options.members.map(({ id }) => id));
@@ -159,9 +174,13 @@ export class PeerRegistry {
   follow(membership: Membership): void {
     this.#membership = membership;
     this.#nextId = Math.max(this.#nextId, membership.nextId);
-    const registered = membership.replicas.map(({ id, address }) => {
-      this.#addresses.set(id, 'log', address);
-      return { id, address: this.#addresses.preferred(id, this.#member(id)?.address) };
+    const registered = membership.replicas.map(({ id, address, urls = [], announcedUrls = [] }): Member => {
+      // Until its restart, a member listens at the URLs that it has registered, whatever an operator has announced.
+      const logged = [...announcedUrls, ...urls];
+      this.#addresses.set(id, 'log', logged.length > 0 ? logged : [address]);
+      // A listed URL with `http` must not outlast the member's change to TLS.
+      if (logged.length > 0) this.#addresses.dropSchemes(id, 'configuration');
+      return { id, ...this.#addresses.preferred(id, this.#member(id)) };
     });
     for (const { id, directory } of membership.replicas) {
       if (id === this.me || directory === undefined || this.#records.get(id)?.incarnation === directory)
@@ -202,7 +221,17 @@ export class PeerRegistry {
   /** Stores addresses to try when the present ones fail. */
   suggestAddresses(source: AddressSource, members: readonly Member[]): void {
     for (const { id, address } of members)
-      if (this.#records.has(id)) this.#addresses.set(id, source, address);
+      if (this.#records.has(id)) this.#addresses.set(id, source, [address]);
+  }
+
+  /** The peer URLs of a member; undefined if only its address is known. */
+  urlsOf(id: ReplicaId): readonly string[] | undefined {
+    const registered = this.#membership?.replicas.find((replica) => replica.id === id);
+    return (registered && urlsOfReplica(registered)) ?? this.#listedUrls(this.addressOf(id));
+  }
+
+  #listedUrls(address: string): readonly string[] | undefined {
+    return this.peerUrls?.listed.find((urls) => urls.some((url) => addressOfUrl(url) === address));
   }
 
   /** This replica, and the peers that have answered their last Hello. */
@@ -215,11 +244,11 @@ export class PeerRegistry {
     const [record, failed] = [this.#records.get(peer), this.#member(peer)];
     if (record === undefined || failed === undefined) return;
     record.isReached = false;
-    const address = this.#addresses.after(peer, failed.address);
+    const route = this.#addresses.after(peer, failed);
     if (peer >= (this.#membership?.nextId ?? Infinity))
       this.#setMembers(this.#members.filter((member) => member !== failed));
-    else if (address !== failed.address)
-      this.#setMembers(this.#members.map((member) => (member === failed ? { id: peer, address } : member)));
+    else if (!isSameRoute(route, failed))
+      this.#setMembers(this.#members.map((member) => (member === failed ? { id: peer, ...route } : member)));
   }
 
   /** Whether the log has named this replica, and does not any more. */

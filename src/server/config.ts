@@ -20,6 +20,7 @@ import type { BackupOptions } from './backups.js';
 import {
   defaultBackups,
   defaultElectionTimeoutMs,
+  defaultJoinTimeoutMs,
   defaultPingIntervalMs,
   defaultWatchProgressIntervalMs,
 } from './defaults.js';
@@ -70,7 +71,7 @@ export interface ReplicaConfig extends NodeConfig {
   /** The replica is either one of the initial members, or asks the members at `endpoints` to let it join. */
   readonly cluster:
     | ({ readonly kind: 'founder' } & ClusterOptions)
-    | { readonly kind: 'joiner'; readonly endpoints: readonly string[] };
+    | { readonly kind: 'joiner'; readonly endpoints: readonly string[]; readonly timeoutMs: number };
   /** The address at which the other replicas reach this one. */
   readonly peerAddress: Address;
   readonly advertise: Address | undefined;
@@ -85,6 +86,7 @@ export interface ReplicaConfig extends NodeConfig {
     | 'electionTimeoutMs'
     | 'rebuild'
     | 'holdStateVersion'
+    | 'peerUrls'
     | 'reads'
     | 'logLimits'
     | 'stateMemoryBytes'
@@ -228,7 +230,11 @@ function joiner(options: Given<JoinClusterOptions>): Membership {
     );
   }
   return {
-    cluster: { kind: 'joiner', endpoints: options.join },
+    cluster: {
+      kind: 'joiner',
+      endpoints: options.join,
+      timeoutMs: checkPositive('joinTimeoutMs', options.joinTimeoutMs ?? defaultJoinTimeoutMs),
+    },
     peerAddress: checkAddress(options.peerAddress),
   };
 }

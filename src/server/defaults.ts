@@ -30,3 +30,6 @@ export const defaultTokenTtlMs = 300_000;
 export const bcryptCosts = { lowest: 4, usual: 10, highest: 31 } as const;
 
 export const defaultBackups = { intervalMs: 3_600_000, keep: 24 } as const;
+
+/** How long a new replica waits for its cluster, which may be starting too. */
+export const defaultJoinTimeoutMs = 120_000;

@@ -10,13 +10,15 @@ import {
 import type { JoinedCluster } from '../replica/membership/operations.js';
 import type { Replica } from '../replica/replica.js';
 import type { Incarnation } from '../replicated-log/ids.js';
+import { addressOfUrl, schemeOfUrl } from '../replicated-log/peer-urls.js';
 import { formatAddress, type Address } from '../rpc/address.js';
 import { CallError, type CallReason } from '../rpc/call-error.js';
 import { unaryCall } from '../rpc/channel.js';
 import { errorMessage } from '../runtime/errors.js';
+import type { Logger } from '../runtime/logger.js';
 import type { ConnectionTls } from '../tls/connect.js';
 import { peerAddressBeside } from './addresses.js';
-import { openPeerChannel } from './peer-channel.js';
+import { openPeerChannel, type TlsForScheme } from './peer-channel.js';
 
 /** No member of the cluster lets the replica join. */
 export class JoinError extends Error {
@@ -29,42 +31,58 @@ export class JoinError extends Error {
 }
 
 export interface JoinOptions {
-  /** Addresses of members, for the other replicas or for clients. */
+  /** Addresses of members, for the other replicas or for clients, or their peer URLs. */
   readonly endpoints: readonly string[];
   /** The address of the new replica for the others. */
   readonly address: Address;
   readonly directory: Incarnation;
   /** The identity of a directory that has joined before. */
   readonly found: DirectoryIdentity | undefined;
-  readonly tls: ConnectionTls | undefined;
+  readonly tls: TlsForScheme;
+  /** How long a new replica waits for a member that can register it. */
+  readonly timeoutMs: number;
+  readonly logger: Logger;
 }
 
 const attemptMs = 2000;
 const retryMs = 200;
-/** A new replica asks for so long: the cluster may be electing a leader. */
-const limitMs = 5000;
+/** A member that responds, but does not accept the replica, is asked for so long. Waiting longer would only hide a mistake. */
+const refusalLimitMs = 5000;
+const warningIntervalMs = 5000;
 const searchIntervalMs = 1000;
 
 /**
- * Makes a new directory a learner. One that has joined before only gets the present members, and goes on without them if no member
- * answers: the whole cluster may be starting.
+ * Makes a new directory a learner, and waits for that while the cluster starts or has no majority. One that has joined before only gets
+ * the present members, and goes on without them if no member answers.
  * @throws JoinError, DirectoryMismatch, RemovedFromCluster
  */
 export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
-  const { endpoints, directory, found } = options;
+  const { endpoints, directory, found, timeoutMs, logger } = options;
   const address = formatAddress(options.address);
   const request: JoinRequest = { directory, address, joined: found };
-  const deadlineMs = realClock.now() + limitMs;
+  const deadlineMs = realClock.now() + timeoutMs;
+  let warningMs = realClock.now() + warningIntervalMs;
+  let refusedSinceMs: number | undefined;
   for (;;) {
     const answer = await askMembers(endpoints, request, options.tls);
     if (answer.kind === 'joined') return withOwnAddress(answer.cluster, address);
-    const postponed = [...answer.failures.values()].find(isPostponed);
+    const errors = [...answer.failures.values()];
+    const postponed = errors.find(isPostponed);
     if (found !== undefined && postponed === undefined)
       return withOwnAddress({ ...found, founders: found.members }, address);
-    if (realClock.now() >= deadlineMs)
+    const nowMs = realClock.now();
+    const isRefused = postponed !== undefined || errors.every(isUnimplemented);
+    refusedSinceMs = isRefused ? (refusedSinceMs ?? nowMs) : undefined;
+    if (nowMs >= Math.min(deadlineMs, (refusedSinceMs ?? Infinity) + refusalLimitMs))
       throw postponed === undefined
         ? new JoinError(problemOf(endpoints, answer.failures))
         : refusalOf(postponed, request);
+    if (nowMs >= warningMs) {
+      warningMs = nowMs + warningIntervalMs;
+      logger.warn('join-delayed', 'cannot join the cluster yet; retrying', {
+        error: postponed?.message ?? problemOf(endpoints, answer.failures),
+      });
+    }
     await realClock.sleep(retryMs);
   }
 }
@@ -81,7 +99,8 @@ export async function searchMembers(
   const { me, clusterId, incarnation: directory } = registry;
   const request = { directory, address: registry.addressOf(me), joined: { replica: me, clusterId } };
   const search = async (endpoint: string) => {
-    const { members } = await askMember(endpoint, request, tls);
+    // The scheme of a URL may be out of date by now.
+    const { members } = await askMember(addressOfUrl(endpoint), request, tls);
     if (signal.aborted) return;
     for (const member of members) registry.addProvisional(member);
     registry.suggestAddresses('configuration', members);
@@ -116,7 +135,7 @@ type Answer =
 async function askMembers(
   endpoints: readonly string[],
   request: JoinRequest,
-  tls: ConnectionTls | undefined,
+  tls: TlsForScheme,
 ): Promise<Answer> {
   const failures = new Map<string, unknown>();
   for (const endpoint of endpoints) {
@@ -158,11 +177,8 @@ function refusalOf({ reason, message, clusterId }: CallError, { joined }: JoinRe
 }
 
 /** An address for clients is as good as the peer address that belongs to it. */
-async function askMember(
-  endpoint: string,
-  request: JoinRequest,
-  tls: ConnectionTls | undefined,
-): Promise<JoinedCluster> {
+async function askMember(url: string, request: JoinRequest, tlsFor: TlsForScheme): Promise<JoinedCluster> {
+  const [endpoint, tls] = [addressOfUrl(url), tlsFor(schemeOfUrl(url))];
   try {
     return await ask(endpoint, request, tls);
   } catch (error) {

@@ -51,7 +51,7 @@ export class Node {
   ) {
     this.channels = new PeerChannels(
       (peer) => config.peerInterceptors?.(peer),
-      tls.toPeers,
+      tls.toPeerWith,
       peerServer.bytes,
     );
     this.#metricsServer.limitConnections(metricsConnections, () => undefined);
@@ -141,7 +141,7 @@ export class Node {
     const access = (this.#access = this.accessFor(backend));
     const { listeners, dataDirectory, peerInterceptors } = config;
     const channelTo = (address: string, id: number): Client =>
-      openPeerChannel(address, peerInterceptors?.(id), tls.toPeers);
+      openPeerChannel(address, peerInterceptors?.(id), this.channels.tlsTo(id));
     const page = {
       peerServer,
       metricsServer: this.#metricsServer,

@@ -49,6 +49,8 @@ export interface JoinClusterOptions extends ReplicaProcessOptions {
   readonly join: readonly string[];
   /** The address at which the other replicas reach this one. */
   readonly peerAddress: string;
+  /** How long the first start waits for a cluster that does not respond or has no majority. Default: 2 minutes. */
+  readonly joinTimeoutMs?: number;
 }
 
 /** How the users of the Auth API log in. */

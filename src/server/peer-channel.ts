@@ -2,6 +2,7 @@ import type { Client, Interceptor } from '@grpc/grpc-js';
 import { GroupServiceService as groups } from '../../gen/synod/group/v1/group.js';
 import type { ConnectToGroup } from '../api/shards/links.js';
 import type { Member } from '../replicated-log/peer-registry.js';
+import type { PeerScheme } from '../replicated-log/peer-urls.js';
 import { parseAddress } from '../rpc/address.js';
 import type { ByteCounter } from '../rpc/byte-counter.js';
 import { openChannel, openQuietChannel, streamTo } from '../rpc/channel.js';
@@ -37,22 +38,32 @@ export function groupConnector(
   };
 }
 
+/** Returns the TLS for a peer with this scheme; without one, for a peer with the scheme of this replica. */
+export type TlsForScheme = (scheme: PeerScheme | undefined) => ConnectionTls | undefined;
+
 /** One channel for each peer. A channel connects again and again until it is closed. */
 export class PeerChannels {
   readonly #channels = new Map<number, Client>();
+  readonly #schemes = new Map<number, PeerScheme | undefined>();
 
   constructor(
     private readonly interceptorsFor: (peer: number) => readonly Interceptor[] | undefined,
-    private readonly tls: ConnectionTls | undefined,
+    private readonly tlsFor: TlsForScheme,
     private readonly bytes?: ByteCounter,
   ) {}
 
   /** Closes the channel to the former address of the peer. */
-  open({ id, address }: Member): Client {
-    const channel = openChannel(parseAddress(address), this.interceptorsFor(id), this.tls, this.bytes);
+  open({ id, address, scheme }: Member): Client {
+    this.#schemes.set(id, scheme);
+    const channel = openChannel(parseAddress(address), this.interceptorsFor(id), this.tlsTo(id), this.bytes);
     this.#channels.get(id)?.close();
     this.#channels.set(id, channel);
     return channel;
+  }
+
+  /** The TLS with which a peer is dialled at present. */
+  tlsTo(peer: number): ConnectionTls | undefined {
+    return this.tlsFor(this.#schemes.get(peer));
   }
 
   /** Closes the channels to all other replicas. */
@@ -61,6 +72,7 @@ export class PeerChannels {
       if (peers.includes(id)) continue;
       channel.close();
       this.#channels.delete(id);
+      this.#schemes.delete(id);
     }
   }
 }

@@ -83,7 +83,7 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
     if (config.compaction !== undefined)
       void compactByPolicy(replica, config.compaction, realClock, closing.signal);
     if (cluster.kind === 'joiner')
-      void searchMembers(replica, { endpoints: cluster.endpoints, tls: node.tls.toPeers }, closing.signal);
+      void searchMembers(replica, { endpoints: cluster.endpoints, tls: node.tls.toPeerWith }, closing.signal);
     const advertised = registry.clientAddresses.get(registry.me);
     logger.info('listening', 'listening', { address, peerAddress, advertised, dataDirectory });
     const reporter = config.listeners.shared ? withKnownAddresses(replica) : replica;
@@ -102,10 +102,11 @@ function storageFor(
   const { cluster, peerAddress: address } = config;
   const access = { ...config, trace: monitoring.onStorageEvent, onDiskFailure };
   if (cluster.kind === 'founder') return openStorage({ ...access, ...cluster });
-  const { endpoints } = cluster;
+  const { endpoints, timeoutMs } = cluster;
+  const joining = { endpoints, timeoutMs, address, tls: tls.toPeerWith, logger: config.logger };
   return openJoinedStorage({
     ...access,
-    join: (directory, found) => joinCluster({ endpoints, address, tls: tls.toPeers, directory, found }),
+    join: (directory, found) => joinCluster({ ...joining, directory, found }),
   });
 }
 

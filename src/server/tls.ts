@@ -12,6 +12,7 @@ import type { ListenerTls } from '../tls/listener.js';
 import { peerRole, peerRoleOf } from '../tls/peer-role.js';
 import { certificateOf, type AllowedNames } from '../tls/verification.js';
 import type { Given } from './members.js';
+import type { TlsForScheme } from './peer-channel.js';
 
 /** PEM files of a server. Changed files apply to new connections within seconds. */
 export interface ServerTls {
@@ -78,6 +79,8 @@ export interface ReplicaTls {
   readonly peers: ListenerTls | undefined;
   /** To other replicas, which must have the same role. */
   readonly toPeers: ConnectionTls | undefined;
+  /** As `toPeers`, but also to a replica whose URL has another scheme. */
+  readonly toPeerWith: TlsForScheme;
   /** To a view service, which must prove its host name. */
   readonly toViewService: ConnectionTls | undefined;
 }
@@ -88,6 +91,8 @@ export interface EtcdTrust {
   readonly peers: AllowedNames;
   /** Whether the certificate of a client identifies a user. */
   readonly namesUsers: boolean;
+  /** For a member whose own peer listeners have no TLS: the files with which it dials URLs with https. */
+  readonly dialsWith?: PeerTls | undefined;
 }
 
 /** @throws CredentialsError if a certificate for peers is unusable, or not for a replica */
@@ -97,8 +102,18 @@ export async function openTls(
   trust?: EtcdTrust,
 ): Promise<ReplicaTls> {
   const clients = tls && { ...clientListenerTls(tls, logger), allowed: trust?.clients };
-  if (peerTls === undefined)
-    return { clients, peers: undefined, toPeers: undefined, toViewService: undefined };
+  const log = new HandshakeLog(realClock, logger);
+  const onRefused = (reason: string, host: string): void => log.failed('certificate', reason, host);
+  if (peerTls === undefined) {
+    // These files are read only when a peer needs them.
+    const toHttps: ConnectionTls | undefined = trust?.dialsWith && {
+      files: credentialFiles(trust.dialsWith, logger),
+      expects: 'host',
+      onRefused,
+    };
+    const toPeerWith: TlsForScheme = (scheme) => (scheme === 'https' ? toHttps : undefined);
+    return { clients, peers: undefined, toPeers: undefined, toPeerWith, toViewService: undefined };
+  }
   const files = credentialFiles(peerTls, logger);
   const { certificate } = await files.refresh();
   if (certificate === undefined || (trust === undefined && peerRoleOf(certificate) === undefined)) {
@@ -106,12 +121,12 @@ export async function openTls(
       `${peerTls.cert}: is not a peer certificate; expected a URI like ${peerRole('CLUSTER')} among its subject alternative names`,
     );
   }
-  const log = new HandshakeLog(realClock, logger);
-  const onRefused = (reason: string, host: string) => log.failed('certificate', reason, host);
+  const toPeers: ConnectionTls = { files, expects: trust ? 'host' : 'peer', onRefused };
   return {
     clients,
     peers: { files, accepts: 'peers', allowed: trust?.peers, clock: realClock, logger },
-    toPeers: { files, expects: trust ? 'host' : 'peer', onRefused },
+    toPeers,
+    toPeerWith: (scheme) => (scheme === 'http' && trust !== undefined ? undefined : toPeers),
     toViewService: { files, expects: 'host', onRefused },
   };
 }

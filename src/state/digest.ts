@@ -45,6 +45,10 @@ function hashMembership({ epochs, replicas, nextId, replaceAfterMs }: Membership
   for (const { id, directory = '', address } of replicas)
     hash.number(id).text(directory).number(directory.length).text(address).number(address.length);
   for (const { id, becomesVoter } of replicas) if (becomesVoter) hash.text('voter').number(id);
+  for (const { id, urls = [], announcedUrls = [] } of replicas) {
+    for (const url of urls) hash.text('url').number(id).text(url).number(url.length);
+    for (const url of announcedUrls) hash.text('announced').number(id).text(url).number(url.length);
+  }
   if (replaceAfterMs !== undefined) hash.text('replace').number(replaceAfterMs);
   return hash.finish();
 }

@@ -6,6 +6,7 @@ import {
   changeDistanceSlots,
   epochOfSlot,
   type Epoch,
+  withoutUrls,
   type MemberCommand,
   type MemberResult,
   type Membership,
@@ -426,7 +427,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     // As above, a faulty replica must not stop the others.
     if (!this.#version.hasMembership) return { kind: 'members-refused', refusal: 'not-available' };
     const distance = this.#options.changeDistanceSlots;
-    const { membership, result } = applyMemberCommand(this.#membership, slot, command, distance);
+    const known = this.#version.hasPeerUrls ? command : withoutUrls(command);
+    const { membership, result } = applyMemberCommand(this.#membership, slot, known, distance);
     this.#membership = membership;
     return result;
   }

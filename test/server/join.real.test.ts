@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { MembersReport } from '../../src/cli/member/members.js';
 import { Clerk, JoinError, OptionsError, startReplica, type RunningReplica } from '../../src/index.js';
 import { DirectoryMismatch } from '../../src/replica/directory/identity.js';
+import { silentLogger } from '../../src/runtime/logger.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { EtcdClient } from '../api/etcd/etcd-client.js';
@@ -203,9 +204,20 @@ describe('A replica that joins a cluster', () => {
   }
 
   it('reports that no member answers', async () => {
-    const [port] = await freePorts(1);
-    const error = await rejection(joining([`127.0.0.1:${port}`]), JoinError);
+    const options = { join: [await freeAddress()], peerAddress: await freeAddress(), joinTimeoutMs: 300 };
+    const error = await rejection(startReplica(options), JoinError);
     expect(error.message).to.match(/^no member of the cluster responded \(127\.0\.0\.1:\d+: .*ECONNREFUSED/);
+  });
+
+  it('waits for a cluster that starts later, and says so', async () => {
+    const [founder = '', peerAddress = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (event: string) => void warnings.push(event) };
+    const starting = open(startReplica({ join: [founder], peerAddress, logger }));
+    const warned = until('it warns', hangLimitMs, () => warnings.includes('join-delayed') || undefined);
+    await Promise.race([starting, warned]);
+    await open(startReplica({ id: 1, peers: [{ id: 1, address: founder }] }));
+    expect((await starting).id).to.equal(2);
   });
 
   it('cannot become a voter before it has caught up', async () => {

@@ -87,6 +87,20 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
       });
     }
 
+    it('is to be retried by clients of etcd if a voter is a moment behind', async () => {
+      const cluster = await withLearners(engine, 1);
+      cluster.isolate(3);
+      await cluster.run(cluster.replica(1).memberOperations.setPolicy(60_000, never));
+      const api = new ClusterApi(cluster.replica(1), { clients: 'http', peers: 'http' });
+      const ID = memberNumber(cluster.replica(1).identity.clusterId, replicaId(2));
+      const { code, reason, message } = await rejection(
+        cluster.run(api.memberRemove({ ID }, never)),
+        CallError,
+      );
+      expect([code, reason]).to.deep.equal(['UNAVAILABLE', 'NOT_PROPOSED']);
+      expect(message).to.include('has not caught up yet');
+    });
+
     it('has an unknown outcome if the caller gives up before it is complete', async () => {
       const cluster = await withLearners(engine, 1);
       cluster.isolate(4);
@@ -243,6 +257,19 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
         await cluster.until(() => cluster.cluster.isUp);
       }
       await settled(cluster, 1, await change(cluster, 1, [], [3]));
+    });
+  });
+
+  describe(`the peer URLs of a member of ${engine}`, () => {
+    it('cannot be several, or change their scheme, while an earlier release may run', async () => {
+      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion: 9 });
+      await cluster.until(() => cluster.isRegistered);
+      const api = new ClusterApi(cluster.replica(1), { clients: 'http', peers: 'http' }, new Map());
+      const add = (...peerURLs: string[]) => cluster.run(api.memberAdd({ peerURLs, isLearner: true }, never));
+      const ID = memberNumber(cluster.replica(1).identity.clusterId, replicaId(2));
+      const update = () => cluster.run(api.memberUpdate({ ID, peerURLs: ['https://b:1'] }, never));
+      for (const call of [() => add('http://c:1', 'http://d:1'), update])
+        expect((await rejection(call(), CallError)).message).to.include('until all replicas are upgraded');
     });
   });
 

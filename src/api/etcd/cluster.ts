@@ -7,10 +7,13 @@ import type {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { addressFromWire } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
-import type { VoterChange } from '../../replica/membership/operations.js';
+import { membersRefused, type VoterChange } from '../../replica/membership/operations.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated-log/peer-urls.js';
+import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { VotersStatus } from '../../replica/status.js';
+import { stateVersionOf } from '../../state/versions.js';
 import type { Caller } from '../caller.js';
 import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
@@ -28,10 +31,6 @@ export interface MemberSettings {
   /** By peer address: this replica, and the members that have not sent their own listing. */
   readonly listings?: ReadonlyMap<string, MemberListing> | undefined;
 }
-
-/** Clients connect to these URLs in place of those that they were given. Those of Unix sockets have no host. */
-const urlOf = (scheme: UrlScheme, address: string): string =>
-  address.startsWith('unix:') ? address : `${scheme}://${address}`;
 
 interface Answer {
   readonly header: ResponseHeader;
@@ -63,7 +62,11 @@ export class ClusterApi {
     { peerURLs, isLearner }: MemberAddRequest,
     signal: CancelSignal,
   ): Promise<Answer & { readonly member: Member | undefined }> {
-    const announced = { id: undefined, address: this.#unusedAddress(peerURLs), becomesVoter: !isLearner };
+    const announced = {
+      id: undefined,
+      ...this.#placeAt(this.#unusedUrls(peerURLs)),
+      becomesVoter: !isLearner,
+    };
     const id = await this.#operations.announce(announced, signal);
     const answer = this.#answer();
     const added = memberNumber(this.backend.identity.clusterId, id);
@@ -71,9 +74,10 @@ export class ClusterApi {
   }
 
   async memberUpdate({ ID, peerURLs }: MemberUpdateRequest, signal: CancelSignal): Promise<Answer> {
-    const address = this.#unusedAddress(peerURLs, ID);
+    const urls = this.#unusedUrls(peerURLs, ID);
     const { id } = this.#find(ID);
-    await this.#operations.announce({ id, address, becomesVoter: false }, signal);
+    this.#checkSchemes(urls);
+    await this.#operations.announce({ id, ...this.#placeAt(urls), becomesVoter: false }, signal);
     return this.#answer();
   }
 
@@ -84,7 +88,12 @@ export class ClusterApi {
   }
 
   async memberRemove({ ID }: Pick<Member, 'ID'>, signal: CancelSignal): Promise<Answer> {
-    const { header, members } = await this.#change({ add: [], remove: [this.#find(ID).id] }, signal);
+    const change = { add: [], remove: [this.#find(ID).id] };
+    const { header, members } = await this.#change(change, signal).catch((error: unknown) => {
+      if (!(error instanceof CallError) || error.reason !== 'MEMBERS_NOT_READY') throw error;
+      // A voter is a moment behind. etcd's text for this reason is about learners, and its clients would not retry.
+      throw new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: error.message });
+    });
     // A replica that has removed itself stops with the members from before.
     return { header, members: members.filter((member) => member.ID !== ID) };
   }
@@ -105,13 +114,46 @@ export class ClusterApi {
     return memberOperations;
   }
 
-  /** @throws CallError if a member other than `owner` has the address */
-  #unusedAddress(urls: readonly string[], owner?: bigint): string {
-    const address = addressOf(urls);
-    const url = urlOf(this.schemes.peers, address);
-    if (this.#members().some(({ ID, peerURLs }) => ID !== owner && peerURLs.includes(url)))
-      throw memberErrors.urlsExist();
-    return address;
+  /** @throws CallError if a URL is invalid, or a member other than `owner` has its address */
+  #unusedUrls(given: readonly string[], owner?: bigint): string[] {
+    if (given.length === 0) throw memberErrors.invalidUrls();
+    const urls = sortedUrls(given.map(checkedUrl));
+    const others = this.#members().filter(({ ID }) => ID !== owner);
+    const taken = new Set(others.flatMap(({ peerURLs }) => peerURLs.map(addressOfUrl)));
+    if (urls.some((url) => taken.has(addressOfUrl(url)))) throw memberErrors.urlsExist();
+    return urls;
+  }
+
+  get #storesUrls(): boolean {
+    return stateVersionOf(this.backend.status().stateVersion).hasPeerUrls;
+  }
+
+  /** Only `synod etcd`, which has listings, dials a peer in another scheme than its own. */
+  get #followsSchemes(): boolean {
+    return this.listings !== undefined;
+  }
+
+  /** @throws CallError if the state cannot hold the URLs */
+  #placeAt(urls: readonly string[]): { readonly address: string; readonly urls?: readonly string[] } {
+    const [address = ''] = urls.map(addressOfUrl).sort();
+    if (urls.length > 1 && !this.#storesUrls) throw needsUpgrade('have several peer URLs');
+    if (!this.#storesUrls) return { address };
+    return { address, urls: this.#followsSchemes ? urls : sortedUrls(urls.map((url) => this.#dialled(url))) };
+  }
+
+  /** @throws CallError if a restart in the scheme of these URLs would cut the member off */
+  #checkSchemes(urls: readonly string[]): void {
+    if (urls.every((url) => url === urlWith(this.schemes.peers, url))) return;
+    if (!this.#followsSchemes)
+      throw membersRefused(
+        `all replicas of \`synod serve\` use ${this.schemes.peers} for peers; to change that, stop all and start them with the new flags`,
+      );
+    if (!this.#storesUrls) throw needsUpgrade('change the scheme of its peer URLs');
+  }
+
+  /** The URL as this replica dials it. */
+  #dialled(url: string): string {
+    return this.#followsSchemes && schemeOfUrl(url) !== undefined ? url : urlWith(this.schemes.peers, url);
   }
 
   /** @throws CallError */
@@ -124,18 +166,19 @@ export class ClusterApi {
 
   #members(): Member[] {
     const { clusterId, peers, voters } = this.backend.status();
-    return peers.map(({ id, address, peerAddress }) => {
-      const listing = this.backend.helloProtocol?.lastHello(id)?.listing ?? this.listings?.get(peerAddress);
+    return peers.map(({ id, address, peerAddress, peerUrls = [peerAddress] }) => {
+      const listed = [peerAddress, ...peerUrls].map((url) => this.listings?.get(addressOfUrl(url)));
+      const listing = this.backend.helloProtocol?.lastHello(id)?.listing ?? listed.find(Boolean);
       const { name = `replica-${id}`, clientUrls = [] } = listing ?? {};
       return {
         ID: memberNumber(clusterId, id),
         // Clients take a member without a name for one that has not started yet.
         name: address === undefined && isLearner(voters, id) ? '' : name,
-        peerURLs: [urlOf(this.schemes.peers, peerAddress)],
+        peerURLs: sortedUrls(peerUrls.map((url) => this.#dialled(url))),
         clientURLs:
           address === undefined || clientUrls.length > 0
             ? [...clientUrls]
-            : [urlOf(this.schemes.clients, address)],
+            : [urlWith(this.schemes.clients, address)],
         isLearner: isLearner(voters, id),
       };
     });
@@ -145,11 +188,19 @@ export class ClusterApi {
 export const isLearner = (voters: VotersStatus | undefined, id: number): boolean =>
   voters !== undefined && ![...voters.ids, ...voters.leaving].some((voter) => voter === id);
 
-/** A replica has one address for its peers. @throws CallError */
-function addressOf([url = '', ...others]: readonly string[]): string {
-  if (others.length > 0 || !/^(https?:\/\/|unix:)/.test(url)) throw memberErrors.invalidUrls();
+const needsUpgrade = (action: string): CallError =>
+  new CallError({
+    code: 'UNIMPLEMENTED',
+    reason: 'NOT_AVAILABLE',
+    message: `a member cannot ${action} until all replicas are upgraded and run without --hold-state-version`,
+  });
+
+/** Returns the canonical form of a peer URL. @throws CallError */
+function checkedUrl(url: string): string {
+  const scheme = schemeOfUrl(url);
+  if (scheme === undefined && !url.startsWith('unix:')) throw memberErrors.invalidUrls();
   try {
-    return addressFromWire('peer', url.replace(/^https?:\/\//, ''));
+    return urlWith(scheme ?? 'http', addressFromWire('peer', addressOfUrl(url)));
   } catch {
     throw memberErrors.invalidUrls();
   }

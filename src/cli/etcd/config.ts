@@ -3,9 +3,10 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CompactionPolicy } from '../../api/etcd/auto-compaction.js';
 import { readOnlyDisk } from '../../nodejs/disk.js';
-import { identityFile, storedIdentity } from '../../replica/directory/identity.js';
+import { identityFile, storedIdentity, type DirectoryIdentity } from '../../replica/directory/identity.js';
 import { checkedListing } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
+import { addressOfUrl } from '../../replicated-log/peer-urls.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import { parseGoDuration } from '../../runtime/go-duration.js';
 import type { BackupOptions } from '../../server/backups.js';
@@ -31,6 +32,7 @@ import {
   nameOf,
   ownMember,
   parseUrl,
+  peerUrlsOf,
   type NamedMember,
   type Url,
 } from './members.js';
@@ -142,15 +144,24 @@ type Place =
   | Pick<StartReplicaOptions, 'id' | 'peers' | 'clusterId'>
   | Pick<JoinClusterOptions, 'join' | 'peerAddress'>;
 
-/** As in etcd, an existing data directory decides to which cluster the member belongs. */
-async function placeOf(settings: Settings, members: readonly NamedMember[], listening: Url): Promise<Place> {
+/** Undefined at the first start. */
+async function identityOf(settings: Settings): Promise<DirectoryIdentity | undefined> {
   const directory = await findState(dataDirectoryOf(settings), 'etcd');
-  const isJoining = settings.parsed('initial-cluster-state', oneOf('new', 'existing')) === 'existing';
-  const found = existsSync(join(directory, identityFile))
+  return existsSync(join(directory, identityFile))
     ? await storedIdentity(readOnlyDisk(directory))
     : undefined;
+}
+
+/** As in etcd, an existing data directory decides to which cluster the member belongs. */
+function placeOf(
+  settings: Settings,
+  members: readonly NamedMember[],
+  found: DirectoryIdentity | undefined,
+  listening: readonly [Url, ...Url[]],
+): Place {
+  const isJoining = settings.parsed('initial-cluster-state', oneOf('new', 'existing')) === 'existing';
   const listed = settings.text('initial-cluster') === undefined ? [] : members;
-  const others = listed.filter(({ name }) => name !== nameOf(settings)).map(({ address }) => address);
+  const others = listed.filter(({ name }) => name !== nameOf(settings)).flatMap(({ urls }) => urls);
   if (found !== undefined) {
     const { replica: id, clusterId } = found;
     const given =
@@ -165,18 +176,22 @@ async function placeOf(settings: Settings, members: readonly NamedMember[], list
       };
     if (given === undefined)
       throw wrongUsage(
-        `a member that was added later needs --initial-advertise-peer-urls, such as ${listening.text}`,
+        `a member that was added later needs --initial-advertise-peer-urls, such as ${listening[0].text}`,
       );
     return {
       peerAddress: given,
-      join: [...new Set([...others, ...found.members.map(({ address }) => address)])].filter(
-        (other) => other !== given,
-      ),
+      join: [
+        ...new Set([...others.map(addressOfUrl), ...found.members.map(({ address }) => address)]),
+      ].filter((other) => other !== given),
     };
   }
   const own = ownMember(settings, members);
-  if (members.some(({ hasTls }) => hasTls !== listening.hasTls))
-    throw wrongUsage('--initial-cluster and --listen-peer-urls must all use http, or all use https');
+  if (!listening.some(({ hasTls }) => hasTls === own.hasTls))
+    throw wrongUsage(
+      `--initial-cluster lists this member at ${own.text}, but --listen-peer-urls has no URL with that scheme`,
+    );
+  // Without certificates, a new member could not greet those that require TLS.
+  if (members.some(({ hasTls }) => hasTls)) peerTlsOf(settings);
   if (isJoining && others.length === 0)
     throw wrongUsage('--initial-cluster-state existing requires the other members in --initial-cluster');
   if (isJoining) return { join: others, peerAddress: own.address };
@@ -192,9 +207,10 @@ async function placeOf(settings: Settings, members: readonly NamedMember[], list
 export async function configOf(settings: Settings): Promise<ReplicaConfig> {
   const urls = (name: string): Url[] => settings.list(name, parseUrl) ?? [];
   const [client = defaultUrls.clients, ...clients] = urls('listen-client-urls');
-  const [peer = defaultUrls.peers, ...peers] = urls('listen-peer-urls');
-  if (peers.some(({ hasTls }) => hasTls !== peer.hasTls))
-    throw wrongUsage('--listen-peer-urls must all use http, or all use https');
+  // The first listener determines the scheme of this member.
+  const [peer = defaultUrls.peers, ...peers] = urls('listen-peer-urls').sort(
+    (one, other) => Number(other.hasTls) - Number(one.hasTls),
+  );
   const listeners = (use: FurtherListener['use'], list: readonly Url[]): FurtherListener[] =>
     list.map(({ address, hasTls }) => ({ use, address: parseAddress(address), hasTls }));
   const further = [
@@ -204,9 +220,11 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
   ];
   const members = initialMembers(settings);
   const advertised = urls('advertise-client-urls');
+  const tuning = tuningOf(settings);
+  const found = await identityOf(settings);
   const config = replicaConfig({
-    ...tuningOf(settings),
-    ...(await placeOf(settings, members, peer)),
+    ...tuning,
+    ...placeOf(settings, members, found, [peer, ...peers]),
     dataDirectory: dataDirectoryOf(settings),
     listen: client.address,
     peerListen: peer.address,
@@ -220,6 +238,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
   const own = checkedListing({ name: nameOf(settings), clientUrls: advertised.map(({ text }) => text) });
   return {
     ...config,
+    settings: { ...config.settings, peerUrls: peerUrlsOf(settings, [peer, ...peers], found === undefined) },
     layout: 'etcd',
     isForced: settings.isOn('force-new-cluster'),
     isFirstListenerPlain: !client.hasTls,

@@ -1,4 +1,6 @@
 import { resolve } from 'node:path';
+import { urlLimit } from '../../replicated-log/membership-check.js';
+import { addressOfUrl, sortedUrls, urlWith, type PeerUrlSettings } from '../../replicated-log/peer-urls.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import type { MemberOption } from '../../server/members.js';
 import { wrongUsage } from '../errors.js';
@@ -31,7 +33,10 @@ export const clusterTokenOf = (settings: Settings): string =>
   settings.text('initial-cluster-token') ?? 'etcd-cluster';
 
 type NamedUrl = Url & { readonly name: string };
-export type NamedMember = MemberOption & NamedUrl;
+export type NamedMember = MemberOption & NamedUrl & { readonly urls: readonly string[] };
+
+const urlsOf = (urls: readonly Url[]): string[] =>
+  sortedUrls(urls.map(({ address, hasTls }) => urlWith(hasTls ? 'https' : 'http', address)));
 
 function parseEntry(text: string): NamedUrl {
   const [, name, url] = /^([^=]*)=(.+)$/.exec(text) ?? [];
@@ -42,17 +47,22 @@ function parseEntry(text: string): NamedUrl {
 const advertised = (settings: Settings): Url[] | undefined =>
   settings.list('initial-advertise-peer-urls', parseUrl);
 
-/** Ids follow from the sorted names. A member with several URLs is reached at the first in sorted order. @throws CommandFailure */
+/** Ids follow from the sorted names. The address of a member with several URLs is the first in sorted order. @throws CommandFailure */
 export function initialMembers(settings: Settings): NamedMember[] {
   const alone = (advertised(settings) ?? [defaultUrls.peers]).map((url) => ({
     name: nameOf(settings),
     ...url,
   }));
   const sortKey = ({ name, address }: NamedUrl): string => `${name}\0${address}`;
-  return (settings.list('initial-cluster', parseEntry) ?? alone)
+  const entries = settings.list('initial-cluster', parseEntry) ?? alone;
+  return entries
     .sort((one, other) => (sortKey(one) < sortKey(other) ? -1 : 1))
     .filter(({ name }, index, all) => all[index - 1]?.name !== name)
-    .map((entry, index) => ({ ...entry, id: index + 1 }));
+    .map((entry, index) => ({
+      ...entry,
+      id: index + 1,
+      urls: urlsOf(entries.filter(({ name }) => name === entry.name)),
+    }));
 }
 
 /** The address in --initial-advertise-peer-urls that other members use; undefined without the flag. */
@@ -75,4 +85,28 @@ export function ownMember(settings: Settings, members: readonly NamedMember[]): 
       `--initial-cluster lists this member at ${own.text}, but --initial-advertise-peer-urls does not`,
     );
   return own;
+}
+
+/**
+ * @param listening the URLs of --listen-peer-urls
+ * @param isFirstStart whether the data directory is new. Later, --initial-cluster may be out of date, and its schemes do not count.
+ * @throws CommandFailure
+ */
+export function peerUrlsOf(
+  settings: Settings,
+  listening: readonly Url[],
+  isFirstStart: boolean,
+): PeerUrlSettings {
+  const isListed = isFirstStart || settings.text('initial-cluster') !== undefined;
+  const members = isListed ? initialMembers(settings) : [];
+  const given = advertised(settings);
+  const own = given ? urlsOf(given) : members.find(({ name }) => name === nameOf(settings))?.urls;
+  if ((own?.length ?? 0) > urlLimit) throw wrongUsage(`a member can have at most ${urlLimit} peer URLs`);
+  const hasTls = listening.some((url) => url.hasTls);
+  return {
+    scheme: hasTls ? 'https' : 'http',
+    hasBothSchemes: listening.some((url) => url.hasTls !== hasTls),
+    own,
+    listed: members.map(({ urls }) => (isFirstStart ? urls : urls.map(addressOfUrl))),
+  };
 }

@@ -21,13 +21,18 @@ export function peerTlsOf(settings: Settings): PeerTls {
         `--${name}=false is not supported: the address that a peer connects from is not checked; ` +
           'omit it, and restrict peers with --peer-cert-allowed-cn or --peer-cert-allowed-hostname',
       );
-  const [cert, key, ca] = ['cert-file', 'key-file', 'trusted-ca-file'].map((name) =>
-    settings.text(`peer-${name}`),
-  );
-  if (cert !== undefined && key !== undefined && ca !== undefined) return { cert, key, ca };
+  const files = peerFilesOf(settings);
+  if (files !== undefined) return files;
   throw wrongUsage(
     'a peer URL with https requires --peer-cert-file, --peer-key-file and --peer-trusted-ca-file',
   );
+}
+
+function peerFilesOf(settings: Settings): PeerTls | undefined {
+  const [cert, key, ca] = ['cert-file', 'key-file', 'trusted-ca-file'].map((name) =>
+    settings.text(`peer-${name}`),
+  );
+  return cert === undefined || key === undefined || ca === undefined ? undefined : { cert, key, ca };
 }
 
 export function trustOf(settings: Settings): EtcdTrust {
@@ -35,6 +40,7 @@ export function trustOf(settings: Settings): EtcdTrust {
   return {
     clients: { commonNames: [], hosts: names('client-cert-allowed-hostname') },
     peers: { commonNames: names('peer-cert-allowed-cn'), hosts: names('peer-cert-allowed-hostname') },
+    dialsWith: peerFilesOf(settings),
     namesUsers: settings.isOn('client-cert-auth'),
   };
 }

@@ -37,6 +37,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly peers?: readonly MemberOption[];
   /** Replaces `id` and `peers`. */
   readonly join?: readonly string[];
+  readonly joinTimeout: number;
   readonly viewService: string;
   readonly address: string;
   readonly pingInterval: number;
@@ -186,7 +187,14 @@ function joinerConfig(flags: ServeFlags, join: readonly string[]): ReplicaConfig
       `the other replicas cannot connect to ${peerListen}; specify the address of this machine with --advertise HOST:PORT`,
     );
   return replicaConfig(
-    { ...replicaOptions(flags), join, peerListen, peerAddress: formatAddress(own), dataDirectory },
+    {
+      ...replicaOptions(flags),
+      join,
+      joinTimeoutMs: flags.joinTimeout,
+      peerListen,
+      peerAddress: formatAddress(own),
+      dataDirectory,
+    },
     () => parseAddress(listen),
   );
 }

@@ -7,6 +7,7 @@ import {
   defaultTokenTtlMs,
   defaultDeadPings,
   defaultElectionTimeoutMs,
+  defaultJoinTimeoutMs,
   defaultPingIntervalMs,
   defaultRequestLimits,
   defaultTraceRatio,
@@ -106,6 +107,11 @@ const clusterOptions = (): Option[] => [
     'join a running cluster through these comma-separated member addresses, instead of --id and --peers',
     parseEndpoints,
   ).conflicts(['id', 'peers', 'clusterId', 'engine']),
+  durationOption(
+    '--join-timeout',
+    'how long the first start with --join waits for the cluster',
+    defaultJoinTimeoutMs,
+  ),
   valueOption(
     '--peer-listen <address>',
     "address to listen on for peers; defaults to this replica's address in --peers, or with --join to the --listen port plus 100",

@@ -53,6 +53,8 @@ export interface PeerConnectionsOptions {
 
 /** Delay before a stream is opened again. It is short, because any delay prolongs an outage. */
 const retryMs = 50;
+/** Longer, so that the peer with the lower id gets there first if it can. */
+const reverseRetryMs = 250;
 /** A peer that reads too slowly is disconnected and synchronized again later. Each of three replicas can submit the largest command at once. */
 const pendingLimitBytes = 3 * limits.commandBytes;
 
@@ -65,6 +67,9 @@ interface Session {
 /**
  * One stream per pair of replicas, opened by the replica with the lower id. A stream is one session: its messages
  * arrive in order, and those not delivered when it ends are lost.
+ *
+ * While members turn on TLS one at a time, one without certificates cannot dial one that requires them. The latter then opens the stream,
+ * also if its id is higher.
  */
 export class PeerConnections {
   readonly #options: PeerConnectionsOptions;
@@ -74,6 +79,7 @@ export class PeerConnections {
   readonly #dialled = new Set<ReplicaId>();
   /** Opened streams without an answer, with their timeouts. */
   readonly #opening = new Map<Duplex<Exchange>, Timer>();
+  #reverseTimer: Timer | undefined;
   #closed = false;
 
   constructor(options: PeerConnectionsOptions) {
@@ -91,6 +97,14 @@ export class PeerConnections {
       openMissing();
     });
     openMissing();
+    if (registry.peerUrls?.scheme === 'https') this.#openReverse();
+  }
+
+  #openReverse(): void {
+    const { registry, clock } = this.#options;
+    for (const { id, scheme } of registry.members)
+      if (id < registry.me && scheme === 'http' && !this.#sessions.has(id)) this.#open(id);
+    this.#reverseTimer = clock.timer(reverseRetryMs, () => this.#openReverse());
   }
 
   /** Accepts a stream opened by a peer. The first message identifies the peer. */
@@ -113,12 +127,17 @@ export class PeerConnections {
           );
         if (peer === undefined) {
           // This replica opens the streams to peers with higher ids itself.
-          if (from > registry.me)
+          if (from > registry.me && registry.peerUrls?.scheme !== 'http')
             throw registry.refuse(
               'garbled',
               `replica ${from} must not open a stream to replica ${registry.me}`,
               from,
             );
+          // Only the end of its own stream makes this replica open the next one.
+          if (from > registry.me && this.#sessions.has(from)) {
+            stream.end();
+            return;
+          }
           peer = from;
           this.#startSession(peer, stream);
           // Confirms the session to the peer.
@@ -155,6 +174,7 @@ export class PeerConnections {
 
   close(): void {
     this.#closed = true;
+    this.#reverseTimer?.cancel();
     for (const timer of this.#retries.values()) timer.cancel();
     for (const [stream, timeout] of this.#opening) {
       timeout.cancel();
@@ -173,7 +193,7 @@ export class PeerConnections {
     this.#dialled.add(peer);
     const retry = () => {
       this.#cancelOpenTimeout(stream);
-      if (this.#closed) return;
+      if (this.#closed || peer < registry.me) return;
       this.#retries.set(
         peer,
         clock.timer(retryMs, () => this.#open(peer)),

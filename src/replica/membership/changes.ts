@@ -7,6 +7,7 @@ import {
   type Membership,
 } from '../../replicated-log/membership.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import { areSameUrls, ownUrls, type PeerUrlSettings } from '../../replicated-log/peer-urls.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { TruncationWatermarks } from '../../replicated-log/truncation-watermarks.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -21,6 +22,8 @@ export interface MembershipChangesOptions {
   readonly registry: Pick<PeerRegistry, 'me' | 'incarnation' | 'addressOf'> & {
     readonly watermarks: Pick<TruncationWatermarks, 'throughOf'>;
   };
+  /** Undefined if this replica has only an address, and as long as the state cannot hold URLs (R14). */
+  readonly peerUrls?: () => PeerUrlSettings | undefined;
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'fillThrough'>;
   /** Emits after each applied slot. */
   readonly stateChanged: Listeners<[]>;
@@ -112,6 +115,7 @@ export class MembershipChanges {
       registry.me,
       registry.incarnation,
       registry.addressOf(registry.me),
+      this.#options.peerUrls?.(),
     );
     if (registration !== undefined) return registration;
     if (isSettled(membership)) return undefined;
@@ -132,8 +136,11 @@ function registrationOf(
   id: ReplicaId,
   directory: Incarnation,
   address: string,
+  peerUrls: PeerUrlSettings | undefined,
 ): MemberCommand | undefined {
   const own = replicas.find((replica) => replica.id === id);
-  const isRegistered = own === undefined || (own.directory === directory && own.address === address);
-  return isRegistered ? undefined : { kind: 'register', id, directory, address };
+  if (own === undefined) return undefined;
+  const urls = peerUrls && ownUrls(peerUrls, own.urls ?? [address]);
+  const isRegistered = own.directory === directory && own.address === address && areSameUrls(own.urls, urls);
+  return isRegistered ? undefined : { kind: 'register', id, directory, address, ...(urls && { urls }) };
 }

@@ -1,5 +1,6 @@
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
+import { isSameRoute, type Route } from '../../replicated-log/peer-urls.js';
 
 /**
  * Returns the calls to every other member. The map changes with the members, before their other listeners are called. A founder that was
@@ -10,13 +11,14 @@ export function linksToMembers<Link>(
   linkTo: (peer: Member) => Link,
 ): ReadonlyMap<ReplicaId, Link> {
   const links = new Map<ReplicaId, Link>();
-  const addresses = new Map<ReplicaId, string>();
+  const routes = new Map<ReplicaId, Route>();
   const update = () => {
     for (const id of links.keys()) if (!registry.peers.includes(id)) links.delete(id);
     for (const peer of registry.members) {
-      const isLinked = links.has(peer.id) && addresses.get(peer.id) === peer.address;
+      const route = routes.get(peer.id);
+      const isLinked = links.has(peer.id) && route !== undefined && isSameRoute(route, peer);
       if (peer.id === registry.me || peer.address === '' || isLinked) continue;
-      addresses.set(peer.id, peer.address);
+      routes.set(peer.id, peer);
       links.set(peer.id, linkTo(peer));
     }
   };

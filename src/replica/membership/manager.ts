@@ -89,6 +89,7 @@ export class MembershipManager {
     this.#changes = new MembershipChanges({
       ...options,
       membership: () => (state.version.hasMembership ? state.membership : undefined),
+      peerUrls: () => (state.version.hasPeerUrls ? settings.peerUrls : undefined),
       stateChanged: state.changed,
       propose: (command) => propose(command, closing),
     });

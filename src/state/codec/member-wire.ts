@@ -7,12 +7,12 @@ type Kind = CommandMessage['kind'];
 export function memberCommandToWire(command: MemberCommand): Kind {
   switch (command.kind) {
     case 'register': {
-      const { id, directory, address } = command;
-      return { $case: 'register', value: { replicaId: id, directory, address } };
+      const { id, directory, address, urls = [] } = command;
+      return { $case: 'register', value: { replicaId: id, directory, address, urls: [...urls] } };
     }
     case 'announce': {
-      const { id, address, becomesVoter } = command;
-      return { $case: 'announce', value: { replicaId: id, address, becomesVoter } };
+      const { id, address, urls = [], becomesVoter } = command;
+      return { $case: 'announce', value: { replicaId: id, address, urls: [...urls], becomesVoter } };
     }
     case 'set-member-policy':
       return { $case: 'setMemberPolicy', value: { replaceAfterMs: command.replaceAfterMs } };
@@ -29,17 +29,24 @@ export function memberCommandToWire(command: MemberCommand): Kind {
 export function memberCommandFromWire(kind: Kind): MemberCommand | undefined {
   switch (kind?.$case) {
     case 'register': {
-      const { replicaId: id, directory, address } = kind.value;
+      const { replicaId: id, directory, address, urls } = kind.value;
       return {
         kind: 'register',
         id: id === undefined ? undefined : replicaId(id),
         directory: incarnation(directory),
         address,
+        ...(urls.length > 0 && { urls }),
       };
     }
     case 'announce': {
-      const { replicaId: id, address, becomesVoter } = kind.value;
-      return { kind: 'announce', id: id === undefined ? undefined : replicaId(id), address, becomesVoter };
+      const { replicaId: id, address, urls, becomesVoter } = kind.value;
+      return {
+        kind: 'announce',
+        id: id === undefined ? undefined : replicaId(id),
+        address,
+        ...(urls.length > 0 && { urls }),
+        becomesVoter,
+      };
     }
     case 'setMemberPolicy':
       return { kind: 'set-member-policy', replaceAfterMs: kind.value.replaceAfterMs };

@@ -16,12 +16,16 @@ export function membershipToWire(
     members: [],
     membership: {
       epochs: epochs.map(({ voters, ...epoch }) => ({ ...epoch, voters: [...voters] })),
-      replicas: replicas.map(({ id, directory = '', address, becomesVoter = false }) => ({
-        id,
-        directory,
-        address,
-        becomesVoter,
-      })),
+      replicas: replicas.map(
+        ({ id, directory = '', address, urls = [], announcedUrls = [], becomesVoter = false }) => ({
+          id,
+          directory,
+          address,
+          urls: [...urls],
+          announcedUrls: [...announcedUrls],
+          becomesVoter,
+        }),
+      ),
       lastId: nextId - 1,
       replaceAfterMs,
     },
@@ -34,10 +38,12 @@ export function membershipFromWire({ members, membership }: Message): Membership
   const { epochs, replicas, lastId, replaceAfterMs } = membership;
   return {
     epochs: epochs.map(({ voters, ...epoch }) => ({ ...epoch, voters: voters.map(replicaId) })),
-    replicas: replicas.map(({ id, directory, address, becomesVoter }) => ({
+    replicas: replicas.map(({ id, directory, address, urls, announcedUrls, becomesVoter }) => ({
       id: replicaId(id),
       directory: directory === '' ? undefined : incarnation(directory),
       address,
+      ...(urls.length > 0 && { urls }),
+      ...(announcedUrls.length > 0 && { announcedUrls }),
       ...(becomesVoter && { becomesVoter }),
     })),
     nextId: lastId + 1,

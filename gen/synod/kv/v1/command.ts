@@ -203,6 +203,8 @@ export interface RegisterOperation {
   directory: string;
   /** Peer address. */
   address: string;
+  /** All peer URLs, if the replica has any. Ignored before state version 10. */
+  urls: string[];
 }
 
 /** ChangeMembersOperation promotes learners, and removes voters or learners. */
@@ -232,6 +234,8 @@ export interface AnnounceOperation {
   address: string;
   /** The new replica is promoted as soon as it has caught up. */
   becomesVoter: boolean;
+  /** All peer URLs, one of which has the address. Ignored before state version 10. */
+  urls: string[];
 }
 
 export interface SetMemberPolicyOperation {
@@ -1460,7 +1464,7 @@ export const ExpireLeaseOperation: MessageFns<ExpireLeaseOperation> = {
 };
 
 function createBaseRegisterOperation(): RegisterOperation {
-  return { replicaId: undefined, directory: "", address: "" };
+  return { replicaId: undefined, directory: "", address: "", urls: [] };
 }
 
 export const RegisterOperation: MessageFns<RegisterOperation> = {
@@ -1473,6 +1477,9 @@ export const RegisterOperation: MessageFns<RegisterOperation> = {
     }
     if (message.address !== "") {
       writer.uint32(26).string(message.address);
+    }
+    for (const v of message.urls) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -1512,6 +1519,14 @@ export const RegisterOperation: MessageFns<RegisterOperation> = {
             }
 
             message.address = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.urls.push(reader.string());
             continue;
           }
         }
@@ -1670,7 +1685,7 @@ export const SettleMembersOperation: MessageFns<SettleMembersOperation> = {
 };
 
 function createBaseAnnounceOperation(): AnnounceOperation {
-  return { replicaId: undefined, address: "", becomesVoter: false };
+  return { replicaId: undefined, address: "", becomesVoter: false, urls: [] };
 }
 
 export const AnnounceOperation: MessageFns<AnnounceOperation> = {
@@ -1683,6 +1698,9 @@ export const AnnounceOperation: MessageFns<AnnounceOperation> = {
     }
     if (message.becomesVoter !== false) {
       writer.uint32(24).bool(message.becomesVoter);
+    }
+    for (const v of message.urls) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -1722,6 +1740,14 @@ export const AnnounceOperation: MessageFns<AnnounceOperation> = {
             }
 
             message.becomesVoter = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.urls.push(reader.string());
             continue;
           }
         }

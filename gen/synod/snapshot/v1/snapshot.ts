@@ -154,6 +154,10 @@ export interface Replica {
   address: string;
   /** It was announced as a voter, and is promoted as soon as it has caught up. */
   becomesVoter: boolean;
+  /** The peer URLs that it has registered. Empty before state version 10. */
+  urls: string[];
+  /** The peer URLs that an operator has given it, which take precedence. */
+  announcedUrls: string[];
 }
 
 /** StoreRevisions contains the counters of the versioned store. */
@@ -1063,7 +1067,7 @@ export const Epoch: MessageFns<Epoch> = {
 };
 
 function createBaseReplica(): Replica {
-  return { id: 0, directory: "", address: "", becomesVoter: false };
+  return { id: 0, directory: "", address: "", becomesVoter: false, urls: [], announcedUrls: [] };
 }
 
 export const Replica: MessageFns<Replica> = {
@@ -1079,6 +1083,12 @@ export const Replica: MessageFns<Replica> = {
     }
     if (message.becomesVoter !== false) {
       writer.uint32(32).bool(message.becomesVoter);
+    }
+    for (const v of message.urls) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.announcedUrls) {
+      writer.uint32(50).string(v!);
     }
     return writer;
   },
@@ -1126,6 +1136,22 @@ export const Replica: MessageFns<Replica> = {
             }
 
             message.becomesVoter = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.urls.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.announcedUrls.push(reader.string());
             continue;
           }
         }
