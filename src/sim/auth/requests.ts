@@ -106,7 +106,9 @@ export const localMethods: ReadonlySet<string> = new Set(
 
 /** Whether group 1 executes a method, whichever group receives the call. */
 export const belongsToRootGroup = (path: string): boolean =>
-  /^\/etcdserverpb\.(Auth\/(User|Role|AuthDisable)|Lease\/Lease(Grant|KeepAlive))|ShardService/.test(path);
+  /^\/etcdserverpb\.(Auth\/(UserAdd|RoleAdd|AuthDisable)|Lease\/Lease(Grant|KeepAlive))|ShardService/.test(
+    path,
+  );
 
 /** Describes what one of `changes` has left in the state of a replica; undefined if there is nothing. */
 export function traceIn(replica: ServiceBackend): string | undefined {
