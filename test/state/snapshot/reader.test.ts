@@ -252,7 +252,7 @@ describe('InvalidSnapshot describes', () => {
       'format version is 6; this release supports up to 5',
     );
     expect(problemOf(withHeader({ stateVersion: 10 }))).to.include(
-      'state version is 10; this release supports 1 to 9',
+      'state version is 11; this release supports 1 to 10',
     );
     expect(problemOf(withHeader({ stateVersion: 4 }))).to.include(
       'format version is 1, which does not match state version 4',
