@@ -251,7 +251,7 @@ describe('InvalidSnapshot describes', () => {
     expect(problemOf(withHeader({ formatVersion: 6 }))).to.include(
       'format version is 6; this release supports up to 5',
     );
-    expect(problemOf(withHeader({ stateVersion: 10 }))).to.include(
+    expect(problemOf(withHeader({ stateVersion: 11 }))).to.include(
       'state version is 11; this release supports 1 to 10',
     );
     expect(problemOf(withHeader({ stateVersion: 4 }))).to.include(
