@@ -6,8 +6,8 @@ export type Row = readonly [key: string, value: Buffer];
 /** An ordered map of bytes in a file. Reads throw `TableDamage` instead of returning a row that was not written, and `StorageFailure` if the system refuses them. */
 export interface Table {
   readonly fileBytes: number;
-  /** The part of the file that holds no rows. */
-  readonly unusedBytes: number;
+  /** The part of the file that holds no rows. Default: 0. */
+  readonly unusedBytes?: number;
   /** Where a real file is. A caller that moves the file between two commits sets it. */
   path?: string;
   /** Names the lock file of the table, if it has one. */
@@ -87,7 +87,6 @@ export const partLimitBytes = 1024 * 1024;
 /** Changes of a table, which take effect in order. They are packed, so that another thread can take them over. */
 export class TableBatch {
   bytes = 0;
-  changeCount = 0;
   /** The buffer to which the last result of `reserve` refers. */
   buffer: Buffer = Buffer.alloc(0);
   /** The same bytes. The methods of a Buffer take several times as long to write a number. */
@@ -115,7 +114,6 @@ export class TableBatch {
     writeBinaryString(this.buffer, key, start + headBytes);
     this.#end += bytes;
     this.bytes += bytes;
-    this.changeCount += 1;
     return start + headBytes + key.length;
   }
 
@@ -141,7 +139,6 @@ export class TableBatch {
     copy.view = dataViewOf(copy.buffer);
     copy.#end = this.#end;
     copy.bytes = this.bytes;
-    copy.changeCount = this.changeCount;
     return copy;
   }
 }

@@ -3,7 +3,7 @@
 // refuses. So a table gets a larger map by opening its file again, before the commit that could need it.
 
 import { constants } from 'node:os';
-import type { TableBatch } from '../../runtime/table.js';
+import { forEachChange, type TableBatch } from '../../runtime/table.js';
 import { spareAddressBytes } from '../memory.js';
 import { openDatabase, type Database } from './database.js';
 
@@ -17,8 +17,11 @@ const slackBytes = 16 * 2 ** 20;
 const expectedLimitBytes = process.arch.endsWith('64') ? 2 ** 37 : 2 ** 28;
 
 /** The size that a file can reach with a commit, which copies the pages on the path to each change, and fills new ones in part. */
-export const reachBytes = (fileBytes: number, pageBytes: number, batch: TableBatch): number =>
-  fileBytes + Math.min(fileBytes, 4 * pageBytes * batch.changeCount) + 4 * batch.bytes + slackBytes;
+export function reachBytes(fileBytes: number, pageBytes: number, batch: TableBatch): number {
+  let changeCount = 0;
+  for (const part of batch.parts()) forEachChange(part, () => (changeCount += 1));
+  return fileBytes + Math.min(fileBytes, 4 * pageBytes * changeCount) + 4 * batch.bytes + slackBytes;
+}
 
 /** Opens a file with a map of at least `leastBytes`, and with room to grow as far as the addresses of the process allow. */
 export function mapFile(path: string, readOnly: boolean, leastBytes: number, expectedBytes = 0): Mapping {

@@ -74,7 +74,7 @@ export class StoredVersions implements LongValues {
 
   /** Approximately what a defragmentation would free. Compacted records count at once, although later commits delete them. */
   get reclaimableBytes(): number {
-    let bytes = this.table.unusedBytes;
+    let bytes = this.table.unusedBytes ?? 0;
     for (const unswept of this.#unsweptBytes.values()) bytes += unswept;
     return Math.min(bytes, this.table.fileBytes);
   }
