@@ -6,6 +6,7 @@ export {
   highestRequestLimits,
   lowestRequestLimits,
   defaultRevisionBump,
+  lostAfterMs,
 } from '../state/limits.js';
 
 /** The engine of new clusters. */

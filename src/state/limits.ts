@@ -79,5 +79,8 @@ export const describeSessionParameters = (parameters: SessionParameters): string
  */
 export const defaultRevisionBump = 1024e9;
 
+/** A group can be replaced when none of its addresses has responded for this long (S23). */
+export const lostAfterMs = 10_000;
+
 /** The highest revision with which a restored cluster can begin. It leaves as many exact numbers for later writes. */
 export const restoredRevisionLimit = 2 ** 52;

@@ -1,7 +1,7 @@
 import type { Group } from '../../../gen/synod/shard/v1/state.js';
 import { shardsRefused } from '../../replica/shards/local-group.js';
 import { Cancellation } from '../../runtime/cancellation.js';
-import { lostAfterMs } from '../../state/shards/map.js';
+import { lostAfterMs } from '../../state/limits.js';
 import { notSent } from './group-stream.js';
 import type { Router } from './router.js';
 

@@ -5,9 +5,6 @@ import { ruleOf } from './units.js';
 /** The group that holds the map, the users and the leases. */
 export const rootGroup = 1;
 
-/** A group can be replaced when none of its addresses has responded for this long (S23). */
-export const lostAfterMs = 10_000;
-
 export const emptyMap: ShardMap = {
   version: 0,
   groups: [],
