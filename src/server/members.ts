@@ -4,6 +4,8 @@ import { formatAddress, parseAddress, type Address } from '../rpc/address.js';
 import { errorMessage } from '../runtime/errors.js';
 
 export { majorityOf };
+export { urlLimit } from '../replicated-log/membership-check.js';
+export { addressOfUrl, sortedUrls, urlWith, type PeerUrlSettings } from '../replicated-log/peer-urls.js';
 
 /** A member as given by the user. */
 export interface MemberOption {

@@ -114,10 +114,9 @@ describe('The peer URLs of synod etcd', () => {
 
       // All members can also change their scheme at once, without an update.
       await Promise.all(all.map((each) => each.stop()));
-      await Promise.all(
-        all.map((each, index) => each.start(`--listen-peer-urls=${urlsOf('http', index).join()}`)),
-      );
-      await all[0]!.lists([urlsOf('http', 0), urlsOf('http', 1)]);
+      for (const [index, { peer }] of all.entries()) urls[index] = [`http://${peer}`];
+      await Promise.all(all.map((each, index) => each.start(...flagsOf(index))));
+      await all[0]!.lists(urls);
     });
   }
 });

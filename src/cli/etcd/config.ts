@@ -6,7 +6,6 @@ import { readOnlyDisk } from '../../nodejs/disk.js';
 import { identityFile, storedIdentity, type DirectoryIdentity } from '../../replica/directory/identity.js';
 import { checkedListing } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
-import { addressOfUrl } from '../../replicated-log/peer-urls.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import { parseGoDuration } from '../../runtime/go-duration.js';
 import type { BackupOptions } from '../../server/backups.js';
@@ -18,7 +17,7 @@ import {
   lowestRequestLimits,
 } from '../../server/defaults.js';
 import { findState } from '../../server/layout.js';
-import type { Given } from '../../server/members.js';
+import { addressOfUrl, type Given } from '../../server/members.js';
 import type { JoinClusterOptions, StartReplicaOptions } from '../../server/options.js';
 import { wrongUsage } from '../errors.js';
 import { integer } from '../flags.js';

@@ -1,8 +1,13 @@
 import { resolve } from 'node:path';
-import { urlLimit } from '../../replicated-log/membership-check.js';
-import { addressOfUrl, sortedUrls, urlWith, type PeerUrlSettings } from '../../replicated-log/peer-urls.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
-import type { MemberOption } from '../../server/members.js';
+import {
+  addressOfUrl,
+  sortedUrls,
+  urlLimit,
+  urlWith,
+  type MemberOption,
+  type PeerUrlSettings,
+} from '../../server/members.js';
 import { wrongUsage } from '../errors.js';
 import type { Settings } from './settings.js';
 
