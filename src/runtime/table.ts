@@ -93,6 +93,11 @@ export class TableBatch {
   view = dataViewOf(this.buffer);
   readonly #full: Buffer[] = [];
   #end = 0;
+  #changeCount = 0;
+
+  static changeCountOf(batch: TableBatch): number {
+    return batch.#changeCount;
+  }
 
   /** @param table makes a large batch cheaper, which must then be committed there */
   constructor(private readonly table?: Table) {}
@@ -114,6 +119,7 @@ export class TableBatch {
     writeBinaryString(this.buffer, key, start + headBytes);
     this.#end += bytes;
     this.bytes += bytes;
+    this.#changeCount += 1;
     return start + headBytes + key.length;
   }
 
@@ -138,6 +144,7 @@ export class TableBatch {
     copy.buffer = copy.#full.pop() ?? copy.buffer;
     copy.view = dataViewOf(copy.buffer);
     copy.#end = this.#end;
+    copy.#changeCount = this.#changeCount;
     copy.bytes = this.bytes;
     return copy;
   }

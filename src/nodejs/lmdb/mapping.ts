@@ -3,7 +3,7 @@
 // refuses. So a table gets a larger map by opening its file again, before the commit that could need it.
 
 import { constants } from 'node:os';
-import { forEachChange, type TableBatch } from '../../runtime/table.js';
+import { TableBatch } from '../../runtime/table.js';
 import { spareAddressBytes } from '../memory.js';
 import { openDatabase, type Database } from './database.js';
 
@@ -18,8 +18,7 @@ const expectedLimitBytes = process.arch.endsWith('64') ? 2 ** 37 : 2 ** 28;
 
 /** The size that a file can reach with a commit, which copies the pages on the path to each change, and fills new ones in part. */
 export function reachBytes(fileBytes: number, pageBytes: number, batch: TableBatch): number {
-  let changeCount = 0;
-  for (const part of batch.parts()) forEachChange(part, () => (changeCount += 1));
+  const changeCount = TableBatch.changeCountOf(batch);
   return fileBytes + Math.min(fileBytes, 4 * pageBytes * changeCount) + 4 * batch.bytes + slackBytes;
 }
 
