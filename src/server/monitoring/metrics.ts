@@ -248,6 +248,11 @@ function processMetrics({ id, engine, clusterId }: ReplicaStatus): Family[] {
     ),
     gauge('nodejs_heap_size_used_bytes', 'Heap size in use.', heap.used_heap_size),
     gauge(
+      'nodejs_heap_size_total_bytes',
+      'Heap size, including the unused parts of its pages.',
+      heap.total_heap_size,
+    ),
+    gauge(
       'nodejs_heap_size_limit_bytes',
       'Heap size limit; the process exits if it is exceeded.',
       heap.heap_size_limit,
