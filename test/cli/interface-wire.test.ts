@@ -3,7 +3,7 @@ import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 import { checkOneUnit, NotHere } from '../../src/api/shards/placement.js';
-import { notAcrossGroups, shardsRefused } from '../../src/replica/shards/local-group.js';
+import { notAcrossGroups, originNotRecorded, shardsRefused } from '../../src/replica/shards/local-group.js';
 import type { Sharding } from '../../src/state/shards/messages.js';
 import { thrown } from '../support/rejection.js';
 import { Unidentified } from '../../src/api/access/unidentified.js';
@@ -128,6 +128,7 @@ const clientErrors = [
   new NotHere(2),
   notAcrossGroups(''),
   shardsRefused(''),
+  originNotRecorded(''),
   thrown(
     () => checkOneUnit({ map: { rules: [{ prefix: '', depth: 0 }] } } as Sharding, [{ key: 'a', end: 'b' }]),
     Error,

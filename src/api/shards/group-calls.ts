@@ -6,8 +6,8 @@ import {
 import { ShardResult, type Reclaim } from '../../../gen/synod/shard/v1/state.js';
 import { invalidArgument } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import { shardsRefused, type LocalGroup } from '../../replica/shards/local-group.js';
-import { CallError } from '../../rpc/call-error.js';
+import { originNotRecorded, shardsRefused, type LocalGroup } from '../../replica/shards/local-group.js';
+import type { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { metadataOf, requestIdKey } from '../../rpc/metadata.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -49,13 +49,10 @@ async function unknownOriginError(view: ReadView, { spans }: Reclaim, clock: Clo
       isLate,
     );
   const bound = isLate() ? 'up to ' : '';
-  return new CallError({
-    code: 'FAILED_PRECONDITION',
-    reason: 'UNKNOWN_ORIGIN',
-    message:
-      `${unknownOrigin}. Replacing the group with it deletes ${bound}${deletedKeys} of its ${keyCount} keys, ` +
+  return originNotRecorded(
+    `${unknownOrigin}. Replacing the group with it deletes ${bound}${deletedKeys} of its ${keyCount} keys, ` +
       `its ${leaseCount} leases, its ${administration.auth.users.size} users and its history`,
-  });
+  );
 }
 
 async function enrol(

@@ -53,6 +53,9 @@ export const mapCommand = (kind: MapChange['kind'], root?: Group, byLoad?: Plan)
 export const shardsRefused = (message: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason: 'SHARDS_REFUSED', message });
 
+export const originNotRecorded = (message: string): CallError =>
+  new CallError({ code: 'FAILED_PRECONDITION', reason: 'UNKNOWN_ORIGIN', message });
+
 export const notAcrossGroups = (message: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason: 'SEVERAL_GROUPS', message });
 
