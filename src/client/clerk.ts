@@ -31,7 +31,7 @@ import { locateOver } from './shard-service.js';
 import { StoreClient, type ListOptions, type WatchOptions } from './store-client.js';
 import { memberListCall, storeConnection } from './store-service.js';
 import type { Bytes, Change, Entry, Keys, Transaction, TransactionResult } from './store.js';
-import { WatchChannel } from './watch-channel.js';
+import { WatchChannel } from './watch-service.js';
 
 /** Addresses of the cluster: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. */
 export type ClerkTarget =

@@ -20,7 +20,7 @@ import {
   transactionToWire,
   watchToWire,
 } from './store-wire.js';
-import type { WatchChannel } from './watch-channel.js';
+import type { WatchChannel } from './watch-service.js';
 
 /** Header of clients of etcd: a replica ends the stream if it has no leader, and would therefore be silent. */
 const requiresLeader = new Metadata();
