@@ -1,7 +1,6 @@
 import { CommanderError } from 'commander';
 import type { EndpointFailure } from '../client/errors.js';
 import { errorMessage } from '../runtime/errors.js';
-import { NoSpaceError } from '../storage/disk.js';
 import { isSystemError } from './format.js';
 
 /** Exit codes of the command, documented in docs/interface.md. */
@@ -92,8 +91,11 @@ export const directoryRefused = (message: string): CommandFailure =>
 /** Ends the message of a command that has failed for a full disk. */
 export const diskFullRemedy = 'Free disk space, then run the command again';
 
+/** The class is known by its name, because client commands must not load the code of storage. */
 export const isNoSpace = (error: unknown): boolean =>
-  error instanceof NoSpaceError || isSystemError(error, 'ENOSPC') || isSystemError(error, 'EDQUOT');
+  (error instanceof Error && error.name === 'NoSpaceError') ||
+  isSystemError(error, 'ENOSPC') ||
+  isSystemError(error, 'EDQUOT');
 
 export function toCommandFailure(error: unknown): CommandFailure {
   if (error instanceof CommandFailure) return error;
