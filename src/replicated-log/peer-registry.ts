@@ -175,7 +175,7 @@ export class PeerRegistry {
     this.#membership = membership;
     this.#nextId = Math.max(this.#nextId, membership.nextId);
     const registered = membership.replicas.map(({ id, address, urls = [], announcedUrls = [] }): Member => {
-      // Until its restart, a member listens at the URLs that it has registered, whatever an operator has announced.
+      // Until its restart, a member listens at the URLs that it has registered, even if an operator has announced others.
       const logged = [...announcedUrls, ...urls];
       this.#addresses.set(id, 'log', logged.length > 0 ? logged : [address]);
       // A listed URL with `http` must not outlast the member's change to TLS.

@@ -1,6 +1,6 @@
 /**
  * As in etcd, a member can have several peer URLs, and each says whether it needs TLS. Members can therefore turn on TLS one at a time.
- * A URL is `http://ADDRESS` or `https://ADDRESS`. An address alone, as that of a Unix socket, has the scheme of whoever dials it.
+ * A URL is `http://ADDRESS` or `https://ADDRESS`. An address alone, as that of a Unix socket, has the scheme of the replica that dials it.
  *
  * A replica that requires TLS from its peers must not be talked out of it. It dials without TLS only at a URL with `http` that the log
  * names, or that its command line names at its first start. Addresses from any other source have its own scheme.

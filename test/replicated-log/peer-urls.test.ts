@@ -48,7 +48,7 @@ describe('the peer URLs of a member', () => {
     ]);
   });
 
-  it('belong to no other member, whatever their scheme', () => {
+  it('belong to no other member, in either scheme', () => {
     const command = { ...update('https://a:1', 'https://c:1'), id: undefined };
     const { result } = applyMemberCommand(after(register('http://b:1', 'http://c:1')), 0, command);
     expect(result).to.deep.equal({ kind: 'members-refused', refusal: 'address-in-use' });

@@ -78,7 +78,7 @@ describe('a compaction at the revision of a large deletion', () => {
     return { store, running, revision };
   }
 
-  it('lets a running watch receive the deletion, and tells a new one where the history begins', () => {
+  it('lets a running watch receive the deletion, and reports to a new one where the history begins', () => {
     const { store, running, revision } = compactedUnderWatch();
     const responses = running.take();
     store.settle();
