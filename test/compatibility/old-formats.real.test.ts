@@ -1,7 +1,8 @@
 import { expect } from 'chai';
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { AuthService } from '../../gen/etcdserverpb/rpc.js';
+import { AuthService, ClusterService } from '../../gen/etcdserverpb/rpc.js';
+import { etcdMembers } from '../support/etcd-members.js';
 import { callAt, loggedIn } from '../support/users.js';
 import { Clerk } from '../../src/index.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
@@ -28,6 +29,7 @@ import {
   unpack,
   votingEngines,
 } from './fixture.js';
+import { laterEntry, learnerUrls } from './member-fixture.js';
 
 describe('compatibility with earlier versions', () => {
   let directory: TemporaryDirectory;
@@ -91,6 +93,22 @@ describe('compatibility with earlier versions', () => {
         await withReplica({ engine, dataDirectory }, expectValues);
       });
     }
+
+    if (existsSync(join(fixture, 'etcd-member')))
+      it(`starts a restored member of synod etcd in ${generation}, with the peer URLs of its learner`, async () => {
+        const members = await etcdMembers('synod', directory.path, 1);
+        await unpack(join(fixture, 'etcd-member'), members.directoryOf(0));
+        try {
+          await members.start();
+          await expectValues(members.address);
+          await expectValues(members.address, { [laterEntry.key]: laterEntry.value });
+          const listed = await callAt(members.address)(ClusterService.memberList, { linearizable: true });
+          expect(listed.members.find(({ isLearner }) => isLearner)?.peerURLs).to.deep.equal(learnerUrls);
+          expect(readdirSync(members.directoryOf(0))).to.deep.equal(['member']);
+        } finally {
+          await members.stop();
+        }
+      });
 
     it(`restores a backup in ${generation}`, async () => {
       const dataDirectory = join(directory.path, 'data');

@@ -23,6 +23,7 @@ import {
   votingEngines,
   writeValues,
 } from './fixture.js';
+import { writeMemberFixture } from './member-fixture.js';
 import { writeShardsFixture } from './shards-fixture.js';
 import { current } from './software.js';
 
@@ -64,6 +65,7 @@ for (const engine of votingEngines) {
   await writeClusterFixture(generation, engine, current);
 }
 await writeShardsFixture(join(target, 'leased-shards'));
+await writeMemberFixture(join(target, backupFile), scratch, join(target, 'etcd-member'));
 await copyFile('build/descriptors.binpb', join(target, 'descriptors.binpb'));
 await rm(scratch, { recursive: true });
 console.log(`wrote ${target}`);
