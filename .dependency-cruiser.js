@@ -81,7 +81,7 @@ const deterministic = '^src/(runtime|replicated-log|storage|state|engines|replic
 /** Files in these folders that connect the code to gRPC, to Node.js or to generated messages. */
 const adapters = [
   '/(service|[a-z-]+-service)\\.ts$',
-  '^src/client/(clerk|watch-channel)\\.ts$',
+  '^src/client/clerk\\.ts$',
   '^src/api/(access/|kv/pipeline-wire|admin/reflection|etcd/snapshot)',
 ];
 const codecs = [
