@@ -21,6 +21,11 @@ const found = [
   ['omnipaxos', 3767, 'a leader announced the slots of an installed snapshot as decided'],
   ['omnipaxos', 9342, 'a segment that was sealed while others were dropped was lost with them'],
   ['omnipaxos', 12_481, 'an unanswered PutHash had hashed unobserved writes: no order was found'],
+  [
+    'omnipaxos',
+    602_675_895,
+    'a late promise of an earlier ballot was checked against the present log, and refused',
+  ],
   ['primary-backup', 4434, 'the same'],
   ['primary-backup', 6060, 'the same; and writes that their session refused at first ran later'],
 ] as const;

@@ -148,6 +148,8 @@ function promiseProblem(
   const { accepted, acceptedEnd, decidedEnd, floor, isIntact, last } = message;
   const problem = decidedProblem(decidedEnd, acceptedEnd) ?? decidedProblem(floor, decidedEnd);
   if (problem !== undefined || phase.kind !== 'preparing') return problem;
+  // A slow disk can hold a promise until its leader has restarted and counts its Prepares from 1 again.
+  if (compareBallots(message.ballot, phase.ballot) !== 0) return undefined;
   const follower = phase.followers.get(from);
   if (follower?.kind !== 'prepare-sent' || follower.sync !== message.sync) return undefined;
   const order = compareBallots(accepted, log.accepted) || acceptedEnd - log.acceptedEnd;
