@@ -44,6 +44,8 @@ const storeCounters = [
   'versioned store: watches behind a compaction',
   'versioned store: compactions',
   'requests without permission rejected',
+  'groups that enabled Auth',
+  'visits without credentials at a replica before Auth',
   'locks received',
   'leases with keys',
   'leases lost',
