@@ -26,7 +26,7 @@ SYNOD_SEED := $(shell echo $$((0x$$(git rev-parse --quiet --verify 'HEAD^{tree}'
 endif
 export SYNOD_EXHAUSTIVE SYNOD_SEED
 
-# The folder or the name of a test file determines its tier; see docs/testing.md.
+# The folder or the name of a test file determines its tier; see docs/internals/testing.md.
 tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts), \
   $(sort $(shell find $(addsuffix /,$(addprefix test/,$(1))) -name '*.test.ts'))))
 SEPARATE_TESTS = $(call tests_in,apps linux page interop differential compatibility/releases)
@@ -157,7 +157,7 @@ build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt | 
 	$(@D)/venv/bin/$(PIP_INSTALL) test/linux/deploy/requirements.txt
 	@touch $@
 
-test-linux: build-tests build/linux/.downloaded ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/testing.md for what it needs
+test-linux: build-tests build/linux/.downloaded ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/internals/testing.md for what it needs
 ifdef TEST
 	$(ISOLATED) $(MOCHA) --jobs 1 $(NAMED_TESTS)
 else

@@ -134,7 +134,9 @@ describe('the package', () => {
   });
 
   it('has the documented code in every error of synod/server', () => {
-    const rows = readFileSync('docs/package.md', 'utf8').matchAll(/^\| `(?!Clerk)(\w+)` \| `(SYNOD_\w+)`/gm);
+    const rows = readFileSync('docs/reference/package.md', 'utf8').matchAll(
+      /^\| `(?!Clerk)(\w+)` \| `(SYNOD_\w+)`/gm,
+    );
     const classes = Object.values(server).filter(
       (value) => typeof value === 'function' && value.prototype instanceof Error,
     ) as (new (...details: unknown[]) => Error & { code: string })[];

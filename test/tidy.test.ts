@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 
-/** Words without a technical meaning here. docs/glossary.md has the terms to use. */
+/** Words without a technical meaning here. docs/reference/glossary.md has the terms to use. */
 const bannedWords =
   /\b(told|tells?|telling|heard|nobody|somebody|whoever|whatever|whom|rooms|planted|twins?|weather|riders?)\b/gi;
 
@@ -69,7 +69,7 @@ describe('tidy', () => {
   });
 
   it('defines every invariant that a comment cites', () => {
-    const defined = new Set(readFileSync('docs/invariants.md', 'utf8').match(/\bR\d+\b/g));
+    const defined = new Set(readFileSync('docs/internals/invariants.md', 'utf8').match(/\bR\d+\b/g));
     const cited = sources.flatMap((path) =>
       [...readFileSync(path, 'utf8').matchAll(/\((?:invariants? )?(R\d+)\b/g)].map(
         ([, id]) => `${path}: ${id}`,

@@ -1,4 +1,4 @@
-// The layout of bbolt, the storage engine of etcd. docs/storage-format.md describes it.
+// The layout of bbolt, the storage engine of etcd. docs/internals/storage-format.md describes it.
 
 export const pageHeadBytes = 16;
 export const elementBytes = 16;

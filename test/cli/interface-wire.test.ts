@@ -136,7 +136,7 @@ const clientErrors = [
   new Error('internal'),
 ];
 
-describe('The gRPC section of docs/interface.md', () => {
+describe('The gRPC section of docs/reference/interface.md', () => {
   it('lists the services and methods', () => {
     const descriptors = readFileSync(new URL('../../descriptors.binpb', import.meta.url));
     const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, descriptors));

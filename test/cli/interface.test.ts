@@ -50,7 +50,7 @@ function documentedFlags(command: Command): string[][] {
   return [...inherited, ...own];
 }
 
-describe('docs/interface.md', () => {
+describe('docs/reference/interface.md', () => {
   it('lists the commands and their arguments', () => {
     const documented = headings(3).filter((heading) => heading.startsWith('`synod '));
     expect(documented.map((heading) => `### ${heading}`)).to.deep.equal(commands.map(headingOf));

@@ -70,7 +70,7 @@ describe('the instructions for a first client', function () {
 
   // The short form leaves installations to install.test.ts.
   itWhenExhaustive(
-    'install the package in an empty folder, and run the program of docs/clerk.md',
+    'install the package in an empty folder, and run the program of docs/reference/clerk.md',
     async () => {
       const folder = join(directory.path, 'program');
       await mkdir(folder);
@@ -78,7 +78,7 @@ describe('the instructions for a first client', function () {
       await shell(`npm install --prefix . --no-audit ../synod-${version}.tgz`, folder);
       await writeFile(
         join(folder, 'hello.mjs'),
-        await codeBlock('docs/clerk.md', 'Example', cluster.endpoints),
+        await codeBlock('docs/reference/clerk.md', 'Example', cluster.endpoints),
       );
       expect(await shell('node hello.mjs', folder)).to.equal('hello, world\n');
       expect(await shell('node_modules/.bin/synod --version', folder)).to.equal(`${version}\n`);

@@ -91,13 +91,13 @@ async function leaderOf({ addresses }: DevCluster): Promise<number> {
   return view === null ? (leader?.id ?? 1) - 1 : addresses.indexOf(view.primary);
 }
 
-/** The grpcurl commands of docs/paxos.md, which inspect the engine `paxos`. */
+/** The grpcurl commands of docs/internals/paxos.md, which inspect the engine `paxos`. */
 const inspections = [
-  ...readFileSync('docs/paxos.md', 'utf8').matchAll(/^ {4}grpcurl (.*PaxosPeerService)$/gm),
+  ...readFileSync('docs/internals/paxos.md', 'utf8').matchAll(/^ {4}grpcurl (.*PaxosPeerService)$/gm),
 ].map(([, commandLine]) => commandLine!.split(' '));
 
 describe('grpcurl', () => {
-  it('lists and describes PaxosPeerService, as in docs/paxos.md', async () => {
+  it('lists and describes PaxosPeerService, as in docs/internals/paxos.md', async () => {
     const [port] = await freePorts(1);
     await devCluster([port!], undefined, ['--engine', 'paxos', '--log-level', 'silent']);
     const printed = inspections.map(async (commandLine) => {

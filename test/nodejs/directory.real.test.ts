@@ -21,7 +21,7 @@ async function withoutPrivileges<Result>(act: () => Promise<Result>): Promise<Re
   }
 }
 
-/** One test for each row of the table in docs/storage-format.md. Each test receives an empty directory. */
+/** One test for each row of the table in docs/internals/storage-format.md. Each test receives an empty directory. */
 const recovery: Readonly<Record<string, (parent: string) => Promise<void>>> = {
   'no directory: it is created, and its entry synced': async (parent) => {
     const synced: string[] = [];
@@ -99,7 +99,7 @@ describe('openDirectory and lockDirectory', () => {
 
   for (const [row, test] of Object.entries(recovery)) it(row, () => test(parent));
 
-  it('cover every row of docs/storage-format.md', () => {
+  it('cover every row of docs/internals/storage-format.md', () => {
     expect(Object.keys(recovery)).to.have.members(recoveryRows('## The directory'));
   });
 

@@ -74,7 +74,7 @@ async function rejectsAnyChange(): Promise<void> {
   );
 }
 
-/** One test for each row of the table in docs/storage-format.md. */
+/** One test for each row of the table in docs/internals/storage-format.md. */
 const recovery: Readonly<Record<string, () => Promise<void>>> = {
   'no file: it reads as absent': async () => {
     expect(await readChecksummedFile(emptyDisk(), 'identity')).to.equal(undefined);
@@ -106,11 +106,11 @@ const recovery: Readonly<Record<string, () => Promise<void>>> = {
 describe('a checksummed file', () => {
   for (const [row, test] of Object.entries(recovery)) it(row, test);
 
-  it('has all its states documented in docs/storage-format.md', () => {
+  it('has all its states documented in docs/internals/storage-format.md', () => {
     expect(Object.keys(recovery)).to.have.members(recoveryRows('## Checksummed files'));
   });
 
-  it('matches the example in docs/storage-format.md', async () => {
+  it('matches the example in docs/internals/storage-format.md', async () => {
     const disk = await diskWith({ since: 2048, reason: 'é' });
     expect(Buffer.from(disk.fileContent('identity')).toString()).to.equal(codeBlock('## Checksummed files'));
   });

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 
-const page = readFileSync(new URL('../../../docs/storage-format.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/internals/storage-format.md', import.meta.url), 'utf8');
 
-/** Text of docs/storage-format.md from a heading to the next one of the same or a higher level. */
+/** Text of docs/internals/storage-format.md from a heading to the next one of the same or a higher level. */
 function section(heading: string): string {
   const start = page.indexOf(`\n${heading}\n`);
-  if (start < 0) throw new Error(`docs/storage-format.md has no "${heading}"`);
+  if (start < 0) throw new Error(`docs/internals/storage-format.md has no "${heading}"`);
   const body = page.slice(start + heading.length + 2);
   const level = heading.indexOf(' ');
   const end = body.search(new RegExp(`^#{1,${level}} `, 'm'));

@@ -72,7 +72,7 @@ export const exhaustiveRules: SearchRules = {
 /**
  * Searches for a linearization of the operations on one key: an order that the model allows, that contains every
  * answered operation, and that respects real time. Uses the algorithm of Wing and Gong with Lowe's memoization.
- * docs/checker.md describes the pruning and why it is sound.
+ * docs/internals/checker.md describes the pruning and why it is sound.
  */
 export class Search {
   readonly #operations: readonly TimedOperation[];

@@ -28,7 +28,7 @@ const higher = (left: Ballot | undefined, right: Ballot | undefined): Ballot | u
  * quorum-connected replica takes the highest ballot among the quorum-connected ones. If it is higher than the leader's,
  * its owner becomes the leader. If it is lower, the leader is gone and the replica claims a higher ballot.
  *
- * Departures from the paper, which docs/omnipaxos.md explains: a claim takes effect at once; a leader that misses one
+ * Departures from the paper, which docs/internals/omnipaxos.md explains: a claim takes effect at once; a leader that misses one
  * round while its connection stands gets a second one; a heartbeat may be one round late; replication messages between
  * leader and follower count as heartbeats; a deposed leader claims again if none of the followers that refused it has a
  * live leader. Ballots of other epochs are ignored (R20).

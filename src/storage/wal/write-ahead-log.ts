@@ -16,7 +16,7 @@ import { segmentName } from './segment-names.js';
 import { SegmentWriter, type SegmentInfo } from './segment-writer.js';
 
 /**
- * The durable log of one replica's records (docs/storage-format.md). Concurrent appends share a sync. Records are
+ * The durable log of one replica's records (docs/internals/storage-format.md). Concurrent appends share a sync. Records are
  * durable when their `append` resolves.
  */
 export class WriteAheadLog implements Journal<LogRecord> {

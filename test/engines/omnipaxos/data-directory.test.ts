@@ -33,7 +33,7 @@ const withSnapshotAlone = (): Promise<SimulatedDisk> =>
     await directory.log.append([vote(6), promised]);
   });
 
-/** The expected outcomes of the engine-specific rows of the recovery table in docs/durability.md. */
+/** The expected outcomes of the engine-specific rows of the recovery table in docs/internals/durability.md. */
 const rows: Record<string, () => Promise<void>> = {
   'an identity of another replica, cluster, engine, member list or session parameters: the start is refused with both values':
     async () => {

@@ -8,7 +8,7 @@ import { ruleFor, runSteps, stepsOf } from './rule.js';
 import { continuations, rules } from './rules.js';
 
 /** These pages run test suites and benchmarks, so the short form checks only the names in their commands. */
-const developerPages = ['docs/testing.md', 'docs/performance.md', 'docs/simulation.md'];
+const developerPages = ['docs/internals/testing.md', 'docs/performance.md', 'docs/internals/simulation.md'];
 const firstSteps = ['README.md', 'docs/tutorial.md'];
 
 describe('the commands in the documentation', () => {

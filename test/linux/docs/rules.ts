@@ -58,13 +58,13 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     },
   ],
   'docs/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
-  'docs/checker.md': [{ command: 'check --duration', ...shortCheck }],
+  'docs/internals/checker.md': [{ command: 'check --duration', ...shortCheck }],
   'docs/clients.md': [
     { command: 'synod shell', mention: true, append: '<<< "get greeting"', prints: /hello/ },
     { command: 'retry.mjs', prints: /stored: one;$/m },
   ],
-  'docs/clerk.md': [{ command: 'new Clerk', prints: /^hello, world$/m }],
-  'docs/paxos.md': [
+  'docs/reference/clerk.md': [{ command: 'new Clerk', prints: /^hello, world$/m }],
+  'docs/internals/paxos.md': [
     { command: 'make run', ready },
     { command: 'paxos-library.mjs', prints: /^peer 3: slot 0 is decided/m },
   ],
@@ -114,8 +114,8 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'get greeting', before: 'healthy 1', exitCode: 1, after: 'clean_up' },
     { command: 'make fuzz', append: isExhaustive ? 'COUNT=50' : 'COUNT=50 ENGINE=omnipaxos' },
   ],
-  'docs/simulation.md': [shortSim, { command: 'sim --totals', mention: true }],
-  'docs/testing.md': [
+  'docs/internals/simulation.md': [shortSim, { command: 'sim --totals', mention: true }],
+  'docs/internals/testing.md': [
     { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* passing/ },
     { command: /^make (test|interop)/, notRun: 'CI consists of these' },
     { command: 'make compat', notRun: 'it builds each release; make test-real runs its short form' },
@@ -142,12 +142,12 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
 export const continuations: Readonly<Record<string, readonly string[]>> = {
   'docs/deployment.md': ['docs/operations.md'],
   'README.md': [
-    'docs/checker.md',
+    'docs/internals/checker.md',
     'docs/monitoring.md',
     'docs/etcd-api.md',
     'docs/gateway.md',
     'docs/clients.md',
-    'docs/clerk.md',
+    'docs/reference/clerk.md',
   ],
   'docs/tutorial.md': ['docs/moving-from-etcd.md', 'docs/upgrade.md', 'docs/sizing.md', 'docs/members.md'],
 };

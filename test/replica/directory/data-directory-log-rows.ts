@@ -66,7 +66,7 @@ const withSnapshot = (): Promise<SimulatedDisk> =>
     await directory.log.append([floorRecord(4)]);
   });
 
-/** Tests for the rows of docs/durability.md on initialization, identities and logs. */
+/** Tests for the rows of docs/internals/durability.md on initialization, identities and logs. */
 export const identityAndLogRows: Record<string, () => Promise<void>> = {
   'an empty directory: the directory is initialized': async () => {
     await initializedOn(emptyDisk());

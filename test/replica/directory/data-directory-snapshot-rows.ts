@@ -72,7 +72,7 @@ const sixSlotsAlone = (more: readonly ReturnType<typeof floorRecord>[]): Promise
     if (more.length > 0) await directory.log.append(more);
   });
 
-/** Tests for the rows of docs/durability.md on snapshots and the quarantine marker. */
+/** Tests for the rows of docs/internals/durability.md on snapshots and the quarantine marker. */
 export const snapshotRows: Record<string, () => Promise<void>> = {
   'no snapshot, and a log from slot 0: the whole log is applied': async () => {
     for (const memberCount of [1, 3]) {

@@ -91,7 +91,7 @@ async function rejectsAnyChange(): Promise<void> {
   );
 }
 
-/** One test for each row of the table in docs/storage-format.md. */
+/** One test for each row of the table in docs/internals/storage-format.md. */
 const recovery: Readonly<Record<string, () => Promise<void>>> = {
   'no snapshot: the list is empty': async () => {
     expect(throughs(await SnapshotFiles.open(emptyDisk()))).to.deep.equal([]);
@@ -148,11 +148,11 @@ const recovery: Readonly<Record<string, () => Promise<void>>> = {
 describe('snapshot files', () => {
   for (const [row, test] of Object.entries(recovery)) it(row, test);
 
-  it('have all their states documented in docs/storage-format.md', () => {
+  it('have all their states documented in docs/internals/storage-format.md', () => {
     expect(Object.keys(recovery)).to.have.members(recoveryRows('## Snapshot files'));
   });
 
-  it('match the example in docs/storage-format.md', async () => {
+  it('match the example in docs/internals/storage-format.md', async () => {
     const disk = emptyDisk();
     await save(disk, 6, 'abc');
     expect(hexLines(disk.fileContent(name(7)))).to.equal(codeBlock('### A worked example'));

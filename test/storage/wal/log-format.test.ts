@@ -8,7 +8,7 @@ import { codeBlock, hexLines } from '../format-page.js';
 import { createdLog } from './log-fixture.js';
 
 describe('the format of the log', () => {
-  it('matches the example in docs/storage-format.md', async () => {
+  it('matches the example in docs/internals/storage-format.md', async () => {
     const disk = new SimulatedDisk(seededRandom(1));
     const { log } = await createdLog(disk);
     await log.append([logRecord('vote', { slot: 7, round: 3, replica: 2, payload: Buffer.from('abc') })]);

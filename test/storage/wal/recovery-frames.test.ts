@@ -219,7 +219,7 @@ const recovery = { ...endOfLog, ...earlierFrames };
 describe('recovery of frames', () => {
   for (const [row, test] of Object.entries(recovery)) it(row, test);
 
-  it('is documented completely in docs/storage-format.md', () => {
+  it('is documented completely in docs/internals/storage-format.md', () => {
     expect(Object.keys(recovery)).to.have.members(recoveryRows('#### Frames'));
   });
 });

@@ -232,7 +232,7 @@ const recovery = { ...segments, ...others };
 describe('recovery of segments', () => {
   for (const [row, test] of Object.entries(recovery)) it(row, test);
 
-  it('is documented completely in docs/storage-format.md', () => {
+  it('is documented completely in docs/internals/storage-format.md', () => {
     expect(Object.keys(recovery)).to.have.members(recoveryRows('#### Segments and other files'));
   });
 

@@ -2,7 +2,7 @@ import type { TableBatch } from '../../../runtime/table.js';
 import { Chunk, chunkCounters } from '../chunk.js';
 import type { LeaseId } from '../version.js';
 
-/** The first byte of a row's key. docs/large-stores.md describes the rows. */
+/** The first byte of a row's key. docs/internals/large-stores.md describes the rows. */
 export const sections = {
   chunks: 'c',
   rest: 'd',
