@@ -3,7 +3,7 @@ import type { EndpointFailure } from '../client/errors.js';
 import { errorMessage } from '../runtime/errors.js';
 import { isSystemError } from './format.js';
 
-/** Exit codes of the command, documented in docs/reference/interface.md. */
+/** Exit codes of the command, documented in docs/reference/output.md. */
 export const exitCodes = {
   /** Success, or stopped by Ctrl-C. */
   done: 0,
@@ -33,7 +33,7 @@ export const exitCodes = {
 /** Any number from the program that `lock` and `elect` run; else one of `exitCodes`. */
 export type ExitCode = number;
 
-/** Error kinds and their exit codes, documented in docs/reference/interface.md. */
+/** Error kinds and their exit codes, documented in docs/reference/output.md. */
 export const failureKinds = {
   usage: exitCodes.usage,
   invalid: exitCodes.refused,

@@ -1,6 +1,6 @@
 /**
  * A replica in `status --json`: the message `GetStatusResponse`, partly flattened, with null for an absent value. The types follow from
- * the conversion, and inspect.proto documents the fields. Their order is that of docs/reference/interface.md.
+ * the conversion, and inspect.proto documents the fields. Their order is that of docs/reference/output.md.
  */
 import {
   Refusals,

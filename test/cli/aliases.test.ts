@@ -20,7 +20,7 @@ async function ranForm(form: CommandAlias, ...commandLine: readonly string[]): P
 }
 
 describe('The aliases viewd, pbd and pbc', () => {
-  it('expand to the command lines in docs/reference/interface.md', () => {
+  it('expand to the command lines in docs/reference/commands.md', () => {
     for (const [short, long] of table('## Aliases', 'Program', 'Equivalent command')) {
       const [program, ...parameters] = quoted(short!)[0]!.split(' ');
       const form = forms.find(({ usage }) => usage.startsWith(`${program} `));

@@ -56,7 +56,7 @@ const someCheck = {
 
 const fieldsOf = (object: unknown): string[] => Object.keys(object as Fields);
 
-describe('The JSON fields in docs/reference/interface.md', () => {
+describe('The JSON fields in docs/reference/output.md', () => {
   let cluster: LocalCluster;
   const runJson = async (...commandLine: string[]) => {
     const { stdout } = await runClient([

@@ -1,7 +1,10 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 
-const page = readFileSync(new URL('../../../docs/reference/interface.md', import.meta.url), 'utf8');
+/** The pages that describe the stable interface, as one text. */
+const page = ['commands', 'output', 'api']
+  .map((name) => readFileSync(new URL(`../../../docs/reference/${name}.md`, import.meta.url), 'utf8'))
+  .join('\n');
 
 const cellsOf = (line: string): string[] =>
   line
@@ -19,7 +22,7 @@ export const headings = (level: number): string[] =>
 /** Returns the text between a heading and the next one. */
 export function section(heading: string): string {
   const start = page.indexOf(`\n${heading}\n`);
-  if (start < 0) throw new Error(`docs/reference/interface.md has no "${heading}"`);
+  if (start < 0) throw new Error(`docs/reference has no "${heading}"`);
   const body = page.slice(start + heading.length + 2);
   const end = body.search(/^#/m);
   return end < 0 ? body : body.slice(0, end);
@@ -29,7 +32,7 @@ export function section(heading: string): string {
 export function table(heading: string, ...titles: readonly string[]): string[][] {
   const lines = section(heading).split('\n');
   const start = lines.findIndex((line) => cellsOf(line).join() === titles.join());
-  if (start < 0) throw new Error(`"${heading}" in docs/reference/interface.md has no table ${titles.join()}`);
+  if (start < 0) throw new Error(`"${heading}" in docs/reference has no table ${titles.join()}`);
   const end = lines.findIndex((line, index) => index > start && !line.startsWith('|'));
   return lines.slice(start + 2, end < 0 ? undefined : end).map(cellsOf);
 }
@@ -40,7 +43,7 @@ export const codeLines = (heading: string): string[] =>
 
 function fieldsCell(object: string): string {
   const row = table('## JSON', 'Object', 'Fields').find(([name]) => name === object);
-  if (row === undefined) throw new Error(`docs/reference/interface.md has no fields of ${object}`);
+  if (row === undefined) throw new Error(`docs/reference has no fields of ${object}`);
   return row[1]!;
 }
 

@@ -136,7 +136,7 @@ const clientErrors = [
   new Error('internal'),
 ];
 
-describe('The gRPC section of docs/reference/interface.md', () => {
+describe('docs/reference/api.md', () => {
   it('lists the services and methods', () => {
     const descriptors = readFileSync(new URL('../../descriptors.binpb', import.meta.url));
     const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, descriptors));
@@ -149,7 +149,7 @@ describe('The gRPC section of docs/reference/interface.md', () => {
           .sort()
           .join(),
       ]);
-    const documented = table('## gRPC', 'Service', 'Methods').map(([service, methods]) => [
+    const documented = table('## Services', 'Service', 'Methods').map(([service, methods]) => [
       quoted(service!)[0],
       quoted(methods!).sort().join(),
     ]);
@@ -157,7 +157,7 @@ describe('The gRPC section of docs/reference/interface.md', () => {
   });
 
   it('lists the codes and reasons', () => {
-    const documented = table('## gRPC', 'Code', 'Reason', 'Meaning').map(
+    const documented = table('## Errors', 'Code', 'Reason', 'Meaning').map(
       ([code, reason]) => `${quoted(code!)[0]} ${quoted(reason!)[0]}`,
     );
     const betweenReplicas = ['PEER_REFUSED', 'WRONG_RECEIVER', 'CHANGED_INCARNATION', 'MEMBER_REMOVED'].map(
@@ -175,13 +175,13 @@ describe('The gRPC section of docs/reference/interface.md', () => {
       new CallError({ ...details, retryAfterMs: 1, leader: 'a:1', clusterId: 'a' }),
     );
     const names = metadata.map(([name]) => name);
-    const documented = table('## gRPC', 'Trailer', 'Meaning').map(([trailer]) => quoted(trailer!)[0]);
+    const documented = table('## Metadata', 'Trailer', 'Meaning').map(([trailer]) => quoted(trailer!)[0]);
     expect(names.filter((name) => name.startsWith('synod-')).sort()).to.deep.equal(documented.sort());
-    for (const name of names) expect(section('## gRPC')).to.contain(`\`${name}\``);
+    for (const name of names) expect(section('## Errors') + section('## Metadata')).to.contain(`\`${name}\``);
   });
 
   it('states the limits', () => {
-    const text = section('## gRPC').replaceAll(/\s+/g, ' ');
+    const text = section('## Services').replaceAll(/\s+/g, ' ');
     const english = (value: number): string => value.toLocaleString('en');
     expect(text).to.contain(
       `Keys are 1 to ${english(keyLimitBytes)} bytes of UTF-8, values 0 to ${english(valueLimitBytes)}`,

@@ -50,7 +50,7 @@ function documentedFlags(command: Command): string[][] {
   return [...inherited, ...own];
 }
 
-describe('docs/reference/interface.md', () => {
+describe('The reference of the commands and their output', () => {
   it('lists the commands and their arguments', () => {
     const documented = headings(3).filter((heading) => heading.startsWith('`synod '));
     expect(documented.map((heading) => `### ${heading}`)).to.deep.equal(commands.map(headingOf));
@@ -105,7 +105,7 @@ describe('docs/reference/interface.md', () => {
 
   it('lists the log levels', () => {
     const levels = new Set<string>(logLevels);
-    const documented = quoted(section('## Environment')).filter((text) => levels.has(text));
+    const documented = quoted(section('## Logs')).filter((text) => levels.has(text));
     expect([...new Set(documented)]).to.deep.equal(logLevels);
     const chosen = options.filter(({ long }) => long === '--log-level').map(({ argChoices }) => argChoices);
     for (const choices of chosen) expect(choices).to.deep.equal(logLevels);

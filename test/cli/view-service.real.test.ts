@@ -106,7 +106,7 @@ describe('Commands with --view-service', () => {
     );
   });
 
-  it('print the JSON fields in docs/reference/interface.md', async () => {
+  it('print the JSON fields in docs/reference/output.md', async () => {
     const status = JSON.parse((await run('status', '--json')).stdout) as Fields;
     expectDocumented(status, '`status` with `--view-service`');
     expectDocumented(status['view'], '`view`');

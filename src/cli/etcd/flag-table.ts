@@ -1,4 +1,4 @@
-// The flags of etcd 3.4 to 3.7, by what Synod does with them. docs/reference/interface.md has the same lists.
+// The flags of etcd 3.4 to 3.7, by what Synod does with them. docs/reference/commands.md has the same lists.
 
 const words = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
 

@@ -1,4 +1,4 @@
-// Lines on standard output that other programs parse; documented in docs/reference/interface.md.
+// Lines on standard output that other programs parse; documented in docs/reference/output.md.
 
 /** A replica listens. */
 export const replicaLine = (id: number, pid: number, address: string): string =>

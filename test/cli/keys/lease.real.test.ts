@@ -81,7 +81,7 @@ describe('The commands for leases', () => {
     expect((await run('lease', 'show', 'xyz')).exitCode).to.equal(64);
   });
 
-  it('print the JSON fields in docs/reference/interface.md', async () => {
+  it('print the JSON fields in docs/reference/output.md', async () => {
     const json = async (...commandLine: string[]) =>
       JSON.parse((await run(...commandLine, '--json')).stdout) as Record<string, string>;
     const granted = await json('lease', 'grant', '900');

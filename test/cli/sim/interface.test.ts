@@ -8,7 +8,7 @@ import { SimHarness } from './sim-harness.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-describe('The fields of synod sim --json in docs/reference/interface.md', () => {
+describe('The fields of synod sim --json in docs/reference/output.md', () => {
   async function printed(flags: Partial<SimFlags>, fails: boolean): Promise<Fields> {
     const harness = new SimHarness();
     const verdict = { kind: 'failed', check: 'a check', message: 'it is so', atMs: 1 } as const;
