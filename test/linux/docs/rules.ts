@@ -58,7 +58,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     },
   ],
   'docs/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
-  'docs/internals/checker.md': [{ command: 'check --duration', ...shortCheck }],
+  'docs/checking.md': [{ command: 'check --duration', ...shortCheck }],
   'docs/clients.md': [
     { command: 'synod shell', mention: true, append: '<<< "get greeting"', prints: /hello/ },
     { command: 'retry.mjs', prints: /stored: one;$/m },
@@ -142,7 +142,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
 export const continuations: Readonly<Record<string, readonly string[]>> = {
   'docs/deployment.md': ['docs/operations.md'],
   'README.md': [
-    'docs/internals/checker.md',
+    'docs/checking.md',
     'docs/monitoring.md',
     'docs/etcd-api.md',
     'docs/gateway.md',
