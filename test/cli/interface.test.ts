@@ -26,28 +26,36 @@ const headingOf = (command: Command): string => {
   return `### \`synod ${pathOf(command).join(' ')}${words}\``;
 };
 
-/** Returns the first cells of a flag's row on the page: the flag and its default. */
-function rowOf(option: Option): string[] {
+/** Returns a flag as the page must show it, with its default. */
+function entryOf(option: Option): string {
   const value: unknown = option.defaultValue;
   const shown = option.defaultValueDescription ?? (value === undefined ? undefined : JSON.stringify(value));
-  const absent = option.mandatory ? 'required' : option.required ? 'none' : 'off';
-  return [`\`${option.flags}\``, shown === undefined ? absent : `\`${shown.replaceAll('"', '')}\``];
+  const flag = `\`${option.flags}\``;
+  if (shown !== undefined) return `${flag} (default \`${shown.replaceAll('"', '')}\`)`;
+  return option.mandatory ? `${flag} (required)` : flag;
 }
 
-const flagTable = (heading: string): string[][] =>
-  section(heading).includes('| Flag |') ? table(heading, 'Flag', 'Default', 'Meaning') : [];
+/** Returns the flags in the lists of a section. An item has one or more flags, a colon and their meaning. */
+const flagsIn = (heading: string): string[] =>
+  section(heading)
+    .replaceAll('\n  ', ' ')
+    .split('\n')
+    .filter((line) => line.startsWith('- `--'))
+    .flatMap((item) => {
+      const [flags = '', meaning = ''] = item.slice(2).split(': ');
+      expect(meaning, flags).not.to.be.empty;
+      return flags.split(', ');
+    });
 
-/** Returns the rows of a command's own table, and the client flags that its section neither overrides nor excludes. */
-function documentedFlags(command: Command): string[][] {
-  const own = flagTable(headingOf(command));
+const nameOf = (entry: string): string => /--[\w-]+/.exec(entry)?.[0] ?? entry;
+
+/** Returns a command's own flags, and the client flags that its section neither overrides nor excludes. */
+function documentedFlags(command: Command): string[] {
+  const own = flagsIn(headingOf(command));
   if (!command.options.some(({ long }) => long === '--endpoints')) return own;
-  const excluded =
-    /client flags\S* except `(\S+)`(?: and `(\S+)`)?/.exec(section(headingOf(command))) ?? ([] as string[]);
-  const inherited = flagTable('## Client flags').filter(
-    ([flag]) =>
-      !own.some(([other]) => other === flag) && !excluded.includes(quoted(flag!)[0]!.split(' ')[0]!),
-  );
-  return [...inherited, ...own];
+  const excluded = /client flags\S* except `(\S+)`(?: and `(\S+)`)?/.exec(section(headingOf(command))) ?? [];
+  const notInherited = new Set([...own.map(nameOf), ...excluded]);
+  return [...flagsIn('## Client flags').filter((entry) => !notInherited.has(nameOf(entry))), ...own];
 }
 
 describe('The reference of the commands and their output', () => {
@@ -58,9 +66,7 @@ describe('The reference of the commands and their output', () => {
 
   for (const command of commands) {
     it(`lists the flags of ${pathOf(command).join(' ')}, with their defaults and meanings`, () => {
-      const documented = documentedFlags(command);
-      expect(documented.map((row) => row.slice(0, 2))).to.have.deep.members(command.options.map(rowOf));
-      for (const [flag, , meaning] of documented) expect(meaning, flag).not.to.be.empty;
+      expect(documentedFlags(command)).to.have.members(command.options.map(entryOf));
     });
   }
 
@@ -85,7 +91,7 @@ describe('The reference of the commands and their output', () => {
   });
 
   it('lists the environment variables', () => {
-    const documented = table('## Environment', 'Variable', 'Meaning').map((row) =>
+    const documented = table('## Environment', 'Variable', 'Default for').map((row) =>
       row.flatMap(quoted).join(),
     );
     const actual = options.flatMap(({ envVar, long }) => (envVar === undefined ? [] : `${envVar},${long}`));

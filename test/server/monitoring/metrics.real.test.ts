@@ -77,9 +77,9 @@ describe('the metrics of a replica', () => {
     });
   }
 
-  it('are those in docs/monitoring.md', async () => {
+  it('are those in docs/reference/metrics.md', async () => {
     const served = (await scrape()).match(/(?<=^# TYPE )\w+/gm)!;
-    expect(namesIn(readFileSync('docs/monitoring.md', 'utf8')).sort()).to.deep.equal(served.sort());
+    expect(namesIn(readFileSync('docs/reference/metrics.md', 'utf8')).sort()).to.deep.equal(served.sort());
   });
 
   it('count calls by method and code, and the stages of writes', async () => {
