@@ -27,18 +27,18 @@ export class ReceivedMetadata implements RequestMetadata {
   }
 }
 
-/** The fields of metadata to send. Characters that HTTP/2 does not allow in text values become question marks. */
+/** The fields of metadata to send. In text values, characters that HTTP/2 does not allow become question marks, and outer spaces are removed. */
 export const toFields = (metadata: readonly MetadataEntry[]): readonly HeaderField[] =>
   metadata.map(([name, value]) => ({
     name,
     value:
       typeof value === 'string'
-        ? value.replaceAll(/[^\x20-\x7e]/gu, '?')
+        ? value.replaceAll(/[^\x20-\x7e]/gu, '?').trim()
         : Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64'),
   }));
 
-/** Percent-encodes a status message: UTF-8, with only printable ASCII left as it is. */
-export const encodeStatusMessage = (message: string): string =>
+/** Percent-encodes UTF-8, with only printable ASCII left as it is. */
+const percentEncoded = (message: string): string =>
   /^[\x20-\x24\x26-\x7e]*$/.test(message)
     ? message
     : Array.from(Buffer.from(message, 'utf8'), (byte) =>
@@ -46,6 +46,10 @@ export const encodeStatusMessage = (message: string): string =>
           ? String.fromCharCode(byte)
           : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`,
       ).join('');
+
+/** A field must not begin or end with a space (RFC 9113, section 8.2.1), and clients drop one that does. */
+export const encodeStatusMessage = (message: string): string =>
+  percentEncoded(message).replaceAll(/^ | $/g, '%20');
 
 /** The trailers that end a call. */
 export const statusFields = ({ code, message, metadata }: CallStatus): readonly HeaderField[] => [
