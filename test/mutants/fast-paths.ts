@@ -158,6 +158,28 @@ export const fastPathMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'known-block-outlives-table',
+    rule: 'a header block is recognised only while the dynamic table is unchanged',
+    engine,
+    detectedBy: 'grpc-server/repeated-headers',
+    edits: [
+      {
+        file: 'grpc-server/request-decoder.js',
+        find: 'this.decoder.tableVersion === this.knownVersion',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'short-message-outside-window',
+    rule: 'a message that is written at once counts against the window of its connection',
+    engine,
+    detectedBy: 'grpc-server/node-http2.real',
+    edits: [
+      { file: 'grpc-server/message-stream.js', find: 'this.host.sendQueue.window -= bytes;', replace: '' },
+    ],
+  },
+  {
     name: 'window-probe-never-acknowledged',
     rule: 'every ping is acknowledged',
     engine,

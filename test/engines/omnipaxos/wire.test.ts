@@ -259,6 +259,9 @@ describe('FrequentCodec', () => {
     { configEpoch: 1 },
     { configEpoch: 2 },
     { to: replicaId(9) },
+    { from: replicaId(300) },
+    { incarnation: incarnation('other') },
+    { bootCounter: 200 },
   );
   const progress = fc.record({
     done: fc.array(watermark, { maxLength: 2 }),
@@ -267,7 +270,14 @@ describe('FrequentCodec', () => {
   });
   const envelope = fc
     .tuple(identity, progress, fc.array(fc.oneof(...frequent), { maxLength: 3 }))
-    .map(([first, last, body]) => ({ header: { ...header, ...first, ...last }, body }));
+    // After a boot counter of 0, which has no bytes, the codec would leave any other one to generated code.
+    .map(([first, last, body]) => ({ header: { ...header, bootCounter: 1, ...first, ...last }, body }))
+    // A submitted batch must be from the sender.
+    .filter(
+      ({ header: sent, body }) =>
+        (sent.from === header.from && sent.incarnation === header.incarnation) ||
+        body.every(({ kind }) => kind !== 'submit'),
+    );
   const generated = (message: ExchangeRequest) => Buffer.from(ExchangeRequest.encode(message).finish());
   const decode = requestDecoder({ requestDeserialize: (bytes) => ExchangeRequest.decode(bytes) });
 
@@ -278,7 +288,24 @@ describe('FrequentCodec', () => {
       expect(codec.encode(sent)).to.deep.equal(bytes);
       expect(codec.decode(bytes)).to.deep.equal(sent);
     });
-    fc.assert(property, { numRuns: 500 });
+    fc.assert(property, { numRuns: 1000 });
+  });
+
+  it('writes and reads the bytes of generated code where a nested length gains a byte', () => {
+    const power = fc.constantFrom(7, 7, 14, 14, 21);
+    const property = fc.property(ballot, power, fc.nat(50), (ballot, power, fewerBytes) => {
+      const values = [Buffer.alloc(2 ** power - fewerBytes, 'value')];
+      const body: Message[] = [
+        { kind: 'accept-decide', ballot, sync: 0, counter: 1, first: 2, values, decidedEnd: 2 },
+        { kind: 'confirm', ballot, number: 1 },
+      ];
+      const [codec, bytes] = [new FrequentCodec(), generated(exchangeCodec.write({ header, body }))];
+      // Chai would compare megabytes byte by byte.
+      expect(codec.encode({ header, body })?.equals(bytes)).to.equal(true);
+      const read = codec.decode(bytes);
+      expect(read && generated(exchangeCodec.write(read)).equals(bytes)).to.equal(true);
+    });
+    fc.assert(property);
   });
 
   it('reads damaged bytes as generated code does, or not at all', () => {
