@@ -37,8 +37,11 @@ export function randomFor(name: string): Random {
   return seededRandom(hash);
 }
 
-/** The limit of a lab scenario. It exceeds that of a single wait, whose error names the missing state. */
-export const timeoutMs = 2 * hangLimitMs;
+/**
+ * The limit of a lab scenario. It exceeds that of a single wait, whose error names the missing state. The long form has three times
+ * the repetitions.
+ */
+export const timeoutMs = (isExhaustive ? 6 : 2) * hangLimitMs;
 
 const secondsSince = (startMs: number): number => (performance.now() - startMs) / 1000;
 
