@@ -3,13 +3,10 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { StatusResponse } from '../gen/etcdserverpb/rpc.js';
-import { encodeRequest, RawClient, untilAnswered } from './load/raw-client.js';
+import { MemberClient, statusesOf } from './load/member-client.js';
 import { etcd } from './systems/etcd.js';
-import { run } from './systems/programs.js';
-import { etcdPaths, synod } from './systems/synod.js';
+import { synod } from './systems/synod.js';
 import type { Cluster } from './systems/system.js';
 import { stop, Workspace } from './systems/workspace.js';
 
@@ -23,23 +20,17 @@ function integerOf(flag: string, text: string, lowest: number, highest: number):
 }
 
 /** The highest term of all members. Each election raises it, also one without a winner. */
-async function termOf(cluster: Cluster): Promise<bigint> {
-  let term = 0n;
-  for (const port of cluster.ports) {
-    const reply = await untilAnswered(cluster, port, '/etcdserverpb.Maintenance/Status', Buffer.alloc(0));
-    const { raftTerm } = StatusResponse.decode(reply);
-    if (raftTerm > term) term = raftTerm;
-  }
-  return term;
+async function termOf(cluster: Cluster): Promise<number> {
+  return Math.max(...(await statusesOf(cluster)).map(({ raftTerm }) => Number(raftTerm)));
 }
 
 /** Writes through each member, one put at a time. */
-async function putUntil({ ports, paths }: Cluster, endMs: number): Promise<string> {
+async function putUntil(cluster: Cluster, endMs: number): Promise<string> {
   const counts = { answered: 0, failed: 0 };
   const write = async (port: number): Promise<void> => {
-    const client = new RawClient(port);
+    const client = new MemberClient(cluster, port);
     while (performance.now() < endMs) {
-      await client.call(paths.put, encodeRequest('put', `key-${port}`, 256), putTimeoutMs).then(
+      await client.put(`key-${port}`, putTimeoutMs).then(
         () => (counts.answered += 1),
         () => (counts.failed += 1),
       );
@@ -47,7 +38,7 @@ async function putUntil({ ports, paths }: Cluster, endMs: number): Promise<strin
     }
     client.close();
   };
-  await Promise.all(ports.map(write));
+  await Promise.all(cluster.ports.map(write));
   return `${counts.answered} puts, ${counts.failed} failed`;
 }
 
@@ -60,20 +51,15 @@ const { values } = parseArgs({
 });
 const loopCount = integerOf('--loops', values.loops, 0, 256);
 const seconds = integerOf('--seconds', values.seconds, 1, 3600);
-const versionText = run(values.etcd, ['--version'], 'name the program with --etcd');
-const checkout = fileURLToPath(new URL('../..', import.meta.url));
 
 const workspace = new Workspace(tmpdir());
 process.once('exit', () => workspace.close());
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
 
-const systems = [
-  synod(workspace, { name: 'Synod', engine: 'omnipaxos', checkout, paths: etcdPaths }),
-  etcd(workspace, values.etcd, /^etcd Version: (\S+)/.exec(versionText)?.[1] ?? 'of unknown version'),
-];
+const systems = [synod(workspace), etcd(workspace, values.etcd)];
 const running = await Promise.all(
   systems.map(async (system) => {
-    const cluster = await system.start(join(workspace.directory, system.kind));
+    const cluster = await system.start(join(workspace.directory, system.name));
     return { name: system.name, cluster, firstTerm: await termOf(cluster) };
   }),
 );
@@ -87,4 +73,4 @@ await Promise.all(loops.map((loop) => stop(loop, 'SIGKILL')));
 console.log(`${seconds} s beside ${loopCount} busy loops`);
 for (const [index, { name, cluster, firstTerm }] of running.entries())
   console.log(`${name}: ${(await termOf(cluster)) - firstTerm} elections, ${puts[index] ?? ''}`);
-await Promise.all(running.flatMap(({ cluster }) => cluster.processes.map((child) => stop(child, 'SIGKILL'))));
+await workspace.stopAll();

@@ -12,7 +12,6 @@ import { Cancellation } from '../src/runtime/cancellation.js';
 import { MethodCounters } from '../src/server/monitoring/call-counters.js';
 import { LogTimes } from '../src/server/monitoring/log-times.js';
 import { startReplica } from '../src/server/start-replica.js';
-import { parseH2load } from './load/h2load.js';
 
 const rounds = 7;
 const warmUpRounds = 3;
@@ -80,7 +79,8 @@ const h2load = async (...words: string[]) => (await promisify(execFile)('h2load'
 async function write(address: string): Promise<void> {
   const url = `http://${address}/synod.kv.v1.KVService/Put`;
   const output = await h2load(`-n${calls}`, '-m64', '-d', body, '-H', 'content-type: application/grpc', url);
-  if (parseH2load(output).replyBytes !== calls * replyBytes) throw new Error('some writes failed');
+  // A gRPC error has the HTTP status 200 too, but no message.
+  if (!output.includes(`(${calls * replyBytes}) data`)) throw new Error('some writes failed');
   await sleep(exportMs);
 }
 

@@ -10,12 +10,12 @@ import { unaryCall } from '../src/rpc/channel.js';
 import { openClientChannel } from '../src/rpc/client-channel.js';
 import { endless } from '../src/state/shards/spans.js';
 import { growTenfold, keyAt } from '../test/sim/light-groups.js';
-import { loadUnary } from './load/unary.js';
+import { leaderOf } from './load/member-client.js';
+import { runSlices } from './load/slices.js';
 import { ImitatedGroups } from './many-groups/imitation.js';
 import { putsPerSimulatedSecond } from './many-groups/scaling.js';
-import { leaderLoad } from './plan.js';
 import { median, percentile } from './statistics.js';
-import { etcdPaths, synod } from './systems/synod.js';
+import { synod } from './systems/synod.js';
 import type { Cluster } from './systems/system.js';
 import { cpuSecondsOf, untilIdle } from './systems/usage.js';
 import { outputOf, Workspace } from './systems/workspace.js';
@@ -31,10 +31,7 @@ let workspace: Workspace;
 const endpointsOf = ({ ports }: Group): string[] => ports.map((port) => `127.0.0.1:${port}`);
 const newDirectory = (): string => join(workspace.directory, randomBytes(4).toString('hex'));
 
-const startGroup = (): Promise<Cluster> =>
-  synod(workspace, { name: 'group', engine: 'omnipaxos', checkout: '.', paths: etcdPaths }).start(
-    newDirectory(),
-  );
+const startGroup = (): Promise<Cluster> => synod(workspace).start(newDirectory());
 
 async function startSlowGroup(): Promise<Group> {
   const ports = await workspace.freePorts(3);
@@ -169,16 +166,14 @@ async function passedOn(): Promise<void> {
   const [root, other] = [await startGroup(), await startGroup()];
   await addGroup(root, other);
   const rateAt = async (cluster: Cluster): Promise<number> => {
-    await untilIdle(() => cpuSecondsOf(root.processes));
-    const context = {
-      workspace,
-      cluster,
-      seconds: 4,
-      leader: await cluster.leader(),
-      begin: () => Promise.resolve(),
-    };
-    const { answered, seconds } = await loadUnary(context, leaderLoad('put', 256));
-    return answered / seconds;
+    const target = { ...cluster, processes: [...root.processes, ...other.processes] };
+    const [measured] = await runSlices(workspace, [target], {
+      workload: 'put',
+      slices: 1,
+      count: 20_000,
+      clients: 256,
+    });
+    return measured === undefined ? NaN : measured.operations / measured.seconds;
   };
   await compare(
     'etcd puts per second, passed on / direct',
@@ -260,7 +255,7 @@ async function idle(): Promise<void> {
 async function rootOfMany(): Promise<void> {
   const [root, imitated] = [await startGroup(), new ImitatedGroups()];
   await imitated.listen(999);
-  const channel = openClientChannel(parseAddress(endpointsOf(root)[await root.leader()] ?? ''), {});
+  const channel = openClientChannel(parseAddress(endpointsOf(root)[await leaderOf(root)] ?? ''), {});
   const options = { timeoutMs: 120_000 };
   await shard(root);
   for (let start = 0; start < 999; start += 37)

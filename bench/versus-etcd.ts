@@ -1,166 +1,106 @@
-import { readFileSync, writeFileSync } from 'node:fs';
-import { cpus, totalmem, type } from 'node:os';
-import { isDeepStrictEqual } from 'node:util';
-import { parseOptions, type Options } from './options.js';
-import { describeLoad, stagesOf, type Load } from './plan.js';
-import { writePage } from './report/page.js';
-import { describeRun } from './report/summary.js';
-import { tablesOf, toText } from './report/tables.js';
-import { Results, type Sample, type SystemResults } from './results.js';
-import { runStage, type StageResult } from './run.js';
+/**
+ * `make bench`. Alternating slices of load cancel the drift of the machine, but not the luck of a process, such as the code
+ * that V8 has optimized. The benchmark therefore repeats all rows in rounds, each with new clusters.
+ */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpus, totalmem } from 'node:os';
+import { join } from 'node:path';
+import { pauseAfterKill } from './load/pause.js';
+import { runSlices } from './load/slices.js';
+import { parseOptions } from './options.js';
+import { reportOf, withReport, type Results } from './report.js';
 import { measureSyncMs } from './systems/disk.js';
-import { buildGoProgram, checkH2load, MissingProgramError } from './systems/programs.js';
-import { selectBaseline, selectSystem } from './systems/select.js';
+import { etcd } from './systems/etcd.js';
+import { installKubernetes, withApiServer } from './systems/kubernetes.js';
+import { goProgram, ownCheckout, run } from './systems/programs.js';
+import { programIn, synod } from './systems/synod.js';
 import type { System } from './systems/system.js';
+import { peakBytesOf } from './systems/usage.js';
 import { Workspace } from './systems/workspace.js';
+import { selectSeries, type Series } from './workloads.js';
 
-const progress = (text: string) => void process.stderr.write(`${text}\n`);
+type Subject = System & Results;
 
-/** Returns undefined if a program is missing and the options allow that. */
-function unlessMissing<Value>({ skipMissing }: Options, find: () => Value): Value | undefined {
-  try {
-    return find();
-  } catch (error) {
-    if (!(skipMissing && error instanceof MissingProgramError)) throw error;
-    progress(`skipped: ${error.message}`);
-    return undefined;
+const options = parseOptions(process.argv.slice(2));
+const workspace = new Workspace(options.dataDir);
+const certificates = join(workspace.directory, 'tls');
+
+async function runSeries(subjects: readonly Subject[], { hasTls, rows }: Series): Promise<void> {
+  const directory = mkdtempSync(join(workspace.directory, 'data-'));
+  const clusters = await Promise.all(
+    subjects.map((subject) =>
+      subject.start(join(directory, subject.name), hasTls ? certificates : undefined),
+    ),
+  );
+  for (const row of rows) {
+    process.stderr.write(` ${row.name}`);
+    const targets =
+      row.load.workload === 'kubernetes'
+        ? await Promise.all(clusters.map((cluster) => withApiServer(workspace, cluster)))
+        : clusters;
+    for (const [index, measured] of (await runSlices(workspace, targets, row.load)).entries()) {
+      const samples = subjects[index]?.samples;
+      const peakBytes = peakBytesOf(clusters[index]?.processes ?? []);
+      samples?.set(row, [...(samples.get(row) ?? []), { ...measured, peakBytes }]);
+    }
   }
+  // The failover follows the idle seconds, when no work of an earlier row is left.
+  if (rows.at(-1)?.load.workload === 'idle') {
+    const pausesMs = await Promise.all(clusters.map(pauseAfterKill));
+    for (const [index, pauseMs] of pausesMs.entries()) subjects[index]?.pausesMs.push(pauseMs);
+  }
+  await workspace.stopAll();
+  rmSync(directory, { recursive: true });
 }
 
-/** Each system is followed by its baseline, so that the two are measured close together. */
-function selectSystems(workspace: Workspace, options: Options): readonly System[] {
-  const { systems, baseline, checkout } = options;
-  return systems
-    .flatMap((name) => [
-      unlessMissing(options, () => selectSystem(workspace, name, checkout)),
-      baseline === undefined ? undefined : selectBaseline(workspace, name, baseline),
-    ])
-    .filter((system) => system !== undefined);
-}
-
-/** Builds etcd's Go client if it is needed. Without the client, the fresh loads are left out. */
-function selectLoads(systems: readonly System[], options: Options): readonly Load[] {
-  const warm = options.loads.filter(({ kind }) => kind !== 'fresh');
-  if (warm.length > 0) checkH2load();
-  const needsClient = warm.length < options.loads.length && systems.some(({ hasEtcdApi }) => hasEtcdApi);
-  return needsClient && unlessMissing(options, () => buildGoProgram('load')) !== undefined
-    ? options.loads
-    : warm;
-}
-
-function describeSample(load: Load, { perSecond, cpuMicroseconds, failed }: Sample): string {
-  const errors = failed === 0 ? '' : `, ${failed} FAILED`;
-  const figures = `${perSecond.toFixed(0).padStart(7)}/s, ${cpuMicroseconds?.toFixed(0) ?? '?'} µs of CPU time${errors}`;
-  return `  ${describeLoad(load).padEnd(40)} ${figures}`;
+/** Returns the number of rounds. */
+async function runRounds(subjects: readonly Subject[]): Promise<number> {
+  const endSeconds = process.uptime() + options.seconds;
+  let longestSeconds = 0;
+  let rounds = 0;
+  do {
+    const beganSeconds = process.uptime();
+    rounds += 1;
+    process.stderr.write(`round ${rounds}:`);
+    // The first slice of a row also warms up the client, so the systems take turns in getting it.
+    const order = rounds % 2 === 1 ? subjects : subjects.toReversed();
+    for (const series of selectSeries(options.only)) await runSeries(order, series);
+    const seconds = process.uptime() - beganSeconds;
+    process.stderr.write(` (${seconds.toFixed(0)} s)\n`);
+    longestSeconds = Math.max(longestSeconds, seconds);
+  } while (process.uptime() + longestSeconds < endSeconds);
+  return rounds;
 }
 
 const describeMachine = (): string =>
-  `${type()}, ${cpus().length} CPUs (${cpus()[0]?.model.trim() ?? 'unknown model'}), ` +
-  `${(totalmem() / 2 ** 30).toFixed(0)} GiB of memory, Node.js ${process.version}`;
+  `${cpus().length} CPUs (${cpus()[0]?.model.trim() ?? 'unknown model'}) and ${(totalmem() / 2 ** 30).toFixed(0)} GiB of memory, ` +
+  `and writes and syncs 4 KiB in ${measureSyncMs(workspace.directory).toFixed(2)} ms`;
 
-/** A system with the results of its stages, for each round. */
-interface Subject {
-  readonly system: System;
-  readonly rounds: StageResult[][];
+async function main(): Promise<void> {
+  const { baseline, only, page } = options;
+  const subjectOf = (system: System): Subject => ({ ...system, samples: new Map(), pausesMs: [] });
+  const own = subjectOf(synod(workspace));
+  const other = subjectOf(
+    baseline === undefined ? etcd(workspace, goProgram('etcd')) : synod(workspace, 'baseline', baseline),
+  );
+  const versions = [own, other].map(({ name, version }) => `${name} ${version}`);
+  if (only.includes('kubernetes')) versions.push(installKubernetes());
+  run(process.execPath, [programIn(ownCheckout), 'certs', certificates]);
+  const machine = describeMachine();
+  const rounds = await runRounds([own, other]);
+  const report =
+    `${reportOf(own, other)}\n\nMeasured on ${new Date().toISOString().slice(0, 10)} in ${rounds} ${rounds === 1 ? 'round' : 'rounds'}, ` +
+    `with ${versions.join(', ')} and Node.js ${process.version}.\nThe machine has ${machine}.`;
+  console.log(`\n${report}`);
+  if (page !== undefined) writeFileSync(page, withReport(readFileSync(page, 'utf8'), report));
 }
 
-function resultsOf(
-  { system: { kind, name, version }, rounds }: Subject,
-  loads: readonly Load[],
-): SystemResults {
-  const stages = rounds.flat();
-  const measured = stages.flatMap(({ samples }) => samples);
-  const samplesOf = (load: Load) =>
-    measured.filter((each) => isDeepStrictEqual(each.load, load)).map(({ sample }) => sample);
-  return {
-    ...{ kind, name, version },
-    series: loads
-      .map((load) => ({ load, samples: samplesOf(load) }))
-      .filter(({ samples }) => samples.length > 0),
-    peakBytes: rounds.map((round) => Math.max(...round.map(({ peakBytes }) => peakBytes))),
-    pausesMs: stages.flatMap(({ pauseMs }) => pauseMs ?? []),
-  };
-}
-
-async function measure(workspace: Workspace, options: Options): Promise<Results> {
-  const { rounds, seconds, heavyWriteSeconds, timeLimit = Infinity, json } = options;
-  const systems = selectSystems(workspace, options);
-  const loads = selectLoads(systems, options);
-  const subjects = systems.map((system): Subject => ({ system, rounds: [] }));
-  const setting = {
-    measuredAt: new Date().toISOString(),
-    arguments: process.argv.slice(2),
-    machine: describeMachine(),
-    syncMs: measureSyncMs(workspace.directory),
-    seconds,
-    heavyWriteSeconds,
-  };
-  const roundSeconds: number[] = [];
-  const current = (): Results => ({
-    ...setting,
-    rounds: roundSeconds.length,
-    systems: subjects.map((subject) => resultsOf(subject, loads)),
-  });
-  const save = () => {
-    if (json !== undefined) writeFileSync(json, `${JSON.stringify(current(), null, 1)}\n`);
-  };
-  const onSample = (load: Load, sample: Sample) => progress(describeSample(load, sample));
-  for (let round = 0; round < rounds; round += 1) {
-    const beganSeconds = process.uptime();
-    if (round > 0 && beganSeconds + Math.max(...roundSeconds) > timeLimit) {
-      progress(`stopping: round ${round + 1} would exceed the time limit`);
-      break;
-    }
-    for (const stage of stagesOf(loads, options.withPause)) {
-      // The order alternates, so that a machine that is getting slower or faster favors no system.
-      for (const subject of round % 2 === 0 ? subjects : subjects.toReversed()) {
-        if (stage.isFresh && !subject.system.hasEtcdApi) continue;
-        progress(
-          `round ${round + 1} of ${rounds}, at ${process.uptime().toFixed(0)} s: ${subject.system.name}`,
-        );
-        const result = await runStage(workspace, subject.system, {
-          ...stage,
-          seconds,
-          heavyWriteSeconds,
-          onSample,
-        });
-        (subject.rounds[round] ??= []).push(result);
-        // An error in the next stage must not lose these results.
-        save();
-      }
-    }
-    roundSeconds.push(process.uptime() - beganSeconds);
-    save();
-  }
-  return current();
-}
-
-async function measureInWorkspace(options: Options): Promise<Results> {
-  const workspace = new Workspace(options.dataDir);
-  const exitOn = (signal: 'SIGINT' | 'SIGTERM', code: number) =>
-    process.once(signal, () => {
-      workspace.close();
-      process.exit(code);
-    });
-  exitOn('SIGINT', 130);
-  exitOn('SIGTERM', 143);
-  try {
-    return await measure(workspace, options);
-  } finally {
-    workspace.close();
-  }
-}
-
-const options = parseOptions(process.argv.slice(2));
+process.once('exit', () => workspace.close());
+process.once('SIGINT', () => process.exit(130));
+process.once('SIGTERM', () => process.exit(143));
 try {
-  const results =
-    options.from === undefined
-      ? await measureInWorkspace(options)
-      : Results.parse(JSON.parse(readFileSync(options.from, 'utf8')));
-  console.log([describeRun(results), ...tablesOf(results).map(toText)].join('\n\n'));
-  if (options.page !== undefined) await writePage(options.page, results);
+  await main();
 } catch (error) {
-  if (!(error instanceof MissingProgramError)) throw error;
-  console.error(`${error.message}\nUse --skip-missing to run without etcd or Go.`);
-  process.exitCode = 69;
+  console.error(`\n${error instanceof Error ? error.message : String(error)}`);
+  process.exit(1);
 }

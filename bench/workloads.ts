@@ -1,94 +1,106 @@
-import { z } from 'zod';
-import { operations } from './systems/system.js';
+import type { Load } from './load/slices.js';
 
-/** The client sets the rate of these, so only their latency and CPU time differ between systems. */
-const pacedWorkloads = ['start', 'idle', 'light', 'fan-out', 'leases'] as const;
-export const workloads = [
-  ...operations,
-  'pages',
-  'list',
-  'delete',
-  'watch',
-  'expire',
-  ...pacedWorkloads,
-] as const;
-export type Workload = (typeof workloads)[number];
-
-export const isPaced = (workload: Workload): boolean => pacedWorkloads.some((each) => each === workload);
-
-/** Work from etcd's Go client, on a new cluster that is not warmed up. */
-export const FreshLoad = z.object({
-  kind: z.literal('fresh'),
-  title: z.string(),
-  /** Loads with the same number follow each other on one cluster. */
-  cluster: z.number(),
-  operation: z.enum(workloads),
-  inFlight: z.number(),
-  valueBytes: z.number(),
-  /** The number of keys, watchers or leases. */
-  keys: z.number(),
-  /** Added to each direction of the links between the servers. */
-  delayMs: z.number(),
-});
-export type FreshLoad = z.infer<typeof FreshLoad>;
-
-export const defaultKeys = 25_000;
-
-type Row = Pick<FreshLoad, 'title' | 'operation'> & Partial<FreshLoad>;
-
-function rowsByCluster(keys: number): readonly (readonly Row[])[] {
-  const share = (divisor: number): number => Math.ceil(keys / divisor);
-  const counted = (operation: Workload, count: number, what: string): Row => ({
-    title: `${count.toLocaleString('en-US')} ${what}`,
-    operation,
-    keys: count,
-  });
-  const [large, delayed] = [{ valueBytes: 4096 }, { delayMs: 2, keys: share(2) }];
-  return [
-    [{ title: 'put, 256 B, 1 client', operation: 'put', inFlight: 1, keys: share(10) }],
-    [
-      { title: 'put, 256 B, 64 clients', operation: 'put' },
-      { title: 'get, 256 B, 64 clients', operation: 'get' },
-      { title: 'delete a prefix', operation: 'delete' },
-    ],
-    [{ title: 'put, 256 B, 256 clients', operation: 'put', inFlight: 256 }],
-    [{ title: 'put, 256 B, 2,560 clients', operation: 'put', inFlight: 2560 }],
-    [
-      { title: 'put, 4 KiB, 64 clients', operation: 'put', ...large },
-      { title: 'get, 4 KiB, 64 clients', operation: 'get', ...large },
-      { title: 'update, 4 KiB, 64 clients', operation: 'txn', ...large },
-      { title: 'list in pages, 4 KiB', operation: 'pages', ...large },
-      { title: 'list at once, 4 KiB', operation: 'list', ...large },
-    ],
-    [
-      { title: 'start of a server', operation: 'start' },
-      { title: 'idle second of a server', operation: 'idle' },
-      { title: 'put and get every 10 ms', operation: 'light' },
-      counted('fan-out', share(25), 'watchers of one key'),
-      counted('watch', share(2.5), 'keys with a watcher'),
-      counted('leases', share(5), 'leases are renewed'),
-      counted('expire', share(5), 'leases expire'),
-    ],
-    [
-      { title: 'put, 64 clients, 2 ms links', operation: 'put', ...delayed },
-      { title: 'get, 64 clients, 2 ms links', operation: 'get', ...delayed },
-    ],
-  ];
+/** A row of the results. */
+export interface Row {
+  readonly name: string;
+  readonly title: string;
+  /** The row that must run first, because it writes the keys of this one or warms up the cluster. */
+  readonly after?: string;
+  readonly load: Load;
 }
 
-/** The selected loads in their order. Puts that create the keys of one are included. */
-export const freshLoads = (keys: number, selected: readonly Workload[] = workloads): readonly FreshLoad[] =>
-  rowsByCluster(keys).flatMap((rows, cluster) => {
-    const isSelected = ({ operation }: Row): boolean => selected.includes(operation);
-    return rows
-      .filter((row) => isSelected(row) || (row.operation === 'put' && rows.some(isSelected)))
-      .map((row): FreshLoad => ({
-        kind: 'fresh',
-        cluster,
-        inFlight: 64,
-        valueBytes: 256,
-        keys,
-        delayMs: 0,
-        ...row,
-      }));
-  });
+/** Rows that follow each other on the same clusters. */
+export interface Series {
+  readonly hasTls: boolean;
+  readonly rows: readonly Row[];
+}
+
+const slices = 8;
+const small = { slices, prefix: '/small/', keys: 24_000 };
+/** These values exceed what Synod keeps in memory, so their rows use a state file. */
+const large = { slices, prefix: '/large/', keys: 12_000, valueBytes: 4096 };
+const firstPuts: Load = { workload: 'put', slices, count: 2500, prefix: '/first/' };
+
+const plainRows: readonly Row[] = [
+  { name: 'put-cold', title: 'Put on a new cluster', load: firstPuts },
+  {
+    name: 'put',
+    title: 'Put',
+    after: 'put-cold',
+    load: { ...small, workload: 'put', count: small.keys / slices },
+  },
+  {
+    name: 'put-1',
+    title: 'Put, one client',
+    after: 'put',
+    load: { workload: 'put', slices, count: 250, clients: 1, prefix: '/one/' },
+  },
+  { name: 'get', title: 'Get', after: 'put', load: { ...small, workload: 'get', count: 4000 } },
+  {
+    name: 'put-4k',
+    title: 'Put, 4 KiB',
+    after: 'put',
+    load: { ...large, workload: 'put', count: large.keys / slices },
+  },
+  {
+    name: 'update',
+    title: 'Conditional update, 4 KiB',
+    after: 'put-4k',
+    load: { ...large, workload: 'update', count: 1200 },
+  },
+  { name: 'get-4k', title: 'Get, 4 KiB', after: 'put-4k', load: { ...large, workload: 'get', count: 3000 } },
+  { name: 'pages', title: 'Page of 500 keys, 4 KiB', after: 'put-4k', load: { ...large, workload: 'pages' } },
+  {
+    name: 'watch-5k',
+    title: 'Event, 5,000 watched keys',
+    after: 'put',
+    load: { workload: 'watch', slices, count: 600, clients: 8, keys: 5000, prefix: '/watched/' },
+  },
+  {
+    name: 'watch-1k',
+    title: 'Event, 1,000 watchers of a key',
+    after: 'put',
+    load: { workload: 'fan-out', slices: 2, count: 10, keys: 1000, prefix: '/popular/', isPaced: true },
+  },
+  {
+    name: 'light',
+    title: 'Put and get every 10 ms',
+    after: 'put',
+    load: { workload: 'light', slices: 4, count: 40, prefix: '/light/', isPaced: true },
+  },
+  {
+    name: 'idle',
+    title: 'Idle second',
+    after: 'put',
+    load: { workload: 'idle', slices: 2, count: 1, isPaced: true },
+  },
+];
+
+const allSeries: readonly Series[] = [
+  { hasTls: false, rows: plainRows },
+  { hasTls: true, rows: [{ name: 'put-tls', title: 'Put on a new cluster, TLS', load: firstPuts }] },
+  {
+    hasTls: true,
+    rows: [
+      {
+        name: 'kubernetes',
+        title: 'Request to kube-apiserver, TLS',
+        load: { workload: 'kubernetes', slices, count: 125, clients: 16 },
+      },
+    ],
+  },
+];
+
+const allRows = allSeries.flatMap(({ rows }) => rows);
+export const rowNames: readonly string[] = allRows.map(({ name }) => name);
+
+/** The named rows and those that must precede them, in the order in which they run. */
+export function selectSeries(names: readonly string[]): Series[] {
+  const selected = new Set(names);
+  for (const { name, after } of allRows.toReversed()) {
+    if (selected.has(name) && after !== undefined) selected.add(after);
+  }
+  return allSeries
+    .map(({ hasTls, rows }) => ({ hasTls, rows: rows.filter(({ name }) => selected.has(name)) }))
+    .filter(({ rows }) => rows.length > 0);
+}

@@ -1,28 +1,31 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../systems/system.js';
-import { encodeRequest, RawClient } from './raw-client.js';
+import { leaderOf, MemberClient } from './member-client.js';
 
 const intervalMs = 20;
 const callTimeoutMs = 2000;
-const beforeMs = 1000;
-const afterMs = 4000;
+const beforeMs = 300;
+/** More than can be in progress at the kill, so that these responses prove a new leader. */
+const answersNeeded = 25;
+const limitMs = 30_000;
 
 /** Sends a put to one server in each interval, answered or not. Resolves to the longest time between two answers. */
-async function longestPause({ ca, paths }: Cluster, port: number): Promise<number> {
-  const client = new RawClient(port, ca);
-  const request = encodeRequest('put', `pause-${port}`, 256);
-  const endMs = performance.now() + beforeMs + afterMs;
+async function longestPause(cluster: Cluster, port: number): Promise<number> {
+  const client = new MemberClient(cluster, port);
+  const killMs = performance.now() + beforeMs;
+  let answersSinceKill = 0;
   let answeredMs = performance.now();
   let longestMs = 0;
   const noteAnswer = () => {
     const now = performance.now();
     longestMs = Math.max(longestMs, now - answeredMs);
     answeredMs = now;
+    if (now > killMs) answersSinceKill += 1;
   };
   const calls: Promise<void>[] = [];
-  while (performance.now() < endMs) {
+  while (answersSinceKill < answersNeeded && performance.now() < killMs + limitMs) {
     // Errors are expected while there is no leader.
-    calls.push(client.call(paths.put, request, callTimeoutMs).then(noteAnswer, () => undefined));
+    calls.push(client.put(`pause-${port}`, callTimeoutMs).then(noteAnswer, () => undefined));
     await sleep(intervalMs);
   }
   longestMs = Math.max(longestMs, performance.now() - answeredMs);
@@ -33,7 +36,7 @@ async function longestPause({ ca, paths }: Cluster, port: number): Promise<numbe
 
 /** Kills the leader, and resolves to the longest pause of clients at the other servers. */
 export async function pauseAfterKill(cluster: Cluster): Promise<number> {
-  const leader = await cluster.leader();
+  const leader = await leaderOf(cluster);
   const others = cluster.ports.filter((_, index) => index !== leader);
   const pauses = others.map((port) => longestPause(cluster, port));
   await sleep(beforeMs);

@@ -16,11 +16,15 @@ export function peakBytes(status: string): number {
   return Number(/^VmHWM:\s+(\d+) kB$/m.exec(status)?.[1] ?? NaN) * 1024;
 }
 
-const sumOf = (processes: readonly ChildProcess[], file: string, read: (text: string) => number): number =>
-  processes.reduce((sum, { pid }) => sum + read(readFileSync(`/proc/${pid ?? 0}/${file}`, 'utf8')), 0);
+const procFile = ({ pid = 0 }: ChildProcess, name: string): string =>
+  readFileSync(`/proc/${pid}/${name}`, 'utf8');
 
-export const cpuSecondsOf = (processes: readonly ChildProcess[]) => sumOf(processes, 'stat', cpuSeconds);
-export const peakBytesOf = (processes: readonly ChildProcess[]) => sumOf(processes, 'status', peakBytes);
+export const cpuSecondsOf = (processes: readonly ChildProcess[]): number =>
+  processes.reduce((sum, child) => sum + cpuSeconds(procFile(child, 'stat')), 0);
+
+/** The peak of the largest process. */
+export const peakBytesOf = (processes: readonly ChildProcess[]): number =>
+  Math.max(...processes.map((child) => peakBytes(procFile(child, 'status'))));
 
 /** Three idle replicas take less of a processor, and one that writes a snapshot takes more. */
 const idleShare = 0.35;

@@ -31,6 +31,19 @@ export class Workspace {
     return child;
   }
 
+  /** Starts a server. Its log is read, so that a full pipe cannot block it, and is printed if the server fails. */
+  serve(command: string, commandArguments: readonly string[]): ChildProcess {
+    const child = this.spawn(command, commandArguments);
+    outputOf(child).catch((error: unknown) => {
+      if (!child.killed) console.error(String(error));
+    });
+    return child;
+  }
+
+  async stopAll(): Promise<void> {
+    await Promise.all([...this.#processes].map((child) => stop(child, 'SIGKILL')));
+  }
+
   async freePorts(count: number): Promise<readonly number[]> {
     const found: number[] = [];
     for (let tried = 0; tried < ports.count && found.length < count; tried += 1) {
@@ -68,8 +81,11 @@ export async function outputOf(child: ChildProcessWithoutNullStreams): Promise<s
   });
 }
 
+export const hasExited = (child: ChildProcess): boolean =>
+  child.exitCode !== null || child.signalCode !== null;
+
 export async function stop(child: ChildProcess, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return;
+  if (hasExited(child)) return;
   const ended = new Promise((resolve) => child.once('exit', resolve));
   child.kill(signal);
   const killer = setTimeout(() => child.kill('SIGKILL'), 5000);

@@ -1,20 +1,19 @@
 package main
 
 import (
-	"context"
 	cryptorand "crypto/rand"
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
+const pageKeys = 500
+
 // key returns the nth key. Keys are about as long as those of Kubernetes, and do not sort in the order of n.
 func key(n int) string {
-	return fmt.Sprintf("%sregistry/objects/%016x/item-%08d", *prefix, uint64(n)*0x9e3779b97f4a7c15, n)
+	return fmt.Sprintf("%sregistry/objects/%016x/item-%08d", job.Prefix, uint64(n)*0x9e3779b97f4a7c15, n)
 }
 
 var noise = func() string {
@@ -23,127 +22,93 @@ var noise = func() string {
 	return string(bytes)
 }()
 
-// value returns random bytes, so that a store cannot compress them.
+// value returns random bytes, so that a store can neither compress them nor treat them as text.
 func value() string {
-	start := rand.IntN(len(noise) - *valueBytes)
-	return noise[start : start+*valueBytes]
+	start := rand.IntN(len(noise) - job.ValueBytes)
+	return noise[start : start+job.ValueBytes]
 }
 
-// fill writes each key once. A worker stops at its third consecutive error, so that a dead cluster ends the workload.
-func fill(r *run) {
-	var taken atomic.Int64
-	r.measure(func(_ int, client *clientv3.Client) {
-		for failures := 0; failures < 3; {
-			first := int(taken.Add(int64(*batch))) - *batch
-			if first >= *keys {
-				return
-			}
-			var puts []clientv3.Op
-			for n := first; n < min(first+*batch, *keys); n++ {
-				puts = append(puts, clientv3.OpPut(key(n), value()))
-			}
-			op := puts[0]
-			if *batch > 1 {
-				op = clientv3.OpTxn(nil, puts, nil)
-			}
-			succeeded := r.request(func(ctx context.Context) error {
-				_, err := client.Do(ctx, op)
-				return err
-			})
-			if succeeded {
-				failures = 0
-			} else {
-				failures++
-			}
-		}
-	})
-}
-
-// get reads random keys with linearizable reads. A missing key counts as an error.
-func get(r *run) {
-	r.measure(func(_ int, client *clientv3.Client) {
-		for r.hasTimeLeft() {
-			r.request(func(ctx context.Context) error {
-				response, err := client.Get(ctx, key(rand.IntN(*keys)))
-				if err == nil && len(response.Kvs) == 0 {
-					return errors.New("key not found")
-				}
-				return err
-			})
-		}
-	})
-}
-
-// light sends a put and a get every 10 ms.
-func light(r *run) {
-	ops := []clientv3.Op{clientv3.OpPut(key(0), "x"), clientv3.OpGet(key(0))}
-	r.measureAlone(func() {
-		r.parallel(len(ops), func(worker int, client *clientv3.Client) {
-			for ticks := time.Tick(10 * time.Millisecond); r.hasTimeLeft(); <-ticks {
-				r.request(func(ctx context.Context) error {
-					_, err := client.Do(ctx, ops[worker])
-					return err
-				})
-			}
+// put creates new keys.
+func put(c *cluster) func(int) {
+	return func(slice int) {
+		c.each(job.Count, func(n int, client *clientv3.Client) {
+			c.request(client, clientv3.OpPut(key(slice*job.Count+n), value()))
 		})
-	})
+	}
+}
+
+// get reads random keys with linearizable reads.
+func get(c *cluster) func(int) {
+	return func(int) {
+		c.each(job.Count, func(_ int, client *clientv3.Client) {
+			c.expect("keys", len(c.request(client, clientv3.OpGet(key(rand.IntN(job.Keys)))).Get().Kvs), 1)
+		})
+	}
 }
 
 // update writes random keys as the Kubernetes API server does: put if mod_revision is the known one, otherwise get.
-// Each worker has its own keys, so a conflict counts as an error.
-func update(r *run) {
-	if *keys < *inFlight {
-		fail("update needs at least one key for each request in flight")
+func update(c *cluster) func(int) {
+	revisions := map[string]*int64{}
+	for _, entry := range c.send(c.clients[0], clientv3.OpGet(job.Prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())).Get().Kvs {
+		revisions[string(entry.Key)] = &entry.ModRevision
 	}
-	revisions := modRevisions(r.clients[0])
-	r.measure(func(worker int, client *clientv3.Client) {
-		for r.hasTimeLeft() {
-			n := worker + *inFlight*rand.IntN(*keys / *inFlight)
-			name := key(n)
-			r.request(func(ctx context.Context) error {
-				response, err := client.Txn(ctx).
-					If(clientv3.Compare(clientv3.ModRevision(name), "=", revisions[n])).
-					Then(clientv3.OpPut(name, value())).
-					Else(clientv3.OpGet(name)).Commit()
-				if err != nil {
-					return err
-				}
-				if response.Succeeded {
-					revisions[n] = response.Header.Revision
-					return nil
-				}
-				revisions[n] = 0
-				for _, current := range response.Responses[0].GetResponseRange().Kvs {
-					revisions[n] = current.ModRevision
-				}
-				return errors.New("revision conflict")
-			})
-		}
-	})
+	c.expect("keys", len(revisions), job.Keys)
+	return func(int) {
+		// The keys of a slice are distinct, so no comparison may fail.
+		chosen := rand.Perm(job.Keys)
+		c.each(job.Count, func(n int, client *clientv3.Client) {
+			name := key(chosen[n])
+			response := c.request(client, clientv3.OpTxn(
+				[]clientv3.Cmp{clientv3.Compare(clientv3.ModRevision(name), "=", *revisions[name])},
+				[]clientv3.Op{clientv3.OpPut(name, value())},
+				[]clientv3.Op{clientv3.OpGet(name)})).Txn()
+			if !response.Succeeded {
+				c.check(fmt.Errorf("the revision of %s has changed", name))
+			}
+			*revisions[name] = response.Header.Revision
+		})
+	}
 }
 
-// modRevisions returns the mod_revision of each key by its number, or 0 if the key does not exist.
-func modRevisions(client *clientv3.Client) []int64 {
-	byName := map[string]int64{}
-	from, end := *prefix, clientv3.GetPrefixRangeEnd(*prefix)
-	for {
-		ctx, cancel := context.WithTimeout(context.Background(), *timeout)
-		page, err := client.Get(ctx, from, clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(10000))
-		cancel()
-		if err != nil {
-			fail("cannot list the keys: %v", err)
+// pages reads all keys in pages, at the revision of the first page.
+func pages(c *cluster) func(int) {
+	return func(int) {
+		from, end := job.Prefix, clientv3.WithRange(clientv3.GetPrefixRangeEnd(job.Prefix))
+		found, revision := 0, int64(0)
+		for found <= job.Keys {
+			page := c.request(c.clients[0], clientv3.OpGet(from, end, clientv3.WithRev(revision), clientv3.WithLimit(pageKeys))).Get()
+			if found += len(page.Kvs); !page.More {
+				break
+			}
+			if revision == 0 {
+				revision = page.Header.Revision
+			}
+			from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
 		}
-		for _, entry := range page.Kvs {
-			byName[string(entry.Key)] = entry.ModRevision
-		}
-		if !page.More {
-			break
-		}
-		from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
+		c.expect("keys", found, job.Keys)
 	}
-	revisions := make([]int64, *keys)
-	for n := range revisions {
-		revisions[n] = byName[key(n)]
+}
+
+// every calls work job.Count times, once in each interval.
+func every(interval time.Duration, work func()) {
+	ticks := time.Tick(interval)
+	for range job.Count {
+		work()
+		<-ticks
 	}
-	return revisions
+}
+
+// light sends a put and a get every 10 ms.
+func light(c *cluster) func(int) {
+	return func(int) {
+		every(10*time.Millisecond, func() {
+			c.request(c.clients[0], clientv3.OpPut(key(0), value()))
+			c.request(c.clients[0], clientv3.OpGet(key(0)))
+		})
+	}
+}
+
+// idle sends nothing. Each second counts as an operation.
+func idle(c *cluster) func(int) {
+	return func(int) { every(time.Second, func() { c.record(time.Now()) }) }
 }

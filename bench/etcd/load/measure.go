@@ -1,147 +1,86 @@
+// The speed of a shared machine drifts within seconds, so two long runs in turn cannot be compared. Instead, all clusters run
+// throughout, and get short slices of equal work in alternation.
+
 package main
 
 import (
-	"cmp"
-	"context"
-	"encoding/json"
-	"fmt"
+	"errors"
 	"math"
-	"os"
+	"runtime"
 	"slices"
-	"sync"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sys/unix"
 )
 
-// A run holds the clients of one workload and the outcomes of its requests.
-type run struct {
-	clients []*clientv3.Client
-	began   time.Time
-	// items replaces the number of responses in the result, unless it is 0.
-	items int
-	// keepsEarlyEvents includes what was recorded before the measurement began.
-	keepsEarlyEvents bool
+const (
+	// etcd commits to its database file up to 100 ms after a write, so a shorter window would miss that work.
+	quietWindow = 100 * time.Millisecond
+	// An idle cluster uses less CPU time than this in a window.
+	quietCpu     = quietWindow / 2
+	windowsLimit = 50
+)
 
-	lock       sync.Mutex
-	latencies  []time.Duration
-	failed     int
-	firstError error
-}
-
-// A result has the fields that bench/load/etcd-client.ts reads. Latencies are those of the successful requests.
 type result struct {
-	Answered   int     `json:"answered"`
-	Failed     int     `json:"failed"`
+	Operations int     `json:"operations"`
 	Seconds    float64 `json:"seconds"`
-	MeanMs     float64 `json:"meanMs"`
+	CpuSeconds float64 `json:"cpuSeconds"`
 	P99Ms      float64 `json:"p99Ms"`
-	WorstMs    float64 `json:"worstMs"`
-	FirstError string  `json:"firstError,omitempty"`
 }
 
-// measure runs one worker for each request in flight, and prints the result when all have returned.
-func (r *run) measure(work func(worker int, client *clientv3.Client)) {
-	r.measureAlone(func() { r.parallel(*inFlight, work) })
-}
-
-func (r *run) parallel(count int, work func(worker int, client *clientv3.Client)) {
-	var workers sync.WaitGroup
-	for worker := range count {
-		workers.Go(func() { work(worker, r.clients[worker%len(r.clients)]) })
+func alternate(clusters []*cluster) (results []result) {
+	for _, c := range clusters {
+		c.settle()
 	}
-	workers.Wait()
+	order := slices.Clone(clusters)
+	for slice := range job.Slices {
+		for _, c := range order {
+			c.measure(slice)
+		}
+		// The order A B B A cancels a steady drift.
+		slices.Reverse(order)
+	}
+	for _, c := range clusters {
+		slices.Sort(c.latencies)
+		p99 := c.latencies[int(math.Ceil(0.99*float64(len(c.latencies))))-1]
+		results = append(results, result{len(c.latencies), c.elapsed.Seconds(), c.cpu.Seconds(), 1000 * p99.Seconds()})
+	}
+	return results
 }
 
-// measureAlone runs work, and prints the result.
-func (r *run) measureAlone(work func()) {
-	fmt.Println("ready")
-	fmt.Scanln()
-	r.lock.Lock()
-	if !r.keepsEarlyEvents {
-		r.latencies = nil
+func (c *cluster) measure(slice int) {
+	cpuBefore, began := c.cpuTime(), time.Now()
+	c.runSlice(slice)
+	c.elapsed += time.Since(began)
+	if !job.IsPaced {
+		// Work that a store defers is its own cost, and must not slow down the next store. It counts as if it had used all CPUs.
+		c.elapsed += c.settle() / time.Duration(runtime.NumCPU())
 	}
-	r.lock.Unlock()
-	r.began = time.Now()
-	work()
-	if err := json.NewEncoder(os.Stdout).Encode(r.summarize(time.Since(r.began))); err != nil {
-		fail("%v", err)
-	}
-	fmt.Scanln()
+	c.cpu += c.cpuTime() - cpuBefore
 }
 
-// awaitEvents waits until so many events are recorded. It records an error if that takes longer than a minute.
-func (r *run) awaitEvents(expected int) {
-	count := 0
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		r.lock.Lock()
-		count = len(r.latencies)
-		r.lock.Unlock()
-		if count >= expected {
-			return
+// settle waits until the members are idle, and returns the CPU time that they used meanwhile.
+func (c *cluster) settle() (total time.Duration) {
+	for range windowsLimit {
+		before := c.cpuTime()
+		time.Sleep(quietWindow)
+		used := c.cpuTime() - before
+		if total += used; used < quietCpu {
+			break
 		}
 	}
-	r.record(0, fmt.Errorf("received %d of %d events", count, expected))
+	return total
 }
 
-// must sends a request that is not measured, and exits if it fails.
-func must(send func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(context.Background(), *timeout)
-	defer cancel()
-	if err := send(ctx); err != nil {
-		fail("%v", err)
+// cpuTime reads the CPU clocks of the members, because the 10 ms steps of /proc are too coarse for a slice.
+func (c *cluster) cpuTime() (total time.Duration) {
+	for _, pid := range c.Pids {
+		var used unix.Timespec
+		// This is the id that clock_getcpuclockid(3) returns on Linux.
+		if unix.ClockGettime(int32(^pid<<3|2), &used) != nil {
+			c.check(errors.New("a member has exited"))
+		}
+		total += time.Duration(used.Nano())
 	}
+	return total
 }
-
-func (r *run) hasTimeLeft() bool { return time.Since(r.began) < *duration }
-
-// request records the latency or the error of one request, and reports whether it succeeded.
-func (r *run) request(send func(context.Context) error) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), *timeout)
-	defer cancel()
-	began := time.Now()
-	err := send(ctx)
-	r.record(time.Since(began), err)
-	if err != nil {
-		// The pause keeps a worker from flooding a cluster that rejects requests.
-		time.Sleep(20 * time.Millisecond)
-	}
-	return err == nil
-}
-
-func (r *run) record(latency time.Duration, err error) {
-	r.lock.Lock()
-	defer r.lock.Unlock()
-	if err == nil {
-		r.latencies = append(r.latencies, latency)
-		return
-	}
-	r.failed++
-	if r.firstError == nil {
-		r.firstError = err
-	}
-}
-
-func (r *run) summarize(elapsed time.Duration) result {
-	r.lock.Lock()
-	defer r.lock.Unlock()
-	count := len(r.latencies)
-	summary := result{Answered: cmp.Or(r.items, count), Failed: r.failed, Seconds: elapsed.Seconds()}
-	if r.firstError != nil {
-		summary.FirstError = r.firstError.Error()
-	}
-	if count == 0 {
-		return summary
-	}
-	slices.Sort(r.latencies)
-	var total time.Duration
-	for _, latency := range r.latencies {
-		total += latency
-	}
-	summary.MeanMs = milliseconds(total) / float64(count)
-	summary.P99Ms = milliseconds(r.latencies[int(math.Ceil(0.99*float64(count)))-1])
-	summary.WorstMs = milliseconds(r.latencies[count-1])
-	return summary
-}
-
-func milliseconds(latency time.Duration) float64 { return latency.Seconds() * 1000 }

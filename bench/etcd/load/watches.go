@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -11,53 +12,54 @@ import (
 
 const watchStreams = 100
 
-// fanOut sends 20 changes per second to many watchers of one key.
-func fanOut(r *run) { watchKeys(r, 1, 1, 50*time.Millisecond) }
+var epoch = time.Now()
 
-// watch changes keys that have one watcher each, as fast as 8 clients can.
-func watch(r *run) { watchKeys(r, *keys, 8, time.Nanosecond) }
-
-// watchKeys records each event with the time since its put began.
-func watchKeys(r *run, watchedKeys, writers int, interval time.Duration) {
-	epoch := time.Now()
-	r.parallel(watchStreams, func(stream int, client *clientv3.Client) {
-		watcher := clientv3.NewWatcher(client)
-		for n := stream; n < *keys; n += watchStreams {
-			r.onEvents(watcher.Watch(context.Background(), key(n%watchedKeys), clientv3.WithCreatedNotify()), func(event *clientv3.Event) time.Time {
-				return epoch.Add(time.Duration(binary.BigEndian.Uint64(event.Kv.Value)))
-			})
-		}
-	})
-	r.measureAlone(func() {
-		var puts atomic.Int64
-		r.parallel(writers, func(_ int, client *clientv3.Client) {
-			for ticks := time.Tick(interval); r.hasTimeLeft(); <-ticks {
-				stamp := binary.BigEndian.AppendUint64(nil, uint64(time.Since(epoch)))
-				must(func(ctx context.Context) error {
-					_, err := client.Put(ctx, key(int(puts.Add(1))%watchedKeys), string(stamp)+value())
-					return err
-				})
-			}
+// watch changes keys that have one watcher each.
+func watch(c *cluster) func(int) {
+	events := c.openWatches(key)
+	return func(slice int) {
+		c.each(job.Count, func(n int, client *clientv3.Client) {
+			c.send(client, stampedPut(key((slice*job.Count+n)%job.Keys)))
 		})
-		r.awaitEvents(int(puts.Load()) * *keys / watchedKeys)
-	})
+		c.awaitEvents(events, (slice+1)*job.Count)
+	}
 }
 
-// onEvents waits until a watch is created, and then records the time since the cause of each event.
-func (r *run) onEvents(responses clientv3.WatchChan, causedAt func(*clientv3.Event) time.Time) {
-	select {
-	case <-responses:
-	case <-time.After(*timeout):
-		fail("a watch was not created within %v", *timeout)
+// fanOut sends 20 changes per second to many watchers of one key.
+func fanOut(c *cluster) func(int) {
+	events := c.openWatches(func(int) string { return key(0) })
+	return func(slice int) {
+		every(50*time.Millisecond, func() { c.send(c.clients[0], stampedPut(key(0))) })
+		c.awaitEvents(events, (slice+1)*job.Count*job.Keys)
 	}
-	go func() {
+}
+
+// stampedPut begins the value with the current time, from which a watcher computes the latency of the event.
+func stampedPut(name string) clientv3.Op {
+	stamp := binary.BigEndian.AppendUint64(nil, uint64(time.Since(epoch)))
+	return clientv3.OpPut(name, string(stamp)+value()[len(stamp):])
+}
+
+// openWatches creates job.Keys watchers that record each event as an operation, and returns the counter of their events.
+func (c *cluster) openWatches(keyOf func(watcher int) string) *atomic.Int64 {
+	var events atomic.Int64
+	receive := func(responses clientv3.WatchChan) {
 		for response := range responses {
-			if err := response.Err(); err != nil {
-				r.record(0, err)
-			}
+			c.check(response.Err())
 			for _, event := range response.Events {
-				r.record(time.Since(causedAt(event)), nil)
+				c.record(epoch.Add(time.Duration(binary.BigEndian.Uint64(event.Kv.Value))))
+				events.Add(1)
 			}
 		}
-	}()
+	}
+	// Watch returns when the store has created the watcher, and has no timeout of its own.
+	limit := time.AfterFunc(timeout, func() { c.check(errors.New("the watchers were not created in time")) })
+	defer limit.Stop()
+	c.each(watchStreams, func(stream int, _ *clientv3.Client) {
+		watcher := clientv3.NewWatcher(c.clients[stream%connections])
+		for n := stream; n < job.Keys; n += watchStreams {
+			go receive(watcher.Watch(context.Background(), keyOf(n)))
+		}
+	})
+	return &events
 }

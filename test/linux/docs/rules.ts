@@ -10,9 +10,8 @@ const shortCheck = { replace: { '1m': '1s' }, prints: /^linearizable/m };
 const shortSim: Rule = { command: 'make sim', append: 'SEEDS=1 JOBS=1 ENGINE=paxos' };
 const shortBench: Rule = {
   command: 'make bench',
-  append: `--dry-run | grep versus-etcd.js | sed "s|$| --systems omnipaxos --parts leader --operations put \
-    --in-flight 1 --rounds 1 --seconds 1 --data-dir $TMPDIR|" | sh`,
-  prints: /^put, 1 in flight +[1-9]/m,
+  append: `--dry-run | grep versus-etcd.js | sed "s|$| --only put-cold --seconds 1 --data-dir $TMPDIR|" | sh`,
+  prints: /^\| Put on a new cluster +\| +[1-9]/m,
 };
 
 /**
@@ -97,7 +96,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/operations.md': failures,
   'docs/performance.md': [
     { command: 'ARGS=--help', prints: /^Usage/m },
-    { ...shortBench, command: '--baseline', before: 'ln -s "$PWD" ../earlier' },
+    { ...shortBench, command: '../earlier', before: 'ln -s "$PWD" ../earlier' },
     {
       ...shortBench,
       command: '--page docs',

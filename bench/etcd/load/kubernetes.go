@@ -1,0 +1,105 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+//go:embed pod.json
+var pod []byte
+
+// kubernetes calls the API server in front of a store. A slice creates Pods in a new namespace, updates each, lists them, and
+// waits until a watch of all Pods has seen every change.
+func kubernetes(c *cluster) func(int) {
+	api := apiClient{c, &http.Client{Transport: &http.Transport{TLSClientConfig: c.tlsConfig(), ForceAttemptHTTP2: true}}}
+	api.awaitReady()
+	events := api.watch("/api/v1/pods?watch=true")
+	return func(slice int) {
+		api.request("POST", "/api/v1/namespaces", fmt.Appendf(nil, `{"metadata":{"name":"team-%d"}}`, slice))
+		pods := fmt.Sprintf("/api/v1/namespaces/team-%d/pods", slice)
+		c.each(job.Count, func(n int, _ *clientv3.Client) {
+			name := fmt.Sprintf("shop-7d9c6b5f48-%05d", n)
+			created := api.request("POST", pods, bytes.Replace(pod, []byte("POD-NAME"), []byte(name), 1))
+			api.request("PUT", pods+"/"+name, bytes.Replace(created, []byte(`"canary"`), []byte(`"stable"`), 1))
+		})
+		var list struct{ Items []struct{} }
+		c.check(json.Unmarshal(api.request("GET", pods, nil), &list))
+		c.expect("Pods", len(list.Items), job.Count)
+		c.awaitEvents(events, 2*(slice+1)*job.Count)
+	}
+}
+
+type apiClient struct {
+	store *cluster
+	http  *http.Client
+}
+
+// open returns the body of a successful response.
+func (api apiClient) open(ctx context.Context, method, path string, body []byte) (io.ReadCloser, error) {
+	request, err := http.NewRequestWithContext(ctx, method, api.store.ApiServer+path, bytes.NewReader(body))
+	check(err)
+	request.Header.Set("Content-Type", "application/json")
+	response, err := api.http.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	if response.StatusCode < 300 {
+		return response.Body, nil
+	}
+	defer response.Body.Close()
+	reason, _ := io.ReadAll(response.Body)
+	return nil, fmt.Errorf("%s %s: %s: %.300s", method, path, response.Status, reason)
+}
+
+func (api apiClient) send(method, path string, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	response, err := api.open(ctx, method, path, body)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Close()
+	return io.ReadAll(response)
+}
+
+// request sends a request, and records it as an operation.
+func (api apiClient) request(method, path string, body []byte) []byte {
+	defer api.store.record(time.Now())
+	response, err := api.send(method, path, body)
+	api.store.check(err)
+	return response
+}
+
+func (api apiClient) awaitReady() {
+	var err error
+	for end := time.Now().Add(2 * timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		if _, err = api.send("GET", "/readyz", nil); err == nil {
+			return
+		}
+	}
+	api.store.check(err)
+}
+
+// watch returns a counter of the events, each of which is a line of the response.
+func (api apiClient) watch(path string) *atomic.Int64 {
+	var events atomic.Int64
+	response, err := api.open(context.Background(), "GET", path, nil)
+	api.store.check(err)
+	go func() {
+		for lines := bufio.NewScanner(response); lines.Scan(); {
+			events.Add(1)
+		}
+		api.store.check(fmt.Errorf("the watch ended after %d events", events.Load()))
+	}()
+	return &events
+}
