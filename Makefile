@@ -18,6 +18,10 @@ ARGS ?=
 
 # The tests to run in place of a whole tier, for instance TEST=state/sessions or TEST='engines/**'.
 TEST ?=
+# `make mutants` and `make test-all` run only the mutants in these folders, for instance FOLDERS='src/state src/api'.
+FOLDERS ?=
+# A file that lists the test files and mutants that have passed. They do not run again. `make test-all` sets it.
+PASSED =
 # SYNOD_EXHAUSTIVE=1 runs the full form of each test, and adds the files *.soak.test.ts.
 SYNOD_EXHAUSTIVE ?=
 # The random choices of tests follow from the content of the commit, so that a second run repeats the first.
@@ -43,6 +47,9 @@ CORES = $(shell node -p 'os.availableParallelism()')
 LAB_JOBS ?= 4
 REAL_JOBS ?= 3
 MOCHA = $(BIN)/mocha --parallel --reporter build/test/progress-reporter.js
+# Runs a mocha command for those of the given files that have not passed yet.
+pending = $(filter-out $(if $(wildcard $(PASSED)),$(shell cat $(PASSED))),$(1))
+run_tests = $(if $(call pending,$(2)),$(1) $(PASSED:%=--reporter-option passed=%) $(call pending,$(2)))
 # A private /run keeps the names of network namespaces apart from those of other runs on this machine.
 ISOLATED = unshare -rmn $(SHELL) -c 'mount -t tmpfs tmpfs /run && ip link set lo up && exec "$$@"' -
 
@@ -121,19 +128,25 @@ test: build-tests ## run the deterministic tests, and then the lab scenarios ove
 ifdef TEST
 	$(MOCHA) --jobs $(CORES) $(NAMED_TESTS)
 else
-	@$(MOCHA) --jobs $(CORES) --node-option no-turbo-inlining --node-option min-semi-space-size=64 \
-	  --node-option max-semi-space-size=64 --require ./build/test/no-sockets.js \
-	  $(call slow_first,sim contract check state/snapshot engines storage,$(DETERMINISTIC_TESTS))
-	@$(MOCHA) --jobs $(LAB_JOBS) --node-option no-turbo-inlining $(LAB_TESTS)
+	@$(call run_tests,$(MOCHA) --jobs $(CORES) --node-option no-turbo-inlining --node-option min-semi-space-size=64 \
+	  --node-option max-semi-space-size=64 --require ./build/test/no-sockets.js, \
+	  $(call slow_first,sim contract check state/snapshot engines storage,$(DETERMINISTIC_TESTS)))
+	@$(call run_tests,$(MOCHA) --jobs $(LAB_JOBS) --node-option no-turbo-inlining,$(LAB_TESTS))
 endif
 
 test-real: build-tests ## run the other tests with real clocks, sockets, disks and processes
-	@$(MOCHA) --jobs $(REAL_JOBS) --node-option no-turbo-inlining \
-	  $(call slow_first,compatibility scenarios processes,$(filter-out $(LAB_TESTS),$(REAL_TESTS)))
+	@$(call run_tests,$(MOCHA) --jobs $(REAL_JOBS) --node-option no-turbo-inlining, \
+	  $(call slow_first,compatibility scenarios processes,$(filter-out $(LAB_TESTS),$(REAL_TESTS))))
 
-test-all: build-tests ## run all tests in full with a new seed, and all mutants; needs what test-linux, test-page and interop need
+# A series of test-all keeps its seed and its results until it has passed, or until the code changes.
+build/test-all/seed: $(TESTS_BUILT)
+	@rm -rf $(@D) && mkdir $(@D) && node -p 'crypto.randomInt(2 ** 31)' > $@
+
+test-all: SERIES_SEED = $(if $(filter file,$(origin SYNOD_SEED)),$(shell cat $<),$(SYNOD_SEED))
+test-all: build/test-all/seed ## run all tests in full with a new seed, and all mutants; continues an interrupted or failed run
 	$(MAKE) --keep-going test test-real test-labs-on-disks test-linux test-page interop mutants SYNOD_EXHAUSTIVE=1 \
-	  SYNOD_SEED=$(if $(filter file,$(origin SYNOD_SEED)),$$(node -p 'crypto.randomInt(2 ** 31)'),$(SYNOD_SEED))
+	  SYNOD_SEED=$(SERIES_SEED) PASSED=build/test-all/passed-$(SERIES_SEED)
+	@rm -r build/test-all
 
 test-labs-on-disks: build-tests
 	$(SCENARIOS) --runs 1 --suite paxos --disk real
@@ -157,7 +170,7 @@ build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt | 
 	$(@D)/venv/bin/$(PIP_INSTALL) test/linux/deploy/requirements.txt
 	@touch $@
 
-test-linux: build-tests build/linux/.downloaded ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/internals/testing.md for what it needs
+test-linux: build-tests build/linux/.downloaded $(if $(SYNOD_EXHAUSTIVE),build/go/.built) ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/internals/testing.md for what it needs
 ifdef TEST
 	$(ISOLATED) $(MOCHA) --jobs 1 $(NAMED_TESTS)
 else
@@ -166,20 +179,24 @@ endif
 
 # Each target has a network of its own. Its files use the same names and addresses, so they take turns.
 test-linux-docs test-linux-deploy: test-linux-%:
-	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,linux/$*)
+	@$(call run_tests,$(ISOLATED) $(MOCHA) --jobs 1,$(call tests_in,linux/$*))
 
 test-linux-hosts:
-	@$(ISOLATED) $(MOCHA) --jobs 1 $(filter-out $(call tests_in,linux/docs linux/deploy),$(call tests_in,linux))
+	@$(call run_tests,$(ISOLATED) $(MOCHA) --jobs 1,$(filter-out $(call tests_in,linux/docs linux/deploy),$(call tests_in,linux)))
 
 test-page: build-tests ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
-	@$(MOCHA) --jobs 2 $(call tests_in,page)
+	@$(call run_tests,$(MOCHA) --jobs 2,$(call tests_in,page))
 
-build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '*.ts') | build/interop/.shared
+# The pinned etcd, and the load generator of the benchmark.
+build/go/.built: $(shell find bench/etcd/. -type f)
+	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./load go.etcd.io/etcd/etcdutl/v3
+	@touch $@
+
+build/interop/.built: $(shell find test/interop/. -type f ! -name '*.ts') | build/go/.built build/interop/.shared
 	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
-	cd bench/etcd && go build -o $(CURDIR)/build/interop/etcd/etcd . && go build -o $(CURDIR)/build/go/load ./load && \
-	  go build -o $(CURDIR)/build/interop/etcd/etcdutl go.etcd.io/etcd/etcdutl/v3
+	ln -sf ../../go/{etcd,etcdutl} $(@D)/etcd/
 	mvn --quiet --file test/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
 	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/interop/java/src/*.java
 	GOBIN=$(CURDIR)/build/interop go install github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible
@@ -189,7 +206,7 @@ build/interop/.built: $(shell find test/interop/. bench/etcd/. -type f ! -name '
 	@touch $@
 
 interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl and etcdctl 3.4
-	@$(MOCHA) --jobs 2 $(call slow_first,interop,$(call tests_in,interop differential))
+	@$(call run_tests,$(MOCHA) --jobs 2,$(call slow_first,interop,$(call tests_in,interop differential)))
 
 build/apps/.built: test/apps/requirements.txt
 	python3 -m venv $(@D)/venv
@@ -217,12 +234,12 @@ sim-long: build ## simulate 20,000 seeds in parts; continues where it was interr
 	  --from "$(FROM)" --record build/sim/parts.jsonl
 
 mutants: build-tests ## break one rule after the other, and check that the simulator notices
-	node build/test/mutants/run.js $(ARGS)
+	node build/test/mutants/run.js $(FOLDERS:%=--folder %) $(PASSED:%=--passed %) $(ARGS)
 
 fuzz: build-tests ## send random messages to all services of a cluster; SEED=, COUNT=, ENGINE= or ARGS=--help
 	node build/test/fuzz/run.js $(FUZZ_FLAGS) $(ARGS)
 
-bench: build-tests ## compare the speed of Synod and etcd; ARGS=--quick for a short run, ARGS=--help for the parts
+bench: build-tests build/go/.built ## compare the speed of Synod and etcd; ARGS='--baseline DIR' compares two builds; needs Go and micromamba
 	node build/bench/versus-etcd.js $(ARGS)
 
 typecheck: $(INSTALLED) ## check the types

@@ -1,4 +1,5 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { mutants } from './all-mutants.js';
 import type { Mutant } from './mutant.js';
@@ -9,11 +10,13 @@ import { runTrial, type Trial } from './trial.js';
 const help = `Simulates Synod with one injected bug (a mutant) at a time, and reports which check detects it.
 
   --only NAME      run only this mutant; can be repeated
+  --folder DIR     run only the mutants that change a file below DIR, such as src/state; can be repeated
+  --passed FILE    leave out the mutants that FILE lists, and append those that are caught
   --limit N        maximum number of seeds for each mutant (default 300)
   --jobs N         number of parallel processes (default 2)
   --json           print one JSON object a line
   --record         store the seeds that caught the mutants, for later runs to try first
-  --list           list all mutants
+  --list           list the mutants instead of running them
   --help           show this help
 
 The exit code is 1 if a mutant survives.
@@ -45,6 +48,19 @@ function selected(names: readonly string[]): readonly Mutant[] {
   });
 }
 
+/** A folder without mutants is an error, so that a misspelled name cannot pass. */
+function inFolders(candidates: readonly Mutant[], folders: readonly string[]): readonly Mutant[] {
+  if (folders.length === 0) return candidates;
+  const found = folders.flatMap((folder) => {
+    const inside = candidates.filter(({ edits }) =>
+      edits.some(({ file }) => resolve('src', file).startsWith(`${resolve(folder)}/`)),
+    );
+    if (inside.length === 0) throw new RangeError(`no mutant changes a file below ${folder}`);
+    return inside;
+  });
+  return [...new Set(found)];
+}
+
 /** One unmodified control for each engine. */
 function controls(): Mutant[] {
   const engines = [...new Set(mutants.map(({ engine }) => engine))];
@@ -70,6 +86,7 @@ interface Settings {
   readonly jobs: number;
   readonly json: boolean;
   readonly record: boolean;
+  readonly passedList: string | undefined;
 }
 
 /** Many mutants are caught by the same run. */
@@ -129,11 +146,16 @@ async function runMutant(mutant: Mutant, { limit, json, record }: Settings): Pro
 
 /** Returns whether all mutants are killed and all controls pass. */
 async function runAll(selected: readonly Mutant[], settings: Settings): Promise<boolean> {
-  const queue = [...selected];
-  let asExpected = 0;
+  const { passedList } = settings;
+  const passed =
+    passedList !== undefined && existsSync(passedList) ? readFileSync(passedList, 'utf8').split('\n') : [];
+  const queue = selected.filter(({ name }) => !passed.includes(name));
+  let asExpected = selected.length - queue.length;
   const work = async () => {
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
-      if (await runMutant(mutant, settings)) asExpected += 1;
+      if (!(await runMutant(mutant, settings))) continue;
+      asExpected += 1;
+      if (passedList !== undefined) appendFileSync(passedList, `${mutant.name}\n`);
     }
   };
   await Promise.all(Array.from({ length: settings.jobs }, work));
@@ -150,6 +172,8 @@ async function runAll(selected: readonly Mutant[], settings: Settings): Promise<
 const { values } = parseArgs({
   options: {
     only: { type: 'string', multiple: true, default: [] },
+    folder: { type: 'string', multiple: true, default: [] },
+    passed: { type: 'string' },
     limit: { type: 'string', default: '300' },
     jobs: { type: 'string', default: '2' },
     json: { type: 'boolean', default: false },
@@ -161,15 +185,17 @@ const { values } = parseArgs({
 if (values.help) {
   console.log(help);
 } else if (values.list) {
-  for (const { name, engine, rule } of mutants) console.log(`${name}  (${engine})  ${rule}`);
+  for (const { name, engine, rule } of inFolders(mutants, values.folder))
+    console.log(`${name}  (${engine})  ${rule}`);
 } else {
   const limit = atLeastOne('limit', values.limit);
   const jobs = atLeastOne('jobs', values.jobs);
-  const isGood = await runAll(selected(values.only), {
+  const isGood = await runAll(inFolders(selected(values.only), values.folder), {
     limit,
     jobs,
     json: values.json,
     record: values.record,
+    passedList: values.passed,
   });
   process.exitCode = isGood ? 0 : 1;
 }
