@@ -10,7 +10,7 @@ export interface RoundLengthOptions {
 
 interface ConnectedPeer {
   readonly connectedMs: number;
-  /** Election timeouts since its last heartbeat. */
+  /** Election timeouts since its last heartbeat in which it owed a response. */
   silentTimeouts: number;
   hasResponded: boolean;
 }
@@ -64,7 +64,8 @@ export class RoundLength {
     const { limitTimeouts } = this;
     const peers = [...this.#peers.values()];
     this.#elapsedTimeouts += 1;
-    for (const peer of peers) peer.silentTimeouts += 1;
+    // A peer that has responded is not asked again before the next round, however long this one waits for others.
+    for (const peer of peers) if (!peer.hasResponded) peer.silentTimeouts += 1;
     const isAwaited = (peer: ConnectedPeer) => !peer.hasResponded && peer.silentTimeouts <= limitTimeouts;
     if (!mayEndEarly && this.#elapsedTimeouts < limitTimeouts && peers.some(isAwaited)) return false;
     for (const peer of peers) peer.hasResponded = false;

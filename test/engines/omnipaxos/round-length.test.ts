@@ -43,6 +43,13 @@ describe('the length of a heartbeat round', () => {
     expect(roundOf()).to.equal(20);
   });
 
+  it('does not count the wait for one peer as silence of another, which has responded', () => {
+    patience.observeDelay(60_000);
+    length.onConnected(replicaId(3));
+    length.onHeartbeat(peer, 0);
+    expect([roundOf(), roundOf(), roundOf()]).to.deep.equal([20, 20, 1]);
+  });
+
   it('does not take the time before a connection for a delay', () => {
     nowMs += 90;
     length.onConnected(peer);

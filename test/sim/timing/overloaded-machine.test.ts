@@ -3,11 +3,10 @@ import type { ServingStatus } from '../../../src/api/admin/health.js';
 import type { EngineName } from '../../../src/replica/engine.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { watchHealth } from '../../../src/server/services/health.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { evenDisks, Writers } from './writers.js';
 
-/** Fixed, because stalls are random: about one seed in five stalls a loaded leader for longer than its peers wait. */
-const seeds = [1, 2, 4];
 /** That of simulated replicas. */
 const helloIntervalMs = 500;
 /** The first stalls are unexpected, because no delay has been measured yet. */
@@ -79,17 +78,17 @@ async function replacementMs(cluster: SimulatedCluster, disturb: (leader: number
 
 const freeze = (cluster: SimulatedCluster) => (id: number) => cluster.machine(id).process!.pause();
 
-describe('A cluster at a load average of 60 on two cores', () => {
-  const cases: readonly [EngineName, string, (cluster: SimulatedCluster) => number[]][] = [
-    ['omnipaxos', 'all replicas', ({ ids }) => ids],
-    ['omnipaxos', 'the leader', ({ proposer }) => [proposer]],
-    ['omnipaxos', 'the followers', followersOf],
-    ['paxos', 'all replicas', ({ ids }) => ids],
-  ];
-  for (const [engine, who, idsOf] of cases)
-    for (const clerkCount of engine === 'paxos' ? [0] : [0, 2])
-      it(`has no election and keeps serving for six minutes: ${who} of ${engine}, ${clerkCount} clerks`, async () => {
-        for (const seed of seeds) {
+for (const seed of seedsOfRun(1, 10))
+  describe(`A cluster at a load average of 60 on two cores (seed ${seed})`, () => {
+    const cases: readonly [EngineName, string, (cluster: SimulatedCluster) => number[]][] = [
+      ['omnipaxos', 'all replicas', ({ ids }) => ids],
+      ['omnipaxos', 'the leader', ({ proposer }) => [proposer]],
+      ['omnipaxos', 'the followers', followersOf],
+      ['paxos', 'all replicas', ({ ids }) => ids],
+    ];
+    for (const [engine, who, idsOf] of cases)
+      for (const clerkCount of engine === 'paxos' ? [0] : [0, 2])
+        it(`has no election and keeps serving for two minutes: ${who} of ${engine}, ${clerkCount} clerks`, async () => {
           const cluster = await start(seed, engine);
           const stalled = idsOf(cluster);
           overload(cluster, stalled, seed);
@@ -100,19 +99,17 @@ describe('A cluster at a load average of 60 on two cores', () => {
           await cluster.pass(onsetMs);
           const writers = clerkCount === 0 ? undefined : await Writers.start(cluster, clerkCount);
           const [before, outages] = [roundOf(cluster), countOutages(cluster)];
-          await cluster.pass(360_000 / seeds.length);
+          await cluster.pass(120_000);
           const counts = { elections: roundOf(cluster) - before, outages: outages() };
-          expect(counts, `seed ${seed}`).to.deep.equal({ elections: 0, outages: 0 });
+          expect(counts).to.deep.equal({ elections: 0, outages: 0 });
           await writers?.stop();
-        }
-      });
+        });
 
-  for (const engine of ['paxos', 'omnipaxos'] as const)
-    it(`keeps serving through a first stall of 1.2 s of all replicas of ${engine}`, async () => {
-      for (const seed of seeds) {
+    for (const engine of ['paxos', 'omnipaxos'] as const)
+      it(`keeps serving through a first stall of 1.2 s of all replicas of ${engine}`, async () => {
         const cluster = await start(seed, engine);
         const [before, outages] = [roundOf(cluster), countOutages(cluster)];
-        await cluster.pass(1000 + 130 * seed);
+        await cluster.pass(1000 + seededRandom(seed).between(0, helloIntervalMs));
         cluster.ids.forEach(freeze(cluster));
         // With a Hello interval before and the late resumption after it, the silence stays below 2 s.
         await cluster.pass(1200);
@@ -122,41 +119,47 @@ describe('A cluster at a load average of 60 on two cores', () => {
         }
         await cluster.pass(3000);
         const counts = { elections: roundOf(cluster) - before, outages: outages() };
-        expect(counts, `seed ${seed}`).to.deep.equal({ elections: 0, outages: 0 });
+        expect(counts).to.deep.equal({ elections: 0, outages: 0 });
+      });
+
+    it('keeps a leader that stalls for 1.5 s right after a follower did', async () => {
+      const cluster = await afterLoad(seed, 2000);
+      const [before, outages] = [roundOf(cluster), countOutages(cluster)];
+      for (const id of [...followersOf(cluster).slice(1), cluster.proposer]) {
+        freeze(cluster)(id);
+        await cluster.pass(1500);
+        cluster.machine(id).process?.resume();
       }
+      await cluster.pass(1000);
+      const counts = { elections: roundOf(cluster) - before, outages: outages() };
+      expect(counts).to.deep.equal({ elections: 0, outages: 0 });
     });
 
-  it('replaces a leader within 300 ms after its connections have closed', async () => {
-    for (const seed of seeds) {
+    it('replaces a leader within 300 ms after its connections have closed', async () => {
       const cluster = await afterLoad(seed, 2000);
       // The simulated network otherwise takes up to a second to report the exit of a process.
       cluster.simulation.network.failureDetectionMs = () => 1;
       const kill = (leader: number) => cluster.crash(leader, 'kill');
-      expect(await replacementMs(cluster, kill), `seed ${seed}`).to.be.at.most(300);
-    }
-  });
+      expect(await replacementMs(cluster, kill)).to.be.at.most(300);
+    });
 
-  it('waits about 2 s for a silent leader, and no longer', async () => {
-    for (const seed of seeds) {
+    it('waits about 2 s for a silent leader, and no longer', async () => {
       const cluster = await afterLoad(seed, 2000);
-      expect(await replacementMs(cluster, freeze(cluster)), `seed ${seed}`).to.be.within(1700, 2300);
-    }
-  });
+      expect(await replacementMs(cluster, freeze(cluster))).to.be.within(1700, 2300);
+    });
 
-  it('replaces a silent leader within four election timeouts again a minute after the load', async () => {
-    for (const seed of seeds) {
+    it('replaces a silent leader within four election timeouts again a minute after the load', async () => {
       const cluster = await afterLoad(seed, 60_000);
-      expect(await replacementMs(cluster, freeze(cluster)), `seed ${seed}`).to.be.at.most(400);
-    }
-  });
+      expect(await replacementMs(cluster, freeze(cluster))).to.be.at.most(400);
+    });
 
-  it('reports the loss of the majority after 2 s', async () => {
-    const cluster = await afterLoad(1, 2000);
-    const leader = cluster.replica(cluster.proposer);
-    followersOf(cluster).forEach(freeze(cluster));
-    await cluster.pass(1700);
-    expect(leader.serving).to.equal(true);
-    await cluster.pass(400);
-    expect(leader.serving).to.equal(false);
+    it('reports the loss of the majority after 2 s', async () => {
+      const cluster = await afterLoad(seed, 2000);
+      const leader = cluster.replica(cluster.proposer);
+      followersOf(cluster).forEach(freeze(cluster));
+      await cluster.pass(1700);
+      expect(leader.serving).to.equal(true);
+      await cluster.pass(400);
+      expect(leader.serving).to.equal(false);
+    });
   });
-});
