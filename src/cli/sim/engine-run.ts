@@ -91,11 +91,12 @@ export class EngineRun {
   }
 
   /** Parts of a changed working tree are never reused, because the software may differ. */
-  #isReusable({ engine, replicas, operations, commit, isClean }: Part): boolean {
+  #isReusable({ engine, replicas, groups, operations, commit, isClean }: Part): boolean {
     const { plan, revision } = this.#options;
     return (
       engine === this.#options.engine &&
       replicas === plan.size.replicas &&
+      groups === plan.size.groups &&
       operations === plan.size.operations &&
       isClean &&
       revision?.isClean === true &&
@@ -116,12 +117,13 @@ export class EngineRun {
     });
     this.#totals = mergeTotals(this.#totals, totals);
     if (isComplete && plan.record !== undefined && revision !== undefined) {
-      const { replicas, operations } = plan.size;
+      const { replicas, groups, operations } = plan.size;
       await appendPart(plan.record, {
         engine,
         from,
         seeds: count,
         replicas,
+        groups,
         operations,
         ...revision,
         totals,

@@ -24,6 +24,7 @@ const part = z.object({
   from: z.number(),
   seeds: z.number(),
   replicas: z.number(),
+  groups: z.number().optional(),
   operations: z.number(),
   ...revision.shape,
   totals: totalsSchema,
@@ -94,6 +95,7 @@ function parseJson(line: string): unknown {
 /** The sum of parts with the same engine and size. */
 interface Series {
   readonly replicas: number;
+  readonly groups?: number;
   readonly operations: number;
   /** The simulated seeds, as contiguous ranges. */
   readonly stretches: readonly (readonly [first: number, last: number])[];
@@ -116,17 +118,18 @@ export async function printTotals(file: string, json: boolean, terminal: Termina
 }
 
 function seriesOf(parts: readonly Part[]): Series[] {
-  const groups = new Map<string, Part[]>();
+  const partsByName = new Map<string, Part[]>();
   for (const part of parts) {
-    const name = `${part.engine} ${part.replicas} ${part.operations}`;
-    groups.set(name, [...(groups.get(name) ?? []), part]);
+    const name = `${part.engine} ${part.replicas} ${part.groups ?? 'none'} ${part.operations}`;
+    partsByName.set(name, [...(partsByName.get(name) ?? []), part]);
   }
-  return [...groups.values()].map(sumOf);
+  return [...partsByName.values()].map(sumOf);
 }
 
 function sumOf(parts: readonly Part[]): Series {
   const kept = withoutOverlaps(parts);
-  const [{ engine, replicas, operations }] = kept;
+  const [{ engine, replicas, groups, operations }] = kept;
+  const size = { replicas, operations, ...(groups === undefined ? {} : { groups }) };
   const stretches: [number, number][] = [];
   let totals = emptyTotals(engine);
   for (const part of kept) {
@@ -136,8 +139,8 @@ function sumOf(parts: readonly Part[]): Series {
     if (end?.[1] === part.from - 1) end[1] = last;
     else stretches.push([part.from, last]);
   }
-  const report = engineReport(totals, null, { replicas, operations }, false);
-  return { replicas, operations, stretches, report };
+  const report = engineReport(totals, null, size, false);
+  return { ...size, stretches, report };
 }
 
 /** Sorts the parts and drops those that overlap an earlier one, so that no seed counts twice. */
@@ -170,7 +173,7 @@ function totalsText({
   return [`commit ${commit}${changes}${ignored}\n`, ...series.map(seriesText)].join('');
 }
 
-function seriesText({ replicas, operations, stretches, report }: Series): string {
+function seriesText({ stretches, report, ...size }: Series): string {
   const { engine, failed } = report;
   const stretchText = stretches.map(([first, end]) => `${first} to ${end}`).join(', ');
   const gaps = stretches
@@ -178,7 +181,8 @@ function seriesText({ replicas, operations, stretches, report }: Series): string
     .map(([first], index) => `${(stretches[index]?.[1] ?? 0) + 1} to ${first - 1}`);
   const gapText = gaps.length === 0 ? '' : `; missing: ${gaps.join(', ')}`;
   const failures = failed.map(
-    ({ seed, check }) => `${replayCommand({ engine, seed, replicas, operations })}  # ${check}\n`,
+    ({ seed, check }) => `${replayCommand({ engine, seed, ...size })}  # ${check}\n`,
   );
-  return `\nseeds ${stretchText}${gapText}\n${engineText(report)}${failures.join('')}`;
+  const groupText = size.groups === undefined ? '' : ` with ${size.groups} groups`;
+  return `\nseeds ${stretchText}${groupText}${gapText}\n${engineText(report)}${failures.join('')}`;
 }

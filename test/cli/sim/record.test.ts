@@ -68,6 +68,18 @@ describe('synod sim --record', () => {
     expect(stdout).to.match(/^synod sim --engine paxos --seed 8 {2}# a check$/m);
   });
 
+  it('keeps parts with several groups apart from those with one', async () => {
+    await ranSeeds(1, 10);
+    const harness = new SimHarness();
+    harness.simulate = (options) =>
+      Promise.resolve(outcomeOf(options, options.seed === 8 ? { verdict: failed } : {}));
+    expect((await harness.run({ seeds: 10, groups: 3, record })).exitCode).to.equal(4);
+    expect(await ranSeeds(1, 10)).to.deep.include({ seeds: [], exitCode: 0 });
+    const { stdout } = await totals();
+    expect(stdout.match(/^seeds .*/gm)).to.deep.equal(['seeds 1 to 10', 'seeds 1 to 10 with 3 groups']);
+    expect(stdout).to.match(/^synod sim --engine paxos --seed 8 --groups 3 {2}# a check$/m);
+  });
+
   it('does not reuse parts of another commit or of a changed working tree', async () => {
     await ranSeeds(1, 100, { commit: 'another', isClean: true });
     await ranSeeds(1, 100, { commit: 'c0ffee', isClean: false });
