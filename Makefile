@@ -68,6 +68,10 @@ SCENARIOS = node build/test/scenarios/run.js
 SEEDS ?= 1000
 FROM ?= 1
 SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if $(filter file,$(origin JOBS)),,--jobs "$(JOBS)")
+# Three groups take longer, and get a tenth of the seeds. primary-backup has no groups.
+sim_seeds = node build/src/cli/main.js sim $(SIM_FLAGS) --from "$(FROM)" --seeds "$(1)"
+sim_group_seeds = $(if $(filter primary-backup,$(ENGINE)),,$(call sim_seeds,$$((($(1) + 9) / 10))) --groups 3 $(2))
+LONG_SEEDS = $(if $(filter file,$(origin SEEDS)),20000,$(SEEDS))
 
 # `make fuzz`: seed of the messages, their number for each engine, and one engine (default: all).
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
@@ -225,13 +229,14 @@ apps: build-tests build/interop/.built build/apps/.built build/apps/kubernetes/.
 scenarios: build-tests ## run the lab scenarios again and again; continues an interrupted series
 	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(if $(filter file,$(origin ENGINE)),,$(ENGINE))"
 
-sim: build ## simulate clusters under random faults
-	node build/src/cli/main.js sim $(SIM_FLAGS) --seeds "$(SEEDS)" --from "$(FROM)"
+sim: build ## simulate clusters under random faults, with one group and with three
+	$(call sim_seeds,$(SEEDS))
+	$(call sim_group_seeds,$(SEEDS))
 
 sim-long: build ## simulate 20,000 seeds in parts; continues where it was interrupted
 	@mkdir -p build/sim
-	node build/src/cli/main.js sim $(SIM_FLAGS) --seeds "$(if $(filter file,$(origin SEEDS)),20000,$(SEEDS))" \
-	  --from "$(FROM)" --record build/sim/parts.jsonl
+	$(call sim_seeds,$(LONG_SEEDS)) --record build/sim/parts.jsonl
+	$(call sim_group_seeds,$(LONG_SEEDS),--record build/sim/parts.jsonl)
 
 mutants: build-tests ## break one rule after the other, and check that the simulator notices
 	node build/test/mutants/run.js $(FOLDERS:%=--folder %) $(PASSED:%=--passed %) $(ARGS)
