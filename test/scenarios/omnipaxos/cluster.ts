@@ -260,6 +260,8 @@ export class OmnipaxosCluster implements Observed {
 
   /** Waits until no server, connected or not, considers itself the leader, and checks that none does for some rounds. */
   async checkNoLeader(): Promise<void> {
+    // Responses from before the cut count when their round ends. A server that does not lead now can thus lead for one more round.
+    await this.waitFor('a whole heartbeat round passes', this.afterRounds(2));
     await this.waitFor('no server leads', () => this.#leadersAmong(this.servers).length === 0);
     const isOver = this.afterRounds(repetitions(10));
     await this.waitFor('heartbeat rounds pass', () => {
