@@ -94,7 +94,8 @@ const plans: fc.Arbitrary<Plan> = fc.record({
   options: fc.record({
     paddingStrategy: fc.constantFrom(
       http2.constants.PADDING_STRATEGY_NONE,
-      http2.constants.PADDING_STRATEGY_ALIGNED,
+      // The same as PADDING_STRATEGY_ALIGNED, which the declarations lack.
+      http2.constants.PADDING_STRATEGY_CALLBACK,
     ),
     settings: fc.record({
       headerTableSize: fc.constantFrom(4096, 100, 0),
