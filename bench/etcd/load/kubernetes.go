@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	_ "embed"
@@ -23,7 +22,7 @@ var pod []byte
 func kubernetes(c *cluster) func(int) {
 	api := apiClient{c, &http.Client{Transport: &http.Transport{TLSClientConfig: c.tlsConfig(), ForceAttemptHTTP2: true}}}
 	api.awaitReady()
-	events := api.watch("/api/v1/pods?watch=true")
+	events := api.watch("/api/v1/pods")
 	return func(slice int) {
 		api.request("POST", "/api/v1/namespaces", fmt.Appendf(nil, `{"metadata":{"name":"team-%d"}}`, slice))
 		pods := fmt.Sprintf("/api/v1/namespaces/team-%d/pods", slice)
@@ -90,16 +89,29 @@ func (api apiClient) awaitReady() {
 	api.store.check(err)
 }
 
-// watch returns a counter of the events, each of which is a line of the response.
+// watch returns a counter of the events. The API server ends a watch that falls behind, so it resumes as a controller does.
 func (api apiClient) watch(path string) *atomic.Int64 {
 	var events atomic.Int64
-	response, err := api.open(context.Background(), "GET", path, nil)
-	api.store.check(err)
-	go func() {
-		for lines := bufio.NewScanner(response); lines.Scan(); {
-			events.Add(1)
+	var last struct {
+		Type   string
+		Object struct {
+			Metadata struct{ ResourceVersion string }
 		}
-		api.store.check(fmt.Errorf("the watch ended after %d events", events.Load()))
+	}
+	list, err := api.send("GET", path, nil)
+	api.store.check(err)
+	api.store.check(json.Unmarshal(list, &last.Object))
+	go func() {
+		for {
+			response, err := api.open(context.Background(), "GET", path+"?watch=true&resourceVersion="+last.Object.Metadata.ResourceVersion, nil)
+			api.store.check(err)
+			for stream := json.NewDecoder(response); stream.Decode(&last) == nil; events.Add(1) {
+				if last.Type == "ERROR" {
+					api.store.check(fmt.Errorf("the watch failed after %d events", events.Load()))
+				}
+			}
+			response.Close()
+		}
 	}()
 	return &events
 }
