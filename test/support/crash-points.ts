@@ -1,4 +1,5 @@
 import { seededRandom } from '../../src/runtime/random.js';
+import { deriveSeed } from '../../src/sim/core/simulation.js';
 import { SimulatedDisk, type Survival } from '../../src/sim/disk/disk.js';
 
 const survivals: readonly Survival[] = ['nothing', 'everything', 'random', 'random', 'random', 'random'];
@@ -22,7 +23,8 @@ export async function atEveryCrash({ prepare, act, check }: CrashPoints): Promis
   for (let point = 0; point < pointLimit; point += 1) {
     let endedAll = true;
     for (const [seed, survival] of survivals.entries()) {
-      const disk = new SimulatedDisk(seededRandom(point * survivals.length + seed));
+      // The first draws of consecutive seeds are nearly equal, and would choose the same subset.
+      const disk = new SimulatedDisk(seededRandom(deriveSeed(point, `choice ${seed}`)));
       await prepare(disk);
       const { after, ended } = await cutBefore(disk.clone(), point, survival, act);
       endedAll &&= ended;

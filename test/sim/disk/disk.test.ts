@@ -1,11 +1,14 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
+import { deriveSeed } from '../../../src/sim/core/simulation.js';
 import { sectorBytes, SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { NoSpaceError, type DiskFile } from '../../../src/storage/disk.js';
 import { rejection, thrown } from '../../support/rejection.js';
+import { seed as runSeed } from '../../support/run-settings.js';
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
-const seeds = Array.from({ length: 200 }, (_, index) => index);
+/** Derived, because the first draws of consecutive seeds are nearly equal. */
+const seeds = Array.from({ length: 200 }, (_, index) => deriveSeed(runSeed, `disk ${index}`));
 
 /** Distinct results over many seeds, sorted. */
 async function outcomes(run: (disk: SimulatedDisk) => Promise<string>): Promise<string[]> {
