@@ -62,7 +62,7 @@ export async function change(
   }
 }
 
-function hasSettled(cluster: SimulatedCluster, at: number, { number }: Epoch): boolean {
+export function hasSettled(cluster: SimulatedCluster, at: number, { number }: Epoch): boolean {
   const membership = cluster.cluster.replicaOn(cluster.machine(at))?.membership;
   return membership !== undefined && isSettled(membership) && latestEpoch(membership).number === number;
 }

@@ -11,6 +11,7 @@ import { SimulatedCluster } from '../support/simulated-cluster.js';
 import {
   change,
   expectService,
+  hasSettled,
   idOn,
   memberScenarios,
   never,
@@ -19,7 +20,7 @@ import {
   withLearners,
 } from './member-scenarios.js';
 import { execute } from '../support/execute.js';
-import { variantsOfRun } from '../support/exhaustive.js';
+import { seedsOfRun, variantsOfRun } from '../support/exhaustive.js';
 
 /** `SYNOD_ROUNDS` cuts the power at every event, which takes minutes. */
 const eventsBetweenCuts = process.env['SYNOD_ROUNDS'] === undefined ? 101 : 1;
@@ -125,27 +126,32 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
       for (const machine of [1, 4, 5]) await openSession(machine);
     });
 
-    it('names a founder that was lost before it has registered', async () => {
-      const cluster = new SimulatedCluster({ engine, replicaCount: 5 });
-      cluster.boot(1, 2, 3, 4);
-      await cluster.pass(5000);
-      cluster.crash(3);
-      await cluster.pass(3000);
-      const remove = (...ids: number[]) =>
-        cluster.run(
-          cluster.replica(1).memberOperations.begin({ add: [], remove: ids.map(replicaId) }, never),
-        );
-      const { reason, message } = await rejection(remove(3), CallError);
-      expect([reason, message]).to.deep.equal([
-        'MEMBERS_REFUSED',
-        'replica 5 is not responding and has never registered its data directory; start, remove or replace replica 5 first',
-      ]);
-      await settled(cluster, 1, await remove(5));
-      expect((await rejection(remove(3), CallError)).reason, 'the others are late, not silent').to.equal(
-        'MEMBERS_NOT_READY',
-      );
-      await settled(cluster, 1, await change(cluster, 1, [], [3]));
-    });
+    for (const seed of seedsOfRun(1, 10))
+      it(`names a founder that was lost before it has registered (seed ${seed})`, async () => {
+        const cluster = new SimulatedCluster({ engine, seed, replicaCount: 5 });
+        cluster.boot(1, 2, 3, 4);
+        await cluster.pass(5000);
+        cluster.crash(3);
+        await cluster.pass(3000);
+        const remove = (id: number, at = 1) =>
+          cluster.run(
+            cluster.replica(at).memberOperations.begin({ add: [], remove: [replicaId(id)] }, never),
+          );
+        const { reason, message } = await rejection(remove(3), CallError);
+        expect([reason, message]).to.deep.equal([
+          'MEMBERS_REFUSED',
+          'replica 5 is not responding and has never registered its data directory; start, remove or replace replica 5 first',
+        ]);
+        const epoch = await remove(5);
+        // Only the replica that completes the change first is sure to find the others behind.
+        const firstSettled = (): number | undefined => [1, 2, 4].find((id) => hasSettled(cluster, id, epoch));
+        await cluster.until(() => firstSettled() !== undefined);
+        expect(
+          (await rejection(remove(3, firstSettled()), CallError)).reason,
+          'the others are late, not silent',
+        ).to.equal('MEMBERS_NOT_READY');
+        await settled(cluster, 1, await change(cluster, 1, [], [3]));
+      });
 
     it('names all founders that have never started, which must leave together', async () => {
       const cluster = new SimulatedCluster({ engine, replicaCount: 7 });

@@ -3,7 +3,7 @@ import { AuthService, KVService } from '../../gen/etcdserverpb/rpc.js';
 import { toCallError } from '../../src/rpc/call-error.js';
 import { requestIdKey } from '../../src/rpc/metadata.js';
 import { put, range } from '../api/etcd/etcd-client.js';
-import { isExhaustive } from '../support/run-settings.js';
+import { seedsOfRun } from '../support/exhaustive.js';
 import { simulatedCalls, tokenTtlMs } from '../support/simulated-calls.js';
 import { SimulatedCluster } from '../support/simulated-cluster.js';
 import { enableAuth, shopGrant, shopRange, tokenOf, type CallMethod } from '../support/users.js';
@@ -89,7 +89,7 @@ async function changePermissionsUnderLoad(cluster: SimulatedCluster) {
 
 describe('permissions in a simulated cluster', () => {
   for (const engine of ['omnipaxos', 'paxos'] as const)
-    for (let seed = 1; seed <= (isExhaustive ? 15 : 3); seed += 1)
+    for (const seed of seedsOfRun(1, 15))
       it(`take effect at one point in the log: ${engine}, seed ${seed}`, async () => {
         const cluster = await SimulatedCluster.start({ engine, seed });
         const { requests, gaps } = await changePermissionsUnderLoad(cluster);

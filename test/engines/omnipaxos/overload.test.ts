@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
 import type { SimulatedProcess } from '../../../src/sim/core/process.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 /** Durations of the stalls and of the time between them, as on a machine with many busy processes. */
@@ -8,8 +9,8 @@ const stallMs = [50, 300] as const;
 const runMs = [5, 50] as const;
 
 describe('OmniPaxos on an overloaded machine', () => {
-  it('keeps its leader although every process stalls for longer than an election timeout', async () => {
-    for (const seed of [1, 2, 3]) {
+  for (const seed of seedsOfRun(1, 10))
+    it(`keeps its leader although every process stalls for longer than an election timeout (seed ${seed})`, async () => {
       const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed });
       const { time } = cluster.simulation;
       const random = seededRandom(seed);
@@ -27,7 +28,6 @@ describe('OmniPaxos on an overloaded machine', () => {
       await cluster.pass(5000);
       const before = ballot();
       for (let write = 0; write < 50; write += 1) await cluster.run(clerk.put('key', String(write)));
-      expect(ballot(), `seed ${seed}`).to.equal(before);
-    }
-  });
+      expect(ballot()).to.equal(before);
+    });
 });

@@ -3,6 +3,7 @@ import { encodeCommand } from '../../../src/state/codec/command.js';
 import type { OmnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
 import { compareBallots, formatBallot, type Ballot } from '../../../src/replicated-log/ballot.js';
 import { majorityOf } from '../../../src/replicated-log/ids.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
@@ -146,8 +147,8 @@ describe('OmniPaxos under partial connectivity', () => {
     await cluster.until(() => leads(cluster, first) || leads(cluster, middle), 6 * electionTimeoutMs);
   });
 
-  it('elects a deposed leader again if its successor has failed and only it is connected to a majority', async () => {
-    for (let clusterSeed = 1; clusterSeed <= 10; clusterSeed += 1) {
+  for (const clusterSeed of seedsOfRun(3, 10))
+    it(`elects a deposed leader again if its successor has failed and only it is connected to a majority (seed ${clusterSeed})`, async () => {
       const cluster = await startCluster(5, clusterSeed);
       const leader = cluster.proposer;
       const [successor, ...others] = cluster.ids.filter((id) => id !== leader) as [number, ...number[]];
@@ -155,11 +156,10 @@ describe('OmniPaxos under partial connectivity', () => {
       await cluster.until(() => leads(cluster, successor), 5 * electionTimeoutMs);
       void commit(cluster, leader);
       await cluster.pass(20);
-      expect(statusOf(cluster, leader)?.phase, `seed ${clusterSeed}`).to.equal('recovering');
+      expect(statusOf(cluster, leader)?.phase).to.equal('recovering');
       cluster.crash(successor);
       for (const one of others) for (const other of others) if (one < other) cluster.cut(one, other);
       await cluster.until(() => leads(cluster, leader), 5 * electionTimeoutMs);
       expect(await cluster.run(commit(cluster, leader), electionTimeoutMs)).to.equal(true);
-    }
-  });
+    });
 });

@@ -109,7 +109,7 @@ for (const seed of seedsOfRun(1, 10))
       it(`keeps serving through a first stall of 1.2 s of all replicas of ${engine}`, async () => {
         const cluster = await start(seed, engine);
         const [before, outages] = [roundOf(cluster), countOutages(cluster)];
-        await cluster.pass(1000 + seededRandom(seed).between(0, helloIntervalMs));
+        await cluster.pass(1000 + cluster.simulation.randomFor('onset').between(0, helloIntervalMs));
         cluster.ids.forEach(freeze(cluster));
         // With a Hello interval before and the late resumption after it, the silence stays below 2 s.
         await cluster.pass(1200);
