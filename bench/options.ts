@@ -51,12 +51,7 @@ export const parseOptions = (commandArguments: readonly string[]): Options =>
         .argParser(parseRows)
         .default(rowNames, 'all'),
     )
-    .option(
-      '--seconds <count>',
-      'run as many rounds as fit into this time, and at least one',
-      parseSeconds,
-      290,
-    )
+    .option('--seconds <count>', 'repeat the rows for this time; each runs at least once', parseSeconds, 290)
     .addOption(
       // The default is on a disk, which /tmp need not be.
       new Option('--data-dir <dir>', 'parent of the data directories')

@@ -35,8 +35,9 @@ function cellsOf({ title, load }: Row, own: readonly Sample[], other: readonly S
   const cost = (figure: Figure): string => marked(both(figure), figure(own) > figure(other));
   const ratio = perSecond(own) / perSecond(other);
   const ofRounds = own.map((sample, round) => perSecond([sample]) / perSecond(other.slice(round, round + 1)));
-  const range = `${Math.min(...ofRounds).toFixed(2)}–${Math.max(...ofRounds).toFixed(2)}`;
-  const rates = [both(perSecond), `${marked(ratio.toFixed(2), ratio < 1)} (${range})`];
+  const range =
+    own.length === 1 ? '' : ` (${Math.min(...ofRounds).toFixed(2)}–${Math.max(...ofRounds).toFixed(2)})`;
+  const rates = [both(perSecond), marked(ratio.toFixed(2), ratio < 1) + range];
   return [
     title,
     ...(load.isPaced === true ? ['–', '–'] : rates),

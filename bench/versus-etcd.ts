@@ -1,6 +1,6 @@
 /**
  * `make bench`. Alternating slices of load cancel the drift of the machine, but not the luck of a process, such as the code
- * that V8 has optimized. The benchmark therefore repeats all rows in rounds, each with new clusters.
+ * that V8 has optimized. The benchmark therefore repeats the rows in rounds, each with new clusters.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
@@ -17,7 +17,7 @@ import { programIn, synod } from './systems/synod.js';
 import type { System } from './systems/system.js';
 import { peakBytesOf } from './systems/usage.js';
 import { Workspace } from './systems/workspace.js';
-import { selectSeries, type Series } from './workloads.js';
+import { selectSeries, type Row, type Series } from './workloads.js';
 
 type Subject = System & Results;
 
@@ -25,7 +25,18 @@ const options = parseOptions(process.argv.slice(2));
 const workspace = new Workspace(options.dataDir);
 const certificates = join(workspace.directory, 'tls');
 
-async function runSeries(subjects: readonly Subject[], { hasTls, rows }: Series): Promise<void> {
+/** How long each row took when it last ran. */
+const rowSeconds = new Map<Row, number>();
+
+/** Each row runs once, however long that takes. */
+function hasTimeFor(row: Row): boolean {
+  const seconds = rowSeconds.get(row);
+  return seconds === undefined || process.uptime() + seconds < options.seconds;
+}
+
+/** Returns false if the time ran out. */
+async function runSeries(subjects: readonly Subject[], { hasTls, rows }: Series): Promise<boolean> {
+  if (!rows.slice(0, 1).every(hasTimeFor)) return false;
   const directory = mkdtempSync(join(workspace.directory, 'data-'));
   const clusters = await Promise.all(
     subjects.map((subject) =>
@@ -33,7 +44,9 @@ async function runSeries(subjects: readonly Subject[], { hasTls, rows }: Series)
     ),
   );
   for (const row of rows) {
-    process.stderr.write(` ${row.name}`);
+    if (!hasTimeFor(row)) return false;
+    const beganSeconds = process.uptime();
+    console.error(`${beganSeconds.toFixed(0).padStart(4)} s  ${row.name}`);
     const targets =
       row.load.workload === 'kubernetes'
         ? await Promise.all(clusters.map((cluster) => withApiServer(workspace, cluster)))
@@ -43,6 +56,7 @@ async function runSeries(subjects: readonly Subject[], { hasTls, rows }: Series)
       const peakBytes = peakBytesOf(clusters[index]?.processes ?? []);
       samples?.set(row, [...(samples.get(row) ?? []), { ...measured, peakBytes }]);
     }
+    rowSeconds.set(row, process.uptime() - beganSeconds);
   }
   // The failover follows the idle seconds, when no work of an earlier row is left.
   if (rows.at(-1)?.load.workload === 'idle') {
@@ -51,25 +65,15 @@ async function runSeries(subjects: readonly Subject[], { hasTls, rows }: Series)
   }
   await workspace.stopAll();
   rmSync(directory, { recursive: true });
+  return true;
 }
 
-/** Returns the number of rounds. */
-async function runRounds(subjects: readonly Subject[]): Promise<number> {
-  const endSeconds = process.uptime() + options.seconds;
-  let longestSeconds = 0;
-  let rounds = 0;
-  do {
-    const beganSeconds = process.uptime();
-    rounds += 1;
-    process.stderr.write(`round ${rounds}:`);
+async function runRounds(subjects: readonly Subject[]): Promise<void> {
+  for (let round = 1; selectSeries(options.only, round).length > 0; round += 1) {
     // The first slice of a row also warms up the client, so the systems take turns in getting it.
-    const order = rounds % 2 === 1 ? subjects : subjects.toReversed();
-    for (const series of selectSeries(options.only)) await runSeries(order, series);
-    const seconds = process.uptime() - beganSeconds;
-    process.stderr.write(` (${seconds.toFixed(0)} s)\n`);
-    longestSeconds = Math.max(longestSeconds, seconds);
-  } while (process.uptime() + longestSeconds < endSeconds);
-  return rounds;
+    const order = round % 2 === 1 ? subjects : subjects.toReversed();
+    for (const series of selectSeries(options.only, round)) if (!(await runSeries(order, series))) return;
+  }
 }
 
 const describeMachine = (): string =>
@@ -87,9 +91,10 @@ async function main(): Promise<void> {
   if (only.includes('kubernetes')) versions.push(installKubernetes());
   run(process.execPath, [programIn(ownCheckout), 'certs', certificates]);
   const machine = describeMachine();
-  const rounds = await runRounds([own, other]);
+  await runRounds([own, other]);
+  await workspace.stopAll();
   const report =
-    `${reportOf(own, other)}\n\nMeasured on ${new Date().toISOString().slice(0, 10)} in ${rounds} ${rounds === 1 ? 'round' : 'rounds'}, ` +
+    `${reportOf(own, other)}\n\nMeasured on ${new Date().toISOString().slice(0, 10)} in ${process.uptime().toFixed(0)} s, ` +
     `with ${versions.join(', ')} and Node.js ${process.version}.\nThe machine has ${machine}.`;
   console.log(`\n${report}`);
   if (page !== undefined) writeFileSync(page, withReport(readFileSync(page, 'utf8'), report));

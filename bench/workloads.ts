@@ -6,6 +6,8 @@ export interface Row {
   readonly title: string;
   /** The row that must run first, because it writes the keys of this one or warms up the cluster. */
   readonly after?: string;
+  /** Whether only the first round has the row, which leaves more time for the rates that vary most. */
+  readonly runsOnce?: boolean;
   readonly load: Load;
 }
 
@@ -15,11 +17,11 @@ export interface Series {
   readonly rows: readonly Row[];
 }
 
-const slices = 8;
-const small = { slices, prefix: '/small/', keys: 24_000 };
+const slices = 32;
+const small = { slices, prefix: '/small/', keys: 16_000 };
 /** These values exceed what Synod keeps in memory, so their rows use a state file. */
 const large = { slices, prefix: '/large/', keys: 12_000, valueBytes: 4096 };
-const firstPuts: Load = { workload: 'put', slices, count: 2500, prefix: '/first/' };
+const firstPuts: Load = { workload: 'put', slices, count: 500, prefix: '/first/' };
 
 const plainRows: readonly Row[] = [
   { name: 'put-cold', title: 'Put on a new cluster', load: firstPuts },
@@ -33,9 +35,9 @@ const plainRows: readonly Row[] = [
     name: 'put-1',
     title: 'Put, one client',
     after: 'put',
-    load: { workload: 'put', slices, count: 250, clients: 1, prefix: '/one/' },
+    load: { workload: 'put', slices: 60, count: 16, clients: 1, prefix: '/one/' },
   },
-  { name: 'get', title: 'Get', after: 'put', load: { ...small, workload: 'get', count: 4000 } },
+  { name: 'get', title: 'Get', after: 'put', load: { ...small, workload: 'get', count: 750 } },
   {
     name: 'put-4k',
     title: 'Put, 4 KiB',
@@ -46,30 +48,43 @@ const plainRows: readonly Row[] = [
     name: 'update',
     title: 'Conditional update, 4 KiB',
     after: 'put-4k',
-    load: { ...large, workload: 'update', count: 1200 },
+    load: { ...large, workload: 'update', slices: 24, count: 320 },
   },
-  { name: 'get-4k', title: 'Get, 4 KiB', after: 'put-4k', load: { ...large, workload: 'get', count: 3000 } },
-  { name: 'pages', title: 'Page of 500 keys, 4 KiB', after: 'put-4k', load: { ...large, workload: 'pages' } },
+  {
+    name: 'get-4k',
+    title: 'Get, 4 KiB',
+    after: 'put-4k',
+    load: { ...large, workload: 'get', slices: 40, count: 500 },
+  },
+  {
+    name: 'pages',
+    title: 'Page of 500 keys, 4 KiB',
+    after: 'put-4k',
+    load: { ...large, workload: 'pages', slices: 56, count: 3 },
+  },
   {
     name: 'watch-5k',
     title: 'Event, 5,000 watched keys',
     after: 'put',
-    load: { workload: 'watch', slices, count: 600, clients: 8, keys: 5000, prefix: '/watched/' },
+    load: { workload: 'watch', slices, count: 80, clients: 8, keys: 5000, prefix: '/watched/' },
   },
   {
     name: 'watch-1k',
+    runsOnce: true,
     title: 'Event, 1,000 watchers of a key',
     after: 'put',
-    load: { workload: 'fan-out', slices: 2, count: 10, keys: 1000, prefix: '/popular/', isPaced: true },
+    load: { workload: 'fan-out', slices: 4, count: 6, keys: 1000, prefix: '/popular/', isPaced: true },
   },
   {
     name: 'light',
+    runsOnce: true,
     title: 'Put and get every 10 ms',
     after: 'put',
-    load: { workload: 'light', slices: 4, count: 40, prefix: '/light/', isPaced: true },
+    load: { workload: 'light', slices: 10, count: 20, prefix: '/light/', isPaced: true },
   },
   {
     name: 'idle',
+    runsOnce: true,
     title: 'Idle second',
     after: 'put',
     load: { workload: 'idle', slices: 2, count: 1, isPaced: true },
@@ -77,15 +92,16 @@ const plainRows: readonly Row[] = [
 ];
 
 const allSeries: readonly Series[] = [
-  { hasTls: false, rows: plainRows },
   { hasTls: true, rows: [{ name: 'put-tls', title: 'Put on a new cluster, TLS', load: firstPuts }] },
+  { hasTls: false, rows: plainRows },
   {
     hasTls: true,
     rows: [
       {
         name: 'kubernetes',
+        runsOnce: true,
         title: 'Request to kube-apiserver, TLS',
-        load: { workload: 'kubernetes', slices, count: 125, clients: 16 },
+        load: { workload: 'kubernetes', slices: 20, count: 48, clients: 16 },
       },
     ],
   },
@@ -95,8 +111,11 @@ const allRows = allSeries.flatMap(({ rows }) => rows);
 export const rowNames: readonly string[] = allRows.map(({ name }) => name);
 
 /** The named rows and those that must precede them, in the order in which they run. */
-export function selectSeries(names: readonly string[]): Series[] {
-  const selected = new Set(names);
+export function selectSeries(names: readonly string[], round = 1): Series[] {
+  const due = allRows.filter(
+    ({ name, runsOnce }) => names.includes(name) && (round === 1 || runsOnce !== true),
+  );
+  const selected = new Set(due.map(({ name }) => name));
   for (const { name, after } of allRows.toReversed()) {
     if (selected.has(name) && after !== undefined) selected.add(after);
   }

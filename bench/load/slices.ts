@@ -17,7 +17,7 @@ export interface Load {
     | 'kubernetes';
   readonly slices: number;
   /** The number of requests in a slice; for `light` of pairs, for `idle` of seconds, and for `kubernetes` of Pods. */
-  readonly count?: number;
+  readonly count: number;
   /** The number of requests in progress; default 64. */
   readonly clients?: number;
   readonly prefix?: string;

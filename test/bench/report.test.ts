@@ -27,8 +27,8 @@ describe('statistics', () => {
 describe('the rows of the benchmark', () => {
   it('include those that a selected row needs, in their order', () => {
     expect(selectSeries(['put-tls', 'pages']).map(({ rows }) => rows.map(({ name }) => name))).to.deep.equal([
-      ['put-cold', 'put', 'put-4k', 'pages'],
       ['put-tls'],
+      ['put-cold', 'put', 'put-4k', 'pages'],
     ]);
   });
 });

@@ -34,6 +34,8 @@ type cluster struct {
 	latencies []time.Duration
 	elapsed   time.Duration
 	cpu       time.Duration
+	// The reading of the members' CPU clocks when the last slice ended.
+	cpuAfterSlice time.Duration
 }
 
 // check exits on an error, and names the cluster that caused it.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	cryptorand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
@@ -70,22 +71,21 @@ func update(c *cluster) func(int) {
 	}
 }
 
-// pages reads all keys in pages, at the revision of the first page.
+// pages lists all keys again and again, at the revision of the first page. A slice continues where the last one ended.
 func pages(c *cluster) func(int) {
+	from, end := job.Prefix, clientv3.WithRange(clientv3.GetPrefixRangeEnd(job.Prefix))
+	found, revision := 0, int64(0)
 	return func(int) {
-		from, end := job.Prefix, clientv3.WithRange(clientv3.GetPrefixRangeEnd(job.Prefix))
-		found, revision := 0, int64(0)
-		for found <= job.Keys {
+		for range job.Count {
 			page := c.request(c.clients[0], clientv3.OpGet(from, end, clientv3.WithRev(revision), clientv3.WithLimit(pageKeys))).Get()
-			if found += len(page.Kvs); !page.More {
-				break
-			}
-			if revision == 0 {
-				revision = page.Header.Revision
-			}
+			c.expect("keys", len(page.Kvs), min(pageKeys, job.Keys-found))
+			found += len(page.Kvs)
 			from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
+			revision = cmp.Or(revision, page.Header.Revision)
+			if found == job.Keys {
+				from, found, revision = job.Prefix, 0, 0
+			}
 		}
-		c.expect("keys", found, job.Keys)
 	}
 }
 

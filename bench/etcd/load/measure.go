@@ -14,11 +14,10 @@ import (
 )
 
 const (
-	// etcd commits to its database file up to 100 ms after a write, so a shorter window would miss that work.
-	quietWindow = 100 * time.Millisecond
+	quietWindow = 20 * time.Millisecond
 	// An idle cluster uses less CPU time than this in a window.
 	quietCpu     = quietWindow / 2
-	windowsLimit = 50
+	windowsLimit = 250
 )
 
 type result struct {
@@ -32,6 +31,9 @@ func alternate(clusters []*cluster) (results []result) {
 	for _, c := range clusters {
 		c.settle()
 	}
+	for _, c := range clusters {
+		c.cpuAfterSlice = c.cpuTime()
+	}
 	order := slices.Clone(clusters)
 	for slice := range job.Slices {
 		for _, c := range order {
@@ -41,6 +43,7 @@ func alternate(clusters []*cluster) (results []result) {
 		slices.Reverse(order)
 	}
 	for _, c := range clusters {
+		c.chargeBackground()
 		slices.Sort(c.latencies)
 		p99 := c.latencies[int(math.Ceil(0.99*float64(len(c.latencies))))-1]
 		results = append(results, result{len(c.latencies), c.elapsed.Seconds(), c.cpu.Seconds(), 1000 * p99.Seconds()})
@@ -49,27 +52,32 @@ func alternate(clusters []*cluster) (results []result) {
 }
 
 func (c *cluster) measure(slice int) {
+	c.chargeBackground()
 	cpuBefore, began := c.cpuTime(), time.Now()
 	c.runSlice(slice)
 	c.elapsed += time.Since(began)
+	c.cpuAfterSlice = c.cpuTime()
 	if !job.IsPaced {
-		// Work that a store defers is its own cost, and must not slow down the next store. It counts as if it had used all CPUs.
-		c.elapsed += c.settle() / time.Duration(runtime.NumCPU())
+		c.settle()
 	}
 	c.cpu += c.cpuTime() - cpuBefore
 }
 
-// settle waits until the members are idle, and returns the CPU time that they used meanwhile.
-func (c *cluster) settle() (total time.Duration) {
+// chargeBackground adds the CPU time since the last slice to the elapsed time, as if that work had used all CPUs. A store would
+// otherwise gain by deferring work, and by taking CPU time from the slices of the others.
+func (c *cluster) chargeBackground() {
+	c.elapsed += (c.cpuTime() - c.cpuAfterSlice) / time.Duration(runtime.NumCPU())
+}
+
+// settle waits until the members are idle, so that their deferred work does not slow down the next cluster.
+func (c *cluster) settle() {
 	for range windowsLimit {
 		before := c.cpuTime()
 		time.Sleep(quietWindow)
-		used := c.cpuTime() - before
-		if total += used; used < quietCpu {
-			break
+		if c.cpuTime()-before < quietCpu {
+			return
 		}
 	}
-	return total
 }
 
 // cpuTime reads the CPU clocks of the members, because the 10 ms steps of /proc are too coarse for a slice.
