@@ -30,8 +30,18 @@ SYNOD_SEED := $(shell echo $$((0x$$(git rev-parse --quiet --verify 'HEAD^{tree}'
 endif
 export SYNOD_EXHAUSTIVE SYNOD_SEED
 
+# These files are too slow for every run. Each run has a fifth of them, as its seed selects, and SYNOD_EXHAUSTIVE=1 has all.
+# The last digits of the seed select variants within the files, so they are not used here.
+SLOW_TESTS = $(addprefix scenarios/,durability/points durability/state-file durability/power) \
+  $(addprefix processes/,greedy-clients large-requests dev-data log-truncation peer-urls members-salvage kubernetes check sim \
+    tls dev-groups dev-data-loss) \
+  api/shards/backup.real replica/impossible-messages.real server/join.real cli/check/command.real cli/sim/worker-pool.real \
+  page/diagrams page/shards interop/etcd-runbooks interop/install differential/migrate
+LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts \
+  $(shell printf 'test/%s.test.ts\n' $(SLOW_TESTS) | awk -v seed='$(SYNOD_SEED)' '(NR + int(seed / 1000)) % 5'))
+
 # The folder or the name of a test file determines its tier; see docs/internals/testing.md.
-tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts), \
+tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(LEFT_OUT), \
   $(sort $(shell find $(addsuffix /,$(addprefix test/,$(1))) -name '*.test.ts'))))
 SEPARATE_TESTS = $(call tests_in,apps linux page interop differential compatibility/releases)
 OTHER_TESTS = $(filter-out $(SEPARATE_TESTS),$(subst /./,/,$(call tests_in,.)))
@@ -239,7 +249,7 @@ sim-long: build ## simulate 20,000 seeds in parts; continues where it was interr
 	$(call sim_group_seeds,$(LONG_SEEDS),--record build/sim/parts.jsonl)
 
 mutants: build-tests ## break one rule after the other, and check that the simulator notices
-	node build/test/mutants/run.js $(FOLDERS:%=--folder %) $(PASSED:%=--passed %) $(ARGS)
+	node build/test/mutants/run.js $(addprefix --folder=,$(FOLDERS)) $(PASSED:%=--passed %) $(ARGS)
 
 fuzz: build-tests ## send random messages to all services of a cluster; SEED=, COUNT=, ENGINE= or ARGS=--help
 	node build/test/fuzz/run.js $(FUZZ_FLAGS) $(ARGS)

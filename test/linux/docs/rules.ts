@@ -120,7 +120,6 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'make compat', notRun: 'it builds each release; make test-real runs its short form' },
     { command: 'make apps', notRun: 'it downloads the applications' },
     shortSim,
-    shortBench,
     {
       command: 'make scenarios',
       before: 'ln -sfn "$clone/.git" .git',
