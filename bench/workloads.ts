@@ -101,7 +101,7 @@ const allSeries: readonly Series[] = [
         name: 'kubernetes',
         runsOnce: true,
         title: 'Request to kube-apiserver, TLS',
-        load: { workload: 'kubernetes', slices: 20, count: 48, clients: 16 },
+        load: { workload: 'kubernetes', slices: 60, count: 16, clients: 8 },
       },
     ],
   },

@@ -17,14 +17,19 @@ import (
 //go:embed pod.json
 var pod []byte
 
-// kubernetes calls the API server in front of a store. A slice creates Pods in a new namespace, updates each, lists them, and
+// An API server is still busy with its own start when it reports that it is ready.
+const warmUpSlices = 4
+
+// kubernetes calls the API server in front of a store. A slice creates Pods in an empty namespace, updates each, lists them, and
 // waits until a watch of all Pods has seen every change.
 func kubernetes(c *cluster) func(int) {
 	api := apiClient{c, &http.Client{Transport: &http.Transport{TLSClientConfig: c.tlsConfig(), ForceAttemptHTTP2: true}}}
 	api.awaitReady()
 	events := api.watch("/api/v1/pods")
-	return func(slice int) {
+	for slice := range warmUpSlices + job.Slices {
 		api.request("POST", "/api/v1/namespaces", fmt.Appendf(nil, `{"metadata":{"name":"team-%d"}}`, slice))
+	}
+	run := func(slice int) {
 		pods := fmt.Sprintf("/api/v1/namespaces/team-%d/pods", slice)
 		c.each(job.Count, func(n int, _ *clientv3.Client) {
 			name := fmt.Sprintf("shop-7d9c6b5f48-%05d", n)
@@ -36,6 +41,11 @@ func kubernetes(c *cluster) func(int) {
 		c.expect("Pods", len(list.Items), job.Count)
 		c.awaitEvents(events, 2*(slice+1)*job.Count)
 	}
+	for slice := range warmUpSlices {
+		run(slice)
+	}
+	c.latencies = nil
+	return func(slice int) { run(warmUpSlices + slice) }
 }
 
 type apiClient struct {
