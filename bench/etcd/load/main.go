@@ -37,6 +37,7 @@ func main() {
 		check(fmt.Errorf("unknown workload %q", job.Workload))
 	}
 	for _, c := range job.Clusters {
+		c.cacheFiles()
 		c.connect()
 		c.runSlice = prepare(c)
 	}
