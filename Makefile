@@ -36,7 +36,9 @@ SLOW_TESTS = $(addprefix scenarios/,durability/points durability/state-file dura
   $(addprefix processes/,greedy-clients large-requests dev-data log-truncation peer-urls members-salvage kubernetes check sim \
     tls dev-groups dev-data-loss) \
   api/shards/backup.real replica/impossible-messages.real server/join.real cli/check/command.real cli/sim/worker-pool.real \
-  page/diagrams page/shards interop/etcd-runbooks interop/install differential/migrate
+  page/diagrams page/shards interop/etcd-runbooks interop/install differential/migrate processes/members page/replica \
+  differential/snapshots interop/etcd-command linux/deploy/deploy server/layout.real client/restored-cluster.real \
+  processes/primary-backup-dev replica/directory/identity.real
 LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts \
   $(shell printf 'test/%s.test.ts\n' $(SLOW_TESTS) | awk -v seed='$(SYNOD_SEED)' '(NR + int(seed / 1000)) % 5'))
 
