@@ -40,7 +40,7 @@ SLOW_TESTS = $(addprefix scenarios/,durability/points durability/state-file dura
   differential/snapshots interop/etcd-command linux/deploy/deploy server/layout.real client/restored-cluster.real \
   processes/primary-backup-dev replica/directory/identity.real
 LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts \
-  $(shell printf 'test/%s.test.ts\n' $(SLOW_TESTS) | awk -v seed='$(SYNOD_SEED)' '(NR + int(seed / 1000)) % 5'))
+  $(shell printf '%%/%s.test.ts\n' $(SLOW_TESTS) | awk -v seed='$(SYNOD_SEED)' '(NR + int(seed / 1000)) % 5'))
 
 # The folder or the name of a test file determines its tier; see docs/internals/testing.md.
 tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(LEFT_OUT), \
