@@ -6,14 +6,14 @@ const engine = 'omnipaxos';
 export const apiMutants: readonly Mutant[] = [
   {
     name: 'put-acknowledged-before-it-is-applied',
-    rule: 'R7: the response to an etcd Put follows the apply of its short log entry',
+    rule: 'R7: the response to an etcd Put follows the apply of its log entry',
     engine,
     edits: [
       {
         file: 'api/etcd/kv.js',
-        find: 'const result = await caller.write(write, undefined);',
-        replace: `caller.write(write, undefined).catch(() => undefined);
-        const result = { kind: 'put', revision: 1 };`,
+        find: "const { revision } = await caller.run({ kind: 'transaction', transaction });",
+        replace: `caller.run({ kind: 'transaction', transaction }).catch(() => undefined);
+        const revision = 1;`,
       },
     ],
   },

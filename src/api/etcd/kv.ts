@@ -1,29 +1,28 @@
-import {
+import type {
+  CompactionRequest,
+  CompactionResponse,
+  DeleteRangeRequest,
   PutRequest,
-  type CompactionRequest,
-  type CompactionResponse,
-  type DeleteRangeRequest,
-  type RangeRequest,
-  type TxnRequest,
+  RangeRequest,
+  TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import type { WriteRequest } from '../../state/codec/wire.js';
+import type { Clock } from '../../runtime/clock.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
+import { readsRanges } from '../../state/long-reads.js';
+import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
 import type {
   Outcome,
   Transaction,
   TransactionOperation,
   TransactionReply,
 } from '../../state/mvcc/transaction.js';
-import { readsRanges } from '../../state/long-reads.js';
+import type { Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
-import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
 import { servesSince } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { footprintOf } from '../../state/shards/ownership.js';
 import { keyRangeOf } from '../../state/shards/spans.js';
-import type { Clock } from '../../runtime/clock.js';
-import { TimeSlices } from '../../runtime/time-slices.js';
-import type { Version } from '../../state/mvcc/version.js';
 import type { Caller } from '../caller.js';
 import { checkOneUnit, checkServed, Elsewhere, NotHere, spanBelow } from '../shards/placement.js';
 import type { GroupQueries } from '../shards/queries.js';
@@ -31,9 +30,8 @@ import { SpreadRange } from '../shards/spread-range.js';
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
-import { PageCounts } from './page-counts.js';
 import { encodeLongTransaction } from './long-responses.js';
-import { checkRange, checkStreamedRange, rangeOf, requestFor, Selection } from './range.js';
+import { PageCounts } from './page-counts.js';
 import {
   encodeKey,
   encodePut,
@@ -43,6 +41,7 @@ import {
   type EncodedReply,
   type RangeReply,
 } from './range-encoding.js';
+import { checkRange, checkStreamedRange, rangeOf, requestFor, Selection } from './range.js';
 import { checkOperations, checkPut } from './transaction-check.js';
 import {
   deletionTags,
@@ -162,27 +161,11 @@ export class KeyValueApi {
     };
   }
 
-  /**
-   * Returns an encoded PutResponse. The log has two encodings of a put. The short one repeats the bytes of a request that has only a
-   * key and a value; every other put is a transaction. So is a put with a request id, whose retry needs the recorded revision, and the
-   * first put of a store, because only a transaction lengthens the history (see `usedHistoryLimitBytes`).
-   */
-  put(request: PutRequest | WriteRequest | Transaction, caller: Caller): Promise<Uint8Array> {
-    if ('compares' in request) return this.#putWithoutPrevious(request, caller);
-    if (!('write' in request)) return this.#putAsTransaction(request, caller);
-    const view = this.backend.view();
-    const isWithinLimit = request.write.fields.length <= caller.limits.bytes;
-    return isWithinLimit && caller.requestId === undefined && view.isAvailable && !view.hasShortHistory
-      ? this.#putShort(request, caller)
-      : this.#putAsTransaction(PutRequest.decode(request.write.fields), caller);
-  }
-
-  async #putShort({ write }: WriteRequest, caller: Caller): Promise<Uint8Array> {
-    const result = await caller.write(write, undefined);
-    if (result.kind !== 'put') throw new Error(`a put returned ${result.kind}`);
-    // The write was applied with a snapshot.
-    if (result.revision === undefined) throw outcomeUnknown();
-    return encodePut(this.#headers.encodedAt(result.revision));
+  /** Returns an encoded PutResponse. In the log, a put is a transaction of one operation. */
+  put(request: PutRequest | Transaction, caller: Caller): Promise<Uint8Array> {
+    return 'compares' in request
+      ? this.#putWithoutPrevious(request, caller)
+      : this.#putAsTransaction(request, caller);
   }
 
   async #putWithoutPrevious(transaction: Transaction, caller: Caller): Promise<Uint8Array> {

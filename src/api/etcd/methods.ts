@@ -28,10 +28,10 @@ import { LockQueue } from './lock-queue.js';
 import { LockApi } from './lock.js';
 import { operatorMethods } from './operator-methods.js';
 import type { EncodedReply } from './range-encoding.js';
-import { readKeyRequest, readPutRequest } from './short-requests.js';
+import { readKeyRequest } from './short-requests.js';
 import { readPutTransaction, readTransactionRequest } from './transaction-request.js';
-import { encodeWatchReply } from './watch-wire.js';
 import { defaultWatchSettings, type WatchSettings } from './watch-settings.js';
+import { encodeWatchReply } from './watch-wire.js';
 import { WatchApi } from './watch.js';
 
 export interface EtcdSettings extends MemberSettings {
@@ -142,7 +142,7 @@ function keyMethods({ replica, traits, callerOf }: Setting, kv: KeyValueApi): Me
       {
         ...keyValues.put,
         ...encoded,
-        readKnown: (bytes) => readPutRequest(bytes) ?? readPutTransaction(bytes),
+        readKnown: readPutTransaction,
       },
       traits,
       (request, context) => kv.put(request, callerOf(context, 'one')),

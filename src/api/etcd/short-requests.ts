@@ -1,4 +1,3 @@
-import { readWriteRequest, type WriteRequest } from '../../state/codec/wire.js';
 import { Reader, tagsOf } from '../../runtime/protobuf.js';
 
 const tags = tagsOf('etcdserverpb.RangeRequest', { key: 1 });
@@ -13,14 +12,4 @@ export function readKeyRequest(message: Uint8Array): KeyRequest | undefined {
   const reader = new Reader(message);
   const onlyKey = reader.binaryString(tags.key) ?? '';
   return onlyKey === '' ? undefined : reader.complete({ onlyKey });
-}
-
-/**
- * Reads a PutRequest, whose key and value have the tags of those of KVService. Returns undefined unless it has nothing else, and
- * both are texts within the limits of KVService.
- */
-export function readPutRequest(message: Uint8Array): WriteRequest | undefined {
-  const request = readWriteRequest('put', message);
-  // A field 3 with bytes is a session there, and unknown here.
-  return request?.session === undefined ? request : undefined;
 }

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { PutRequest, RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
-import { readKeyRequest, readPutRequest } from '../../../src/api/etcd/short-requests.js';
+import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
+import { readKeyRequest } from '../../../src/api/etcd/short-requests.js';
 import { toBinaryString } from '../../../src/runtime/bytes.js';
 
 const bytes = fc.oneof(
@@ -20,33 +20,6 @@ const rest = rarely(
 );
 
 describe('the short requests of the etcd API', () => {
-  it('are those that mean the same to the generated decoder', () => {
-    let short = 0;
-    const put = fc.record({
-      ...{ key: bytes, value: bytes, lease: number },
-      ...{ prevKv: flag, ignoreValue: flag, ignoreLease: flag },
-    });
-    fc.assert(
-      fc.property(put, rest, (request, more) => {
-        const message = Buffer.concat([PutRequest.encode(request).finish(), more]);
-        const read = readPutRequest(message);
-        if (read === undefined) return;
-        short += 1;
-        expect(read).to.deep.equal({
-          kind: 'write',
-          write: { kind: 'put', fields: message },
-          session: undefined,
-        });
-        const { key, value } = PutRequest.decode(message);
-        const plain = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-        expect(PutRequest.decode(message)).to.deep.equal({ key, value, ...plain });
-        expect(Buffer.from(PutRequest.encode({ key, value, ...plain }).finish())).to.deep.equal(message);
-      }),
-      { numRuns: 2000 },
-    );
-    expect(short).to.be.above(100);
-  });
-
   it('contain the only key of a range', () => {
     const plain = RangeRequest.decode(Buffer.alloc(0));
     let short = 0;
