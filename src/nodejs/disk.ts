@@ -1,4 +1,4 @@
-import { constants } from 'node:fs';
+import { constants, write as writeToDescriptor } from 'node:fs';
 import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { NoSpaceError, type Disk, type DiskFile } from '../storage/disk.js';
@@ -14,49 +14,61 @@ export const codeOf = (error: unknown): unknown =>
 export const isDiskFull = (error: unknown): boolean =>
   ['ENOSPC', 'EDQUOT'].some((code) => code === codeOf(error));
 
+const translated = (file: string, error: Error): Error =>
+  isDiskFull(error) ? Object.assign(new NoSpaceError(file), { cause: error }) : error;
+
 async function orNoSpaceError<Result>(file: string, act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();
   } catch (error) {
-    throw isDiskFull(error) ? Object.assign(new NoSpaceError(file), { cause: error }) : error;
+    throw error instanceof Error ? translated(file, error) : error;
   }
 }
 
-const fileOver = (handle: FileHandle, path: string): DiskFile => ({
-  read: async (offset, length) => {
-    const bytes = new Uint8Array(length);
-    let filled = 0;
-    while (filled < length) {
-      const { bytesRead } = await handle.read(bytes, filled, length - filled, offset + filled);
-      if (bytesRead === 0) break;
-      filled += bytesRead;
-    }
-    return bytes.subarray(0, filled);
-  },
-  write: (offset, bytes) =>
-    orNoSpaceError(path, async () => {
-      let written = 0;
-      while (written < bytes.length) {
-        const { bytesWritten } = await handle.write(bytes, written, bytes.length - written, offset + written);
-        written += bytesWritten;
-      }
-    }),
-  // ENOSPC from fdatasync is a failed sync, not a refused write, so it is not converted to NoSpaceError (R15).
-  datasync: () => handle.datasync(),
-  size: async () => (await handle.stat()).size,
-  truncate: (length) => orNoSpaceError(path, () => handle.truncate(length)),
-  close: () => handle.close(),
-});
+const settled = Promise.resolve();
 
-/** A file opened with `O_DSYNC`: only `truncate` leaves something to sync. */
-const withSyncedWrites = (file: DiskFile): DiskFile => ({
-  ...file,
-  datasync: () => Promise.resolve(),
-  truncate: async (length) => {
-    await file.truncate(length);
-    await file.datasync();
-  },
-});
+/** @param usesDsync the file was opened with `O_DSYNC`, so only `truncate` leaves something to sync */
+function fileOver(handle: FileHandle, path: string, usesDsync: boolean): DiskFile {
+  let runningWrites = 0;
+  let onWritesEnded: (() => void) | undefined;
+  let writesEnded: Promise<void> | undefined;
+  // `FileHandle.write` would add several promises to each frame of the log.
+  const write = (offset: number, bytes: Uint8Array): Promise<void> =>
+    new Promise((resolve, reject) => {
+      writeToDescriptor(handle.fd, bytes, 0, bytes.length, offset, (error, written) => {
+        if (error !== null) reject(translated(path, error));
+        else resolve(written < bytes.length ? write(offset + written, bytes.subarray(written)) : undefined);
+        runningWrites -= 1;
+        if (runningWrites === 0) onWritesEnded?.();
+      });
+      runningWrites += 1;
+    });
+  return {
+    read: async (offset, length) => {
+      const bytes = new Uint8Array(length);
+      let filled = 0;
+      while (filled < length) {
+        const { bytesRead } = await handle.read(bytes, filled, length - filled, offset + filled);
+        if (bytesRead === 0) break;
+        filled += bytesRead;
+      }
+      return bytes.subarray(0, filled);
+    },
+    write,
+    // ENOSPC from fdatasync is a failed sync, not a refused write, so it is not converted to NoSpaceError (R15).
+    datasync: () => (usesDsync ? settled : handle.datasync()),
+    size: async () => (await handle.stat()).size,
+    truncate: async (length) => {
+      await orNoSpaceError(path, () => handle.truncate(length));
+      if (usesDsync) await handle.datasync();
+    },
+    close: async () => {
+      // A running write could otherwise reach the next file that gets the descriptor.
+      if (runningWrites > 0) await (writesEnded ??= new Promise((resolve) => (onWritesEnded = resolve)));
+      await handle.close();
+    },
+  };
+}
 
 /** Mode of new files: only the user of the replica may read what clients store. */
 export const fileMode = 0o600;
@@ -86,8 +98,7 @@ export function nodeDisk(directory: string, access = constants.O_RDWR): Disk {
       const handle = await orNoSpaceError(path, () =>
         whenDescriptorsAllow(() => open(path, flags, fileMode)),
       );
-      const file = fileOver(handle, path);
-      return usesDsync ? withSyncedWrites(file) : file;
+      return fileOver(handle, path, usesDsync);
     },
     rename: (from, to) => rename(join(directory, from), join(directory, to)),
     remove: (name) => rm(join(directory, name)),

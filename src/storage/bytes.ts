@@ -48,15 +48,17 @@ export function correctFlippedBit(bytes: Buffer, isValid: () => boolean): boolea
 export function countZeroSectors(bytes: Uint8Array): number {
   let count = 0;
   for (let offset = 0; offset < bytes.length; offset += sectorBytes) {
-    if (bytes[offset] === 0 && isZero(bytes.subarray(offset, offset + sectorBytes))) count += 1;
+    let length = 0;
+    while (length < sectorBytes && bytes[offset + length] === 0) length += 1;
+    if (length === sectorBytes) count += 1;
   }
   return count;
 }
 
 /** Writes an integer from 0 to 2^53 − 1, little-endian. */
-export function writeUint64(target: Buffer, value: number, offset: number): void {
-  target.writeUInt32LE(value % twoTo32, offset);
-  target.writeUInt32LE(Math.floor(value / twoTo32), offset + 4);
+export function writeUint64(target: DataView, value: number, offset: number): void {
+  target.setUint32(offset, value >>> 0, true);
+  target.setUint32(offset + 4, value < twoTo32 ? 0 : Math.floor(value / twoTo32), true);
 }
 
 export const readUint64 = (source: Buffer, offset: number): number =>

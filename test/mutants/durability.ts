@@ -83,7 +83,7 @@ export const durabilityMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/wal/segment-writer.js',
-        find: 'await syncFile(this.#file, `${what} in ${file}`);',
+        find: 'await this.#file.datasync();',
         replace: '',
       },
     ],
@@ -95,8 +95,8 @@ export const durabilityMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/wal/segment-writer.js',
-        find: 'await syncFile(this.#file, `${what} in ${file}`);',
-        replace: 'await this.#file.datasync().catch(() => syncFile(this.#file, `${what} in ${file}`));',
+        find: 'await this.#file.datasync();',
+        replace: 'await this.#file.datasync().catch(() => this.#file.datasync());',
       },
     ],
   },

@@ -1,4 +1,4 @@
-import { incarnation, replicaId } from '../../replicated-log/ids.js';
+import { incarnation, replicaId, type Incarnation } from '../../replicated-log/ids.js';
 import { mergeLogPosition, unknownLogPosition, type LogPosition } from '../../replicated-log/log-position.js';
 import type { RecordedPeer, RecordedPeers, PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { TruncationWatermark } from '../../replicated-log/truncation-watermarks.js';
@@ -10,26 +10,6 @@ const incarnationOf = (record: LogRecord) => incarnation(Buffer.from(record.payl
 /** Records the incarnation of a replica. */
 export const pinRecord = ({ replica, incarnation }: Omit<RecordedPeer, 'log'>): LogRecord =>
   logRecord('pin', { replica, payload: encodeText(incarnation) });
-
-const lsnRecord = (
-  { replica, incarnation }: RecordedPeer,
-  bootCounter: number,
-  durableLsn: number,
-): LogRecord =>
-  logRecord('peer-lsn', { replica, slot: durableLsn, round: bootCounter, payload: encodeText(incarnation) });
-
-const lsnRecords = (peer: RecordedPeer): LogRecord[] => {
-  const { bootCounter, durableLsn, earlierDurableLsn } = peer.log;
-  const latest = lsnRecord(peer, bootCounter, durableLsn);
-  return earlierDurableLsn === 0 ? [latest] : [lsnRecord(peer, bootCounter - 1, earlierDurableLsn), latest];
-};
-
-const watermarkRecord = ({ replica, incarnation, through }: TruncationWatermark): LogRecord =>
-  logRecord('done', {
-    replica,
-    slot: through === undefined ? 0 : through + 1,
-    payload: encodeText(incarnation),
-  });
 
 const watermarkFrom = (record: LogRecord): TruncationWatermark => ({
   replica: replicaId(record.replica),
@@ -83,6 +63,8 @@ export class PeerRecords {
   readonly #registry: PeerRegistry;
   readonly #writtenWatermarks = new Map<number, number | undefined>();
   readonly #writtenLogs = new Map<number, LogPosition>();
+  readonly #payloads = new Map<number, { readonly incarnation: Incarnation; readonly payload: Uint8Array }>();
+  #seenWatermarks: readonly TruncationWatermark[] = [];
 
   constructor(registry: PeerRegistry) {
     this.#registry = registry;
@@ -91,15 +73,19 @@ export class PeerRecords {
   /** Records for the values that increased since the last call. */
   takeChanges(): LogRecord[] {
     const records: LogRecord[] = [];
-    for (const watermark of this.#registry.watermarks.entries()) {
-      if (this.#writtenWatermarks.get(watermark.replica) === watermark.through) continue;
-      this.#writtenWatermarks.set(watermark.replica, watermark.through);
-      records.push(watermarkRecord(watermark));
+    const watermarks = this.#registry.watermarks.entries();
+    if (watermarks !== this.#seenWatermarks) {
+      this.#seenWatermarks = watermarks;
+      for (const watermark of watermarks) {
+        if (this.#writtenWatermarks.get(watermark.replica) === watermark.through) continue;
+        this.#writtenWatermarks.set(watermark.replica, watermark.through);
+        records.push(this.#record('done', watermark, (watermark.through ?? -1) + 1, 0));
+      }
     }
     for (const peer of this.#registry.recordedPeers()) {
       if (this.#writtenLogs.get(peer.replica) === peer.log) continue;
       this.#writtenLogs.set(peer.replica, peer.log);
-      records.push(...lsnRecords(peer));
+      this.#addLogPosition(records, peer);
     }
     return records;
   }
@@ -107,10 +93,31 @@ export class PeerRecords {
   /** Records for all values and incarnations, to be appended again before old segments are deleted (R5). */
   all(own: Omit<RecordedPeer, 'log'> | undefined): LogRecord[] {
     const peers = this.#registry.recordedPeers();
-    return [
-      ...[...(own === undefined ? [] : [own]), ...peers].map(pinRecord),
-      ...peers.flatMap(lsnRecords),
-      ...this.#registry.watermarks.entries().map(watermarkRecord),
-    ];
+    const records = (own === undefined ? peers : [own, ...peers]).map(pinRecord);
+    for (const peer of peers) this.#addLogPosition(records, peer);
+    for (const watermark of this.#registry.watermarks.entries())
+      records.push(this.#record('done', watermark, (watermark.through ?? -1) + 1, 0));
+    return records;
+  }
+
+  #addLogPosition(records: LogRecord[], peer: RecordedPeer): void {
+    const { bootCounter, durableLsn, earlierDurableLsn } = peer.log;
+    if (earlierDurableLsn > 0)
+      records.push(this.#record('peer-lsn', peer, earlierDurableLsn, bootCounter - 1));
+    records.push(this.#record('peer-lsn', peer, durableLsn, bootCounter));
+  }
+
+  #record(
+    kind: 'done' | 'peer-lsn',
+    { replica, incarnation }: Omit<RecordedPeer, 'log'>,
+    slot: number,
+    round: number,
+  ): LogRecord {
+    let known = this.#payloads.get(replica);
+    if (known?.incarnation !== incarnation) {
+      known = { incarnation, payload: encodeText(incarnation) };
+      this.#payloads.set(replica, known);
+    }
+    return { kind, group: 0, slot, round, replica, payload: known.payload };
   }
 }

@@ -1,14 +1,12 @@
-import { logRecord, recordBytes, type LogRecord } from './record.js';
+import { logRecord, recordBytes, totalBytes, type LogRecord } from './record.js';
+import type { Urgency } from './segment-allocator.js';
 
 /** An append whose records are not synced yet. */
 export interface PendingAppend {
   readonly records: readonly LogRecord[];
   /** Encoded size of the records. */
   readonly bytes: number;
-  /** May be delayed to share a frame, and while there is no space. */
-  readonly lazy: boolean;
-  /** Belongs to a truncation, which may use the reserve when the disk is full. */
-  readonly truncating: boolean;
+  readonly urgency: Urgency;
   /** New lowest segment of the log, stored in the headers of this frame and all later ones. */
   readonly firstSegment: number | undefined;
   readonly resolve: () => void;
@@ -42,12 +40,6 @@ export const hasWork = ({ records, firstSegment }: PendingAppend): boolean =>
 export class AppendQueue {
   #waiting: PendingAppend[] = [];
   #transaction: Transaction | undefined;
-  // Numbers of waiting appends, without the transaction.
-  #withWork = 0;
-  #urgentWithWork = 0;
-  #urgent = 0;
-  #truncating = 0;
-  #bytes = 0;
 
   /** @param limit of the records in a frame, in bytes */
   constructor(private readonly limit: number) {}
@@ -61,28 +53,20 @@ export class AppendQueue {
     return this.#waiting.length === 0 && this.#transaction === undefined;
   }
 
-  /** Whether records are waiting, lazy or not. */
-  get hasRecords(): boolean {
-    return this.#withWork > 0 || this.#transaction !== undefined;
+  /** All appends that are not completely in a frame. */
+  get appends(): readonly PendingAppend[] {
+    return this.#transaction === undefined ? this.#waiting : [this.#transaction.append, ...this.#waiting];
   }
 
-  /** Whether a non-lazy append is waiting, with or without records. */
-  get hasWaiter(): boolean {
-    return this.#urgent > 0 || this.#transaction !== undefined;
-  }
-
-  /** Whether records of a non-lazy append are waiting. */
-  get hasUrgentRecords(): boolean {
-    return this.#urgentWithWork > 0 || this.#transaction !== undefined;
-  }
-
-  get isTruncating(): boolean {
-    return this.#truncating > 0 || this.#transaction?.append.truncating === true;
-  }
-
-  /** Encoded size of all waiting records. */
-  get bytes(): number {
-    return this.#bytes + (this.#transaction?.append.bytes ?? 0);
+  /** Whether there are records to write now. Lazy ones are due early if any other append waits, even an empty one. */
+  isFrameDue(areLazyRecordsDue: boolean): boolean {
+    let hasRecords = false;
+    let isDue = areLazyRecordsDue;
+    for (const append of this.#waiting) {
+      hasRecords ||= hasWork(append);
+      isDue ||= append.urgency !== 'lazy';
+    }
+    return (hasRecords && isDue) || this.#transaction !== undefined;
   }
 
   get isInTransaction(): boolean {
@@ -91,31 +75,31 @@ export class AppendQueue {
 
   push(append: PendingAppend): void {
     this.#waiting.push(append);
-    this.#count(append, 1);
   }
 
   /** Removes and returns the appends without records, which only wait for earlier ones. */
   takeEmpty(): PendingAppend[] {
     const empty = this.#waiting.filter((append) => !hasWork(append));
     if (empty.length > 0) this.#waiting = this.#waiting.filter(hasWork);
-    for (const append of empty) this.#count(append, -1);
     return empty;
   }
 
   /** Removes and returns all appends, including an unfinished transaction. */
-  takeAll(): PendingAppend[] {
-    const all = [...(this.#transaction === undefined ? [] : [this.#transaction.append]), ...this.#waiting];
+  takeAll(): readonly PendingAppend[] {
+    const all = this.appends;
     this.#waiting = [];
     this.#transaction = undefined;
-    this.#withWork = this.#urgentWithWork = this.#urgent = this.#truncating = this.#bytes = 0;
     return all;
   }
 
-  /** Takes the content of the next frame, at most `limit` bytes. Returns undefined if the first append does not fit. */
-  take(limit: number): FrameDraft | undefined {
+  /**
+   * Takes the content of the next frame, at most `limit` bytes. Returns undefined if the first append does not fit.
+   * @param leading records to put before those of the appends
+   */
+  take(limit: number, leading: readonly LogRecord[] = []): FrameDraft | undefined {
     const continues = this.#transaction !== undefined;
-    const draft: FrameDraft = { records: [], appends: [], continues, firstSegment: undefined };
-    let left = limit;
+    const draft: FrameDraft = { records: leading.slice(), appends: [], continues, firstSegment: undefined };
+    let left = limit - totalBytes(leading);
     if (this.#transaction !== undefined) {
       left = this.#continueTransaction(this.#transaction, draft, left);
       if (draft.records.length === 0) return undefined;
@@ -135,16 +119,12 @@ export class AppendQueue {
       if (append.bytes > left) break;
       taken += 1;
       left -= append.bytes;
-      this.#takeAppend(append, draft);
+      for (const record of append.records) draft.records.push(record);
+      draft.appends.push(append);
+      draft.firstSegment = append.firstSegment ?? draft.firstSegment;
     }
-    for (const append of this.#waiting.splice(0, taken)) this.#count(append, -1);
+    this.#waiting = this.#waiting.slice(taken);
     return taken === 0 && !continues ? undefined : draft;
-  }
-
-  #takeAppend(append: PendingAppend, draft: FrameDraft): void {
-    for (const record of append.records) draft.records.push(record);
-    draft.appends.push(append);
-    draft.firstSegment = append.firstSegment ?? draft.firstSegment;
   }
 
   #fitsStart({ records: [first] }: PendingAppend, left: number): boolean {
@@ -168,15 +148,5 @@ export class AppendQueue {
     draft.appends.push(transaction.append);
     draft.firstSegment = transaction.append.firstSegment ?? draft.firstSegment;
     return left;
-  }
-
-  #count(append: PendingAppend, by: number): void {
-    const isWork = hasWork(append);
-    this.#bytes += by * append.bytes;
-    if (isWork) this.#withWork += by;
-    if (append.truncating) this.#truncating += by;
-    if (append.lazy) return;
-    this.#urgent += by;
-    if (isWork) this.#urgentWithWork += by;
   }
 }

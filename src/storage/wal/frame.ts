@@ -9,8 +9,22 @@ import {
   roundUpToSectors,
   writeUint64,
 } from '../bytes.js';
-import { hardStateBytes, readHardState, writeHardState, type HardState } from './hard-state.js';
-import { recordBytes, refersToSlot, writeRecord, type LogRecord, type RecordKind } from './record.js';
+import type { FrameDraft } from './append-queue.js';
+import {
+  foldHardState,
+  hardStateBytes,
+  readHardState,
+  writeHardState,
+  type HardState,
+} from './hard-state.js';
+import {
+  recordHeaderBytes,
+  refersToSlot,
+  retainsSegment,
+  totalBytes,
+  writeRecordHeader,
+  type RecordKind,
+} from './record.js';
 
 /** Size of a frame's header. */
 export const frameHeaderBytes = 128;
@@ -50,13 +64,18 @@ export interface FrameHeader {
   readonly hardState: HardState;
 }
 
-export interface FrameContent {
-  readonly lsn: number;
-  readonly previousChecksum: number;
-  readonly continues: boolean;
-  readonly firstSegment: number;
-  readonly hardState: HardState;
-  readonly records: readonly LogRecord[];
+/** The state of the log after a frame, from which the next frame continues. */
+export interface LogEnd extends Pick<FrameHeader, 'lsn' | 'checksum' | 'firstSegment' | 'hardState'> {
+  /** As `hardState`, but with the records of a transaction that has not ended. */
+  readonly pendingHardState: HardState;
+}
+
+export interface EncodedFrame extends LogEnd {
+  readonly bytes: Uint8Array;
+  readonly recordCount: number;
+  readonly payloadBytes: number;
+  /** The highest slot of a record that retains its segment; −1 if there is none. */
+  readonly highestSlot: Slot;
 }
 
 /** Kinds that cannot be recovered from other replicas or from a later hard state. */
@@ -72,60 +91,81 @@ const isIrreparable = (kind: RecordKind): boolean =>
 /** Size on disk of a frame with `payloadBytes` of records. */
 export const frameBytes = (payloadBytes: number): number => roundUpToSectors(frameHeaderBytes + payloadBytes);
 
-function slotsOf(records: readonly LogRecord[]): SlotRange | undefined {
-  let firstSlot = Infinity;
-  let lastSlot = -1;
-  for (const { kind, slot } of records) {
-    if (!refersToSlot(kind)) continue;
-    firstSlot = Math.min(firstSlot, slot);
-    lastSlot = Math.max(lastSlot, slot);
-  }
-  return lastSlot < 0 ? undefined : { firstSlot, lastSlot };
-}
-
-function flagsOf(content: FrameContent, slots: SlotRange | undefined): number {
-  return (
-    (slots === undefined ? 0 : flagNamesSlots) |
-    (content.records.some(({ kind }) => isIrreparable(kind)) ? flagIrreparable : 0) |
-    (content.continues ? flagContinues : 0)
-  );
+/** Memory for a frame, with the views that do not depend on its length. */
+function frameBuffer(length: number): { bytes: Uint8Array; view: DataView; checkedHeader: Uint8Array } {
+  const bytes = new Uint8Array(2 ** Math.ceil(Math.log2(length)));
+  return {
+    bytes,
+    view: new DataView(bytes.buffer),
+    checkedHeader: bytes.subarray(checksumStart, frameHeaderBytes),
+  };
 }
 
 /** Encodes frames into a shared buffer: a frame is valid until the next call of `encode`. */
 export class FrameEncoder {
-  #buffer = Buffer.alloc(roundUpToSectors(64 * 1024));
+  #buffer = frameBuffer(64 * 1024);
 
   /** @param seed of the data directory's checksums */
   constructor(private readonly seed: number) {}
 
-  encode(content: FrameContent): { readonly bytes: Uint8Array; readonly checksum: number } {
-    const payloadBytes = content.records.reduce((sum, record) => sum + recordBytes(record), 0);
+  encode({ records, continues, firstSegment }: FrameDraft, previous: LogEnd): EncodedFrame {
+    const payloadBytes = totalBytes(records);
     const length = frameBytes(payloadBytes);
-    if (this.#buffer.length < length) this.#buffer = Buffer.alloc(2 ** Math.ceil(Math.log2(length)));
-    const frame = this.#buffer.subarray(0, length);
-    let end = frameHeaderBytes;
-    for (const record of content.records) end = writeRecord(frame, record, end);
-    frame.fill(0, end);
-    return { bytes: frame, checksum: this.#writeHeader(frame, content, end) };
-  }
+    if (this.#buffer.bytes.length < length) this.#buffer = frameBuffer(length);
+    const { view, checkedHeader } = this.#buffer;
+    const bytes = this.#buffer.bytes.subarray(0, length);
 
-  #writeHeader(frame: Buffer, content: FrameContent, end: number): number {
-    const slots = slotsOf(content.records);
-    frame.fill(0, 0, frameHeaderBytes);
-    frame.writeUInt32LE(magic, 0);
-    writeUint64(frame, content.lsn, 8);
-    frame.writeUInt32LE(end - frameHeaderBytes, 16);
-    frame.writeUInt32LE(checksum(frame.subarray(frameHeaderBytes, end), this.seed), 20);
-    frame.writeUInt32LE(content.previousChecksum, 24);
-    frame.writeUInt32LE(countZeroSectors(frame), 28);
-    writeUint64(frame, slots?.firstSlot ?? 0, 32);
-    writeUint64(frame, slots?.lastSlot ?? 0, 40);
-    writeUint64(frame, content.firstSegment, 48);
-    frame.writeUInt32LE(flagsOf(content, slots), 56);
-    writeHardState(frame, content.hardState, hardStateOffset);
-    const own = checksum(frame.subarray(checksumStart, frameHeaderBytes), this.seed);
-    frame.writeUInt32LE(own, 4);
-    return own;
+    let { hardState, pendingHardState } = previous;
+    let isInTransaction = continues;
+    let flags = continues ? flagContinues : 0;
+    let firstSlot = 0;
+    let lastSlot = 0;
+    let highestSlot = -1;
+    let end = frameHeaderBytes;
+    for (const record of records) {
+      const { kind, slot, payload } = record;
+      writeRecordHeader(view, record, end);
+      if (payload.length > 0) bytes.set(payload, end + recordHeaderBytes);
+      end += recordHeaderBytes + payload.length;
+      if (isIrreparable(kind)) flags |= flagIrreparable;
+      if (refersToSlot(kind)) {
+        if ((flags & flagNamesSlots) === 0 || slot < firstSlot) firstSlot = slot;
+        if (slot > lastSlot) lastSlot = slot;
+        if (slot > highestSlot && retainsSegment(kind)) highestSlot = slot;
+        flags |= flagNamesSlots;
+      }
+      if (kind === 'begin' || kind === 'end') isInTransaction = kind === 'begin';
+      pendingHardState = foldHardState(pendingHardState, record);
+      if (!isInTransaction) hardState = pendingHardState;
+    }
+    bytes.fill(0, end);
+
+    const lsn = previous.lsn + 1;
+    firstSegment ??= previous.firstSegment;
+    view.setUint32(0, magic, true);
+    writeUint64(view, lsn, 8);
+    view.setUint32(16, payloadBytes, true);
+    view.setUint32(20, checksum(bytes.subarray(frameHeaderBytes, end), this.seed), true);
+    view.setUint32(24, previous.checksum, true);
+    view.setUint32(28, countZeroSectors(bytes), true);
+    writeUint64(view, firstSlot, 32);
+    writeUint64(view, lastSlot, 40);
+    writeUint64(view, firstSegment, 48);
+    view.setUint32(56, flags, true);
+    writeHardState(view, hardState, hardStateOffset);
+    const own = checksum(checkedHeader, this.seed);
+    view.setUint32(4, own, true);
+    return {
+      lsn,
+      checksum: own,
+      firstSegment,
+      hardState,
+      pendingHardState,
+      bytes,
+      recordCount: records.length,
+      payloadBytes,
+      highestSlot,
+    };
   }
 }
 

@@ -1,29 +1,23 @@
+/**
+ * A sync takes about as long for many records as for one. The log therefore writes one frame at a time, and the appends that arrive
+ * meanwhile share the next frame. An append resolves only when its records and all earlier ones are synced (R2).
+ *
+ * After a write that was refused for lack of space, the appends wait for a new segment. Any other I/O error is fatal: all pending
+ * appends reject, and nothing is retried (R15).
+ */
 import type { Timer } from '../../runtime/clock.js';
 import { NoSpaceError } from '../disk.js';
 import { StorageFailure } from '../errors.js';
 import { AppendQueue, hasWork, type FrameDraft, type PendingAppend } from './append-queue.js';
+import { splitLongRecords } from './long-records.js';
 import type { LogSettings } from './options.js';
-import { recordBytes, type LogRecord } from './record.js';
+import { checkRecord, totalBytes, type LogRecord } from './record.js';
 import { retryMs, type SegmentAllocator, type Urgency } from './segment-allocator.js';
 import { segmentName } from './segment-names.js';
-import { SegmentWriter } from './segment-writer.js';
+import type { SegmentWriter } from './segment-writer.js';
 
-/**
- * Microtask turns before a frame is built, so that callers of the previous frame's appends can join with their next
- * ones.
- */
-const gatherTurns = 4;
+const settled = Promise.resolve();
 
-const bytesOf = (records: readonly LogRecord[]): number =>
-  records.reduce((sum, record) => sum + recordBytes(record), 0);
-
-export type AppendOptions = Partial<Pick<PendingAppend, 'lazy' | 'truncating' | 'firstSegment'>>;
-
-/**
- * Keeps one write and fsync in flight and batches later appends into the next frame. After a write that was refused
- * for lack of space, the appends wait for a new segment. Any other I/O error is fatal: all pending appends reject, and
- * nothing is retried (R15).
- */
 export class GroupCommit {
   readonly #settings: LogSettings;
   readonly #writer: SegmentWriter;
@@ -36,18 +30,20 @@ export class GroupCommit {
   #running: Promise<void> | undefined;
   #isRequested = false;
   #lazyTimer: Timer | undefined;
+  /** When the oldest lazy records in the queue get a frame of their own. */
+  #lazyDueMs: number | undefined;
   #isLazyDue = false;
   #closing = false;
   #failure: StorageFailure | undefined;
   /** Piggybacked records that did not fit into an earlier frame. */
-  #piggybacked: readonly LogRecord[] = [];
+  #piggybacked: readonly LogRecord[] | undefined;
   piggybackedRecords: () => readonly LogRecord[] = () => [];
 
   constructor(settings: LogSettings, writer: SegmentWriter, allocator: SegmentAllocator) {
     this.#settings = settings;
     this.#writer = writer;
     this.#allocator = allocator;
-    this.#queue = new AppendQueue(SegmentWriter.payloadLimit(settings));
+    this.#queue = new AppendQueue(writer.payloadLimitBytes);
   }
 
   get failure(): StorageFailure | undefined {
@@ -56,27 +52,52 @@ export class GroupCommit {
 
   /** Encoded size of the records waiting for a frame. */
   get queuedBytes(): number {
-    return this.#queue.bytes + bytesOf(this.#refused?.records ?? []);
+    return this.#queue.appends.reduce(
+      (sum, { bytes }) => sum + bytes,
+      totalBytes(this.#refused?.records ?? []),
+    );
   }
 
   get recordLimitBytes(): number {
     return this.#queue.recordLimitBytes;
   }
 
-  /** Resolves when `records` and all earlier ones are synced. */
-  append(records: readonly LogRecord[], options: AppendOptions = {}): Promise<void> {
-    if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#closing) return Promise.reject(new Error('the log is closed'));
-    const { lazy = false, truncating = false, firstSegment } = options;
-    const isEmpty = records.length === 0 && firstSegment === undefined;
-    const isIdle = this.#queue.isEmpty && this.#running === undefined && this.#refused === undefined;
-    if (isEmpty && isIdle) return Promise.resolve();
+  /** Checks the records, and splits those that no frame can hold. @throws RangeError, StorageFailure */
+  prepare(records: readonly LogRecord[]): readonly LogRecord[] {
+    if (this.#closing) throw new Error('the log is closed');
+    if (this.#failure !== undefined) throw this.#failure;
+    for (const record of records) checkRecord(record);
+    const limitBytes = this.#queue.recordLimitBytes;
+    return totalBytes(records) > limitBytes ? splitLongRecords(records, limitBytes) : records;
+  }
+
+  /** Resolves when `records` and all earlier ones are synced. Never throws, but rejects. */
+  append(records: readonly LogRecord[], urgency: Urgency, firstSegment?: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      const bytes = bytesOf(records);
-      this.#queue.push({ records, bytes, lazy, truncating, firstSegment, resolve, reject });
-      if (!lazy) this.wake();
-      else if (this.#lazyTimer === undefined) this.#armLazyTimer();
+      const pieces = this.prepare(records);
+      if (urgency === 'awaited' && records.length > 0 && !this.#allocator.hasSpace) throw this.noSpace();
+      const append = { records: pieces, bytes: totalBytes(pieces), urgency, firstSegment, resolve, reject };
+      if (
+        !hasWork(append) &&
+        this.#queue.isEmpty &&
+        this.#running === undefined &&
+        this.#refused === undefined
+      ) {
+        resolve();
+        return;
+      }
+      this.#queue.push(append);
+      if (urgency !== 'lazy') this.wake();
+      else if (this.#lazyDueMs === undefined) {
+        const { clock, lazyFlushMs } = this.#settings;
+        this.#lazyDueMs = clock.now() + lazyFlushMs;
+        if (this.#lazyTimer === undefined) this.#armLazyTimer(lazyFlushMs);
+      }
     });
+  }
+
+  noSpace(): NoSpaceError {
+    return new NoSpaceError(segmentName(this.#writer.activeNumber + 1));
   }
 
   /** Starts the write loop, or makes the running one check the queue again. */
@@ -104,7 +125,7 @@ export class GroupCommit {
     this.#retryTimer = undefined;
     this.wake();
     await this.#running;
-    this.#rejectAll(new NoSpaceError(segmentName(this.#writer.activeNumber + 1)));
+    this.#rejectAll(this.noSpace());
   }
 
   #rejectAll(error: Error): void {
@@ -112,26 +133,43 @@ export class GroupCommit {
     this.#inFlight = [];
   }
 
-  #armLazyTimer(): void {
-    this.#lazyTimer = this.#settings.clock.timer(this.#settings.lazyFlushMs, () => {
+  /** Under load, every frame takes the lazy records along. The timer is not cancelled each time, but set again when it fires. */
+  #armLazyTimer(delayMs: number): void {
+    const { clock } = this.#settings;
+    const dueMs = this.#lazyDueMs;
+    this.#lazyTimer = clock.timer(delayMs, () => {
       this.#lazyTimer = undefined;
-      this.#isLazyDue = true;
-      this.wake();
+      if (this.#lazyDueMs === dueMs) {
+        this.#isLazyDue = true;
+        this.wake();
+      } else if (this.#lazyDueMs !== undefined)
+        this.#armLazyTimer(Math.max(0, this.#lazyDueMs - clock.now()));
     });
   }
 
-  /** Called when no records wait. Those appended lazily from now on get the full delay. */
-  #disarmLazyTimer(): void {
-    this.#lazyTimer?.cancel();
-    this.#lazyTimer = undefined;
+  /** Gives the records that are appended lazily from now on the full delay, unless older ones still wait. */
+  #resetLazyDelay(): void {
+    if (!this.#queue.isEmpty) return;
+    this.#lazyDueMs = undefined;
     this.#isLazyDue = false;
   }
 
+  /** On a full disk, queued and lazy records still use the rest of the active segment, so that decisions are not lost. */
   async #run(): Promise<void> {
     try {
       while (this.#isRequested) {
+        // The caller, and those whose appends have just resolved, can add further records to the frame.
+        await settled;
         this.#isRequested = false;
-        await this.#drain();
+        if (this.#failure !== undefined) break;
+        if (this.#refused !== undefined) await this.#resume(this.#refused);
+        else if (!this.#queue.isFrameDue(this.#isLazyDue || this.#closing)) this.#resolveEmpty();
+        else {
+          const draft = this.#draft();
+          if (draft === undefined) await this.#openNextSegment();
+          else if (await this.#writer.write(draft)) this.#acknowledge(draft);
+          else this.#interrupt(draft);
+        }
       }
     } catch (error) {
       this.fail(error);
@@ -139,76 +177,42 @@ export class GroupCommit {
     this.#running = undefined;
   }
 
-  async #drain(): Promise<void> {
-    for (;;) {
-      for (let turn = 0; turn < gatherTurns; turn += 1) await Promise.resolve();
-      if (this.#failure !== undefined) return;
-      if (this.#refused !== undefined) {
-        if (await this.#resume(this.#refused)) continue;
-        return;
-      }
-      if (!this.#isDue()) {
-        this.#resolveEmpty();
-        return;
-      }
-      const draft = this.#draft();
-      if (draft !== undefined) {
-        await this.#commit(draft);
-      } else if (!(await this.#openNextSegment())) {
-        // Lazy records without space must not delay empty appends, whose earlier records are synced.
-        if (!this.#queue.hasUrgentRecords && !this.#allocator.hasSpace) this.#resolveEmpty();
-        return;
-      }
-    }
-  }
-
   #resolveEmpty(): void {
     for (const append of this.#queue.takeEmpty()) append.resolve();
+    this.#resetLazyDelay();
   }
 
-  /**
-   * Whether to write a frame now. On a full disk, new appends are rejected (R15), but queued and lazy records still use
-   * the rest of the active segment, so that decisions are not lost.
-   */
-  #isDue(): boolean {
-    if (!this.#queue.hasRecords) {
-      this.#isLazyDue = false;
-      return false;
-    }
-    if (this.#queue.hasUrgentRecords || this.#closing) return true;
-    return this.#queue.hasWaiter || this.#isLazyDue;
-  }
-
+  /** Takes the next frame from the queue. Returns undefined if the active segment has no room for it. */
   #draft(): FrameDraft | undefined {
-    if (this.#queue.isInTransaction) return this.#queue.take(this.#writer.freeBytes);
-    this.#piggybacked = [...this.#piggybacked, ...this.piggybackedRecords()];
-    const draft = this.#queue.take(this.#writer.freeBytes - bytesOf(this.#piggybacked));
-    if (draft === undefined) return this.#queue.take(this.#writer.freeBytes);
-    draft.records.unshift(...this.#piggybacked);
-    this.#piggybacked = [];
+    const { freeBytes } = this.#writer;
+    let draft: FrameDraft | undefined;
+    if (!this.#queue.isInTransaction) {
+      const added = this.piggybackedRecords();
+      const piggybacked = this.#piggybacked?.concat(added) ?? added;
+      draft = this.#queue.take(freeBytes, piggybacked);
+      this.#piggybacked = draft === undefined ? piggybacked : undefined;
+    }
+    draft ??= this.#queue.take(freeBytes);
+    if (draft !== undefined) this.#inFlight = draft.appends;
+    this.#resetLazyDelay();
     return draft;
-  }
-
-  async #commit(draft: FrameDraft): Promise<void> {
-    this.#inFlight = draft.appends;
-    if (!this.#queue.hasRecords) this.#disarmLazyTimer();
-    if (await this.#writer.write(draft)) this.#acknowledge(draft);
-    else this.#interrupt(draft);
   }
 
   #acknowledge(draft: FrameDraft): void {
     if (this.#failure !== undefined) return;
     this.#inFlight = [];
     for (const append of draft.appends) append.resolve();
+    if (!this.#queue.isEmpty) this.wake();
   }
 
   #interrupt(draft: FrameDraft): void {
     this.#refused = draft;
     this.#allocator.suspend();
+    this.wake();
   }
 
-  /** Tries to write the refused frame into a new segment, at most once in `retryMs`. Returns whether it is synced. */
-  async #resume(refused: FrameDraft): Promise<boolean> {
+  /** Tries to write the refused frame into a new segment, at most once in `retryMs`. */
+  async #resume(refused: FrameDraft): Promise<void> {
     if (this.#retryTimer === undefined) {
       const draft = this.#extend(refused);
       const create = (number: number, head: Uint8Array) =>
@@ -217,7 +221,7 @@ export class GroupCommit {
         this.#refused = undefined;
         this.#allocator.preallocate();
         this.#acknowledge(draft);
-        return true;
+        return;
       }
       this.#armRetryTimer();
     }
@@ -226,12 +230,11 @@ export class GroupCommit {
       for (const append of this.#inFlight) if (!hasWork(append)) append.resolve();
       this.#resolveEmpty();
     }
-    return false;
   }
 
   /** Adds the queued records to the refused frame, because the disk may refuse the next frame too. */
   #extend(refused: FrameDraft): FrameDraft {
-    const more = this.#queue.take(SegmentWriter.payloadLimit(this.#settings) - bytesOf(refused.records));
+    const more = this.#queue.take(this.#writer.payloadLimitBytes - totalBytes(refused.records));
     if (more === undefined) return refused;
     this.#refused = {
       records: [...refused.records, ...more.records],
@@ -240,13 +243,17 @@ export class GroupCommit {
       firstSegment: more.firstSegment ?? refused.firstSegment,
     };
     this.#inFlight = this.#refused.appends;
+    this.#resetLazyDelay();
     return this.#refused;
   }
 
+  /** The highest urgency of the records that are not synced. */
   #urgency(): Urgency {
-    if (this.#queue.isTruncating || this.#inFlight.some(({ truncating }) => truncating)) return 'truncation';
-    const isAwaited = this.#inFlight.some((append) => !append.lazy && hasWork(append));
-    return isAwaited || this.#queue.hasUrgentRecords ? 'awaited' : 'lazy';
+    const urgencies = [...this.#inFlight, ...this.#queue.appends]
+      .filter(hasWork)
+      .map(({ urgency }) => urgency);
+    if (urgencies.includes('truncation')) return 'truncation';
+    return urgencies.includes('awaited') || this.#queue.isInTransaction ? 'awaited' : 'lazy';
   }
 
   #armRetryTimer(): void {
@@ -257,13 +264,18 @@ export class GroupCommit {
     });
   }
 
-  async #openNextSegment(): Promise<boolean> {
+  /** If the next segment does not exist yet, the allocator wakes the loop later. */
+  async #openNextSegment(): Promise<void> {
     let number = this.#allocator.take();
-    if (number === undefined && this.#queue.isTruncating) {
+    if (number === undefined && this.#urgency() === 'truncation') {
       await this.#allocator.useReserve();
       number = this.#allocator.take();
     }
-    if (number === undefined || this.#failure !== undefined) return false;
+    if (number === undefined || this.#failure !== undefined) {
+      // Lazy records without space must not delay empty appends, whose earlier records are synced.
+      if (!this.#allocator.hasSpace && this.#urgency() === 'lazy') this.#resolveEmpty();
+      return;
+    }
     await this.#writer.openSegment(number);
     if (!this.#writer.isInterrupted) this.#allocator.onOpened();
     else
@@ -273,6 +285,6 @@ export class GroupCommit {
         continues: this.#queue.isInTransaction,
         firstSegment: undefined,
       });
-    return true;
+    this.wake();
   }
 }

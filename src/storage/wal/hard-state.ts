@@ -21,24 +21,17 @@ export const initialHardState: HardState = {
   rangePromise: undefined,
 };
 
-const highest = (left: Slot | undefined, right: Slot): Slot => Math.max(left ?? right, right);
-
 /** Applies one record. */
-export function foldHardState(state: HardState, record: LogRecord): HardState {
-  const highestRound = Math.max(state.highestRound, record.kind === 'peer-lsn' ? 0 : record.round);
-  const folded = highestRound === state.highestRound ? state : { ...state, highestRound };
-  switch (record.kind) {
-    case 'floor':
-      return { ...folded, floor: Math.max(state.floor, record.slot) };
-    case 'decided-through': {
-      const { floor, decidedThrough, rangePromise } = state;
-      return { highestRound, floor, decidedThrough: highest(decidedThrough, record.slot), rangePromise };
-    }
-    case 'range-promise':
-      return { ...folded, rangePromise: { from: record.slot, round: record.round, replica: record.replica } };
-    default:
-      return folded;
-  }
+export function foldHardState(state: HardState, { kind, slot, round, replica }: LogRecord): HardState {
+  // The round of this kind is a boot counter.
+  if (kind === 'peer-lsn') return state;
+  return {
+    highestRound: Math.max(state.highestRound, round),
+    floor: kind === 'floor' ? Math.max(state.floor, slot) : state.floor,
+    decidedThrough:
+      kind === 'decided-through' ? Math.max(state.decidedThrough ?? slot, slot) : state.decidedThrough,
+    rangePromise: kind === 'range-promise' ? { from: slot, round, replica } : state.rangePromise,
+  };
 }
 
 /** Encoded size of a hard state. */
@@ -47,12 +40,12 @@ export const hardStateBytes = 52;
 const hasDecidedThrough = 1;
 const hasRangePromise = 2;
 
-export function writeHardState(target: Buffer, state: HardState, offset: number): void {
+export function writeHardState(target: DataView, state: HardState, offset: number): void {
   const { decidedThrough, rangePromise } = state;
   const flags =
     (decidedThrough === undefined ? 0 : hasDecidedThrough) |
     (rangePromise === undefined ? 0 : hasRangePromise);
-  target.writeUInt32LE(flags, offset);
+  target.setUint32(offset, flags, true);
   writeUint64(target, state.highestRound, offset + 4);
   writeUint64(target, state.floor, offset + 12);
   writeUint64(target, decidedThrough ?? 0, offset + 20);

@@ -5,11 +5,9 @@ const piecesPerFrame = 4;
 
 /** Replaces each record above `limitBytes` with one that has the start of its payload, and continuations that have the rest. */
 export function splitLongRecords(records: readonly LogRecord[], limitBytes: number): readonly LogRecord[] {
-  const fits = (record: LogRecord): boolean => recordBytes(record) <= limitBytes;
-  if (records.every(fits)) return records;
   const pieceBytes = Math.floor(limitBytes / piecesPerFrame) - recordHeaderBytes;
   return records.flatMap((record) => {
-    if (fits(record)) return [record];
+    if (recordBytes(record) <= limitBytes) return [record];
     const { slot, payload } = record;
     const pieces = [{ ...record, payload: payload.subarray(0, pieceBytes) }];
     for (let offset = pieceBytes; offset < payload.length; offset += pieceBytes)

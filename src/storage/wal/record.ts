@@ -68,6 +68,10 @@ export const logRecord = (kind: RecordKind, fields: Partial<Omit<LogRecord, 'kin
 export const refersToSlot = (kind: RecordKind): boolean =>
   kind === 'promise' || kind === 'vote' || kind === 'decided' || kind === 'truncate';
 
+/** Kinds that keep their segment until a snapshot covers their slot. Promises are appended again instead (R5). */
+export const retainsSegment = (kind: RecordKind): boolean =>
+  kind === 'vote' || kind === 'decided' || kind === 'truncate';
+
 /** Encoded size of kind, group, slot, round, replica and payload length. */
 export const recordHeaderBytes = 36;
 
@@ -91,6 +95,12 @@ export class RecordFormatError extends Error {
 /** Encoded size of a record. */
 export const recordBytes = (record: LogRecord): number => recordHeaderBytes + record.payload.length;
 
+export function totalBytes(records: readonly LogRecord[]): number {
+  let bytes = 0;
+  for (const { payload } of records) bytes += recordHeaderBytes + payload.length;
+  return bytes;
+}
+
 const isUint53 = (value: number): boolean => Number.isSafeInteger(value) && value >= 0;
 
 /** @throws RangeError for a field that cannot be encoded, or a kind that is internal to the log */
@@ -108,16 +118,14 @@ export function checkRecord(record: LogRecord): void {
   );
 }
 
-/** Returns the offset of the end of the record. */
-export function writeRecord(target: Buffer, record: LogRecord, offset: number): number {
-  target.writeUInt32LE(recordKinds[record.kind], offset);
-  target.writeUInt32LE(record.group, offset + 4);
+/** Writes the fields that precede the payload. */
+export function writeRecordHeader(target: DataView, record: LogRecord, offset: number): void {
+  target.setUint32(offset, recordKinds[record.kind], true);
+  target.setUint32(offset + 4, record.group, true);
   writeUint64(target, record.slot, offset + 8);
   writeUint64(target, record.round, offset + 16);
   writeUint64(target, record.replica, offset + 24);
-  target.writeUInt32LE(record.payload.length, offset + 32);
-  target.set(record.payload, offset + recordHeaderBytes);
-  return offset + recordHeaderBytes + record.payload.length;
+  target.setUint32(offset + 32, record.payload.length, true);
 }
 
 function readKind(source: Buffer, offset: number): RecordKind {

@@ -17,7 +17,10 @@ export const retryMs = 1000;
 /** Interval of attempts to create reserve files, and duration of a release of the reserve. */
 const reserveRetryMs = 10_000;
 
-/** What a segment is needed for. That determines how much of the reserve may be deleted for it. */
+/**
+ * Why records are written, which determines how much of the reserve may be deleted for their segment. Lazy records can wait for another
+ * frame, and for space.
+ */
 export type Urgency = 'lazy' | 'awaited' | 'truncation';
 
 export interface SegmentAllocatorEvents {

@@ -1,3 +1,4 @@
+import { dataViewOf } from '../../runtime/bytes.js';
 import {
   asBuffer,
   checksum,
@@ -51,15 +52,16 @@ export function writeSegmentHeader(header: SegmentHeader): Buffer {
   const sector = Buffer.alloc(sectorBytes);
   magic.copy(sector, 0);
   sector.writeUInt32LE(logFormatVersion, 12);
-  writeUint64(sector, header.segmentBytes, 16);
-  writeUint64(sector, header.number, 24);
-  writeUint64(sector, header.bootCounter, 32);
-  writeUint64(sector, header.firstLsn, 40);
+  const view = dataViewOf(sector);
+  writeUint64(view, header.segmentBytes, 16);
+  writeUint64(view, header.number, 24);
+  writeUint64(view, header.bootCounter, 32);
+  writeUint64(view, header.firstLsn, 40);
   sector.writeUInt32LE(header.previousChecksum, 48);
-  writeHardState(sector, header.hardState, 52);
-  writeUint64(sector, header.firstSegment, 104);
-  writeUint64(sector, header.predecessor?.number ?? 0, 112);
-  writeUint64(sector, header.predecessor?.end ?? 0, 120);
+  writeHardState(view, header.hardState, 52);
+  writeUint64(view, header.firstSegment, 104);
+  writeUint64(view, header.predecessor?.number ?? 0, 112);
+  writeUint64(view, header.predecessor?.end ?? 0, 120);
   sector.write(header.directoryId, 128, 16, 'hex');
   sector.writeUInt32LE(sector.write(header.clusterId, clusterIdOffset, clusterIdLimitBytes, 'utf8'), 144);
   sector.writeUInt32LE(checksum(sector.subarray(checksumStart)), 8);

@@ -2,15 +2,13 @@ import type { Slot } from '../../replicated-log/ids.js';
 import { checksumSeed, sectorBytes } from '../bytes.js';
 import { NoSpaceError, type DiskFile } from '../disk.js';
 import { StorageFailure } from '../errors.js';
-import { syncFile } from '../file-operations.js';
 import type { FrameDraft } from './append-queue.js';
-import { FrameEncoder, frameHeaderBytes } from './frame.js';
-import { foldHardState, type HardState } from './hard-state.js';
+import { FrameEncoder, frameHeaderBytes, type EncodedFrame, type LogEnd } from './frame.js';
+import type { HardState } from './hard-state.js';
 import type { LogSettings } from './options.js';
-import { recordBytes, type LogRecord, type RecordKind } from './record.js';
+import { retainsSegment, type LogRecord } from './record.js';
 import { writeSegmentHeader } from './segment-header.js';
 import { segmentName } from './segment-names.js';
-import { TransactionAssembler } from './transactions.js';
 
 export interface SegmentInfo {
   readonly number: number;
@@ -31,23 +29,6 @@ export interface ResumePoint {
   readonly bootCounter: number;
 }
 
-/** A frame, and the state of the log after it. */
-interface EncodedFrame {
-  readonly bytes: Uint8Array;
-  readonly lsn: number;
-  readonly checksum: number;
-  readonly records: readonly LogRecord[];
-  readonly hardState: HardState;
-  readonly firstSegment: number;
-  readonly transactions: TransactionAssembler;
-}
-
-/**
- * Kinds that keep their segment until a snapshot covers their slot. Promises are appended again instead (R5).
- */
-const retainsSegment = (kind: RecordKind): boolean =>
-  kind === 'vote' || kind === 'decided' || kind === 'truncate';
-
 /** Returns the highest slot of a record that retains its segment, but at least `highest`. */
 export function highestSlotIn(records: readonly LogRecord[], highest: Slot): Slot {
   return records.reduce((top, { kind, slot }) => (retainsSegment(kind) && slot > top ? slot : top), highest);
@@ -61,7 +42,6 @@ const openActive = ({ disk }: LogSettings, number: number): Promise<DiskFile> =>
 export class SegmentWriter {
   readonly #settings: LogSettings;
   readonly #encoder: FrameEncoder;
-  #transactions = new TransactionAssembler();
   readonly #bootCounter: number;
   #file: DiskFile;
   #isOpen = true;
@@ -70,10 +50,10 @@ export class SegmentWriter {
   #active: SegmentInfo;
   #sealed: readonly SegmentInfo[];
   #offset: number;
-  #lastLsn: number;
-  #lastChecksum: number;
-  #hardState: HardState;
-  #firstSegment: number;
+  /** The state after the last synced frame. */
+  #end: LogEnd;
+  /** Upper bound of the records in any frame, in bytes. */
+  readonly payloadLimitBytes: number;
   readonly stats = { frames: 0, records: 0, payloadBytes: 0 };
 
   private constructor(settings: LogSettings, start: ResumePoint, file: DiskFile) {
@@ -84,36 +64,31 @@ export class SegmentWriter {
     this.#active = start.active;
     this.#sealed = start.sealed;
     this.#offset = start.offset;
-    this.#lastLsn = start.lastLsn;
-    this.#lastChecksum = start.lastChecksum;
-    this.#hardState = start.hardState;
-    this.#firstSegment = start.firstSegment;
+    const { lastLsn: lsn, lastChecksum: checksum, firstSegment, hardState } = start;
+    this.#end = { lsn, checksum, firstSegment, hardState, pendingHardState: hardState };
+    this.payloadLimitBytes =
+      Math.min(settings.segmentBytes - sectorBytes, settings.frameLimitBytes) - frameHeaderBytes;
   }
 
   static async open(settings: LogSettings, start: ResumePoint): Promise<SegmentWriter> {
     return new SegmentWriter(settings, start, await openActive(settings, start.active.number));
   }
 
-  /** Upper bound of the records in any frame, in bytes. */
-  static payloadLimit({ segmentBytes, frameLimitBytes }: LogSettings): number {
-    return Math.min(segmentBytes - sectorBytes, frameLimitBytes) - frameHeaderBytes;
-  }
-
   /** Upper bound of the records in the next frame of the active segment, in bytes. */
   get freeBytes(): number {
     if (this.isInterrupted) return 0;
     const left = this.#settings.segmentBytes - this.#offset - frameHeaderBytes;
-    return Math.min(left, SegmentWriter.payloadLimit(this.#settings));
+    return Math.min(left, this.payloadLimitBytes);
   }
 
   /** LSN of the last synced frame; 0 if there is none. */
   get durableLsn(): number {
-    return this.#lastLsn;
+    return this.#end.lsn;
   }
 
   /** The hard state after the last synced frame. */
   get hardState(): HardState {
-    return this.#hardState;
+    return this.#end.hardState;
   }
 
   get bootCounter(): number {
@@ -135,24 +110,17 @@ export class SegmentWriter {
   }
 
   /** Writes and syncs one frame. Returns false if the disk has no space for it, which ends the segment before it. */
-  async write(draft: FrameDraft): Promise<boolean> {
-    const { trace } = this.#settings;
-    trace('frame-begun');
-    const frame = this.#encode(draft);
-    if (!(await this.#write(`frame ${frame.lsn}`, this.#offset, frame.bytes, () => trace('frame-written')))) {
-      this.#unwrittenHeader = this.#seal(this.#active.number + 1);
-      return false;
-    }
-    this.#advance(frame);
-    return true;
+  write(draft: FrameDraft): Promise<boolean> {
+    this.#settings.trace('frame-begun');
+    const frame = this.#encoder.encode(draft, this.#end);
+    return this.#write(this.#offset, frame.bytes, frame);
   }
 
   /** Seals the active segment and continues in the preallocated segment `number`, unless that interrupts the log. */
   async openSegment(number: number): Promise<void> {
     await this.#switchFile(number);
     const header = this.#seal(number);
-    if (await this.#write('the header', 0, header)) this.#settings.trace('segment-opened');
-    else this.#unwrittenHeader = header;
+    if (await this.#write(0, header)) this.#settings.trace('segment-opened');
   }
 
   /**
@@ -165,7 +133,7 @@ export class SegmentWriter {
   ): Promise<boolean> {
     if (this.#unwrittenHeader === undefined) throw new Error('the log is not interrupted');
     const { number } = this.#active;
-    const frame = this.#encode(draft);
+    const frame = this.#encoder.encode(draft, this.#end);
     // An open file would keep its space after its removal.
     await this.close();
     if (!(await create(number, Buffer.concat([this.#unwrittenHeader, frame.bytes])))) return false;
@@ -193,30 +161,17 @@ export class SegmentWriter {
     this.#isOpen = true;
   }
 
-  /** Changes no state, because the write of the frame may be refused. */
-  #encode({ records, continues, firstSegment = this.#firstSegment }: FrameDraft): EncodedFrame {
-    const lsn = this.#lastLsn + 1;
-    const transactions = this.#transactions.copy();
-    const hardState = transactions.complete(records, continues).reduce(foldHardState, this.#hardState);
-    const previousChecksum = this.#lastChecksum;
-    const content = { lsn, previousChecksum, continues, firstSegment, hardState, records };
-    const { bytes, checksum } = this.#encoder.encode(content);
-    return { lsn, firstSegment, hardState, records, bytes, checksum, transactions };
-  }
-
   /** Moves past a synced frame. */
   #advance(frame: EncodedFrame): void {
     this.#offset += frame.bytes.length;
-    this.#lastLsn = frame.lsn;
-    this.#lastChecksum = frame.checksum;
-    this.#hardState = frame.hardState;
-    this.#firstSegment = frame.firstSegment;
-    this.#transactions = frame.transactions;
+    this.#end = frame;
     this.#active = {
       number: this.#active.number,
-      highestSlot: highestSlotIn(frame.records, this.#active.highestSlot),
+      highestSlot: Math.max(frame.highestSlot, this.#active.highestSlot),
     };
-    this.#count(frame.records);
+    this.stats.frames += 1;
+    this.stats.records += frame.recordCount;
+    this.stats.payloadBytes += frame.payloadBytes;
     this.#settings.trace('frame-synced');
   }
 
@@ -232,10 +187,10 @@ export class SegmentWriter {
       segmentBytes,
       number,
       bootCounter: this.#bootCounter,
-      firstLsn: this.#lastLsn + 1,
-      previousChecksum: this.#lastChecksum,
-      hardState: this.#hardState,
-      firstSegment: this.#firstSegment,
+      firstLsn: this.#end.lsn + 1,
+      previousChecksum: this.#end.checksum,
+      hardState: this.#end.hardState,
+      firstSegment: this.#end.firstSegment,
       predecessor: { number: this.#active.number, end: this.#offset },
     });
     this.#sealed = [...this.#sealed, this.#active];
@@ -244,28 +199,30 @@ export class SegmentWriter {
     return header;
   }
 
-  /** Returns false if the disk refuses the write for lack of space. Any of its sectors may have been written. */
-  async #write(
-    what: string,
-    offset: number,
-    bytes: Uint8Array,
-    onWritten: () => void = () => undefined,
-  ): Promise<boolean> {
-    const file = segmentName(this.#active.number);
+  /**
+   * Writes and syncs `frame`, or without one the header of the segment. Returns false and interrupts the log if the disk refuses the
+   * write for lack of space. Any of its sectors may have been written then.
+   */
+  async #write(offset: number, bytes: Uint8Array, frame?: EncodedFrame): Promise<boolean> {
     try {
       await this.#file.write(offset, bytes);
     } catch (error) {
-      if (error instanceof NoSpaceError) return false;
-      throw new StorageFailure(`writing ${what} to ${file}`, error);
+      if (!(error instanceof NoSpaceError))
+        throw new StorageFailure(`writing ${nameOf(frame)} to ${segmentName(this.#active.number)}`, error);
+      this.#unwrittenHeader = frame === undefined ? bytes : this.#seal(this.#active.number + 1);
+      return false;
     }
-    onWritten();
-    await syncFile(this.#file, `${what} in ${file}`);
+    if (frame !== undefined) this.#settings.trace('frame-written');
+    try {
+      await this.#file.datasync();
+    } catch (error) {
+      // A sync that runs out of space is a failed sync too (R15).
+      throw new StorageFailure(`the sync of ${nameOf(frame)} in ${segmentName(this.#active.number)}`, error);
+    }
+    if (frame !== undefined) this.#advance(frame);
     return true;
   }
-
-  #count(records: readonly LogRecord[]): void {
-    this.stats.frames += 1;
-    this.stats.records += records.length;
-    this.stats.payloadBytes += records.reduce((sum, record) => sum + recordBytes(record), 0);
-  }
 }
+
+const nameOf = (frame: EncodedFrame | undefined): string =>
+  frame === undefined ? 'the header' : `frame ${frame.lsn}`;

@@ -7,12 +7,6 @@ import type { LogRecord } from './record.js';
 export class TransactionAssembler {
   #open: LogRecord[] | undefined;
 
-  copy(): TransactionAssembler {
-    const copy = new TransactionAssembler();
-    copy.#open = this.#open?.slice();
-    return copy;
-  }
-
   /** Returns the records committed by this frame, in order, without `begin` and `end`. */
   complete(records: readonly LogRecord[], continues: boolean): readonly LogRecord[] {
     if (!continues) this.#open = undefined;

@@ -1,15 +1,13 @@
 export type { LogOptions, TracePoint } from './options.js';
 export type { RecoveredLog } from './recovery.js';
 import type { Slot } from '../../replicated-log/ids.js';
-import { NoSpaceError } from '../disk.js';
 import { StorageFailure } from '../errors.js';
 import { syncDirectory } from '../file-operations.js';
 import type { Journal } from '../journal.js';
 import { GroupCommit } from './group-commit.js';
 import type { HardState } from './hard-state.js';
 import { logSettings, type LogOptions, type LogSettings } from './options.js';
-import { splitLongRecords } from './long-records.js';
-import { checkRecord, recordBytes, type LogRecord } from './record.js';
+import { recordBytes, type LogRecord } from './record.js';
 import { createLog, recoverLog, type OpenedLog, type RecoveredLog } from './recovery.js';
 import { SegmentAllocator } from './segment-allocator.js';
 import { segmentName } from './segment-names.js';
@@ -120,14 +118,12 @@ export class WriteAheadLog implements Journal<LogRecord> {
    * recovered.
    * @throws NoSpaceError before anything is queued; RangeError for a record that cannot be encoded; StorageFailure
    */
-  async append(records: readonly LogRecord[]): Promise<void> {
-    const pieces = this.#prepare(records);
-    if (records.length > 0 && !this.hasSpace) throw this.#noSpace();
-    await this.#commit.append(pieces);
+  append(records: readonly LogRecord[]): Promise<void> {
+    return this.#commit.append(records, 'awaited');
   }
 
-  async appendLazily(records: readonly LogRecord[]): Promise<void> {
-    await this.#commit.append(this.#prepare(records), { lazy: true });
+  appendLazily(records: readonly LogRecord[]): Promise<void> {
+    return this.#commit.append(records, 'lazy');
   }
 
   /** Whether `truncateBelow` would remove a segment. */
@@ -143,11 +139,10 @@ export class WriteAheadLog implements Journal<LogRecord> {
    * @throws NoSpaceError if the disk is full and the reserve is too small; RangeError; StorageFailure
    */
   async truncateBelow(slot: Slot, recordsToRelog: readonly LogRecord[]): Promise<void> {
-    const pieces = this.#prepare(recordsToRelog);
-    if (this.#commit.failure !== undefined) throw this.#commit.failure;
+    const sizes = this.#commit.prepare(recordsToRelog).map(recordBytes);
     // Determined before the first await: a segment sealed later may hold records that are not in `recordsToRelog`.
     const removable = this.#removable(slot);
-    const truncation = this.#truncating.then(() => this.#truncate(removable, pieces));
+    const truncation = this.#truncating.then(() => this.#truncate(removable, recordsToRelog, sizes));
     this.#truncating = truncation.catch(() => undefined);
     await truncation;
   }
@@ -173,13 +168,17 @@ export class WriteAheadLog implements Journal<LogRecord> {
     await this.#writer.close();
   }
 
-  async #truncate(removable: readonly SegmentInfo[], recordsToRelog: readonly LogRecord[]): Promise<void> {
+  async #truncate(
+    removable: readonly SegmentInfo[],
+    recordsToRelog: readonly LogRecord[],
+    sizes: readonly number[],
+  ): Promise<void> {
     const removed = removable.filter((segment) => this.#writer.sealed.includes(segment));
     if (removed.length === 0) return;
     const firstSegment = this.#writer.sealed[removed.length]?.number ?? this.#writer.activeNumber;
-    if (!this.#hasSpaceToTruncate(recordsToRelog)) throw this.#noSpace();
+    if (!this.#hasSpaceToTruncate(sizes)) throw this.#commit.noSpace();
     // The frame that completes `recordsToRelog` also records the new first segment, so a crash keeps both or neither.
-    await this.#commit.append(recordsToRelog, { truncating: true, firstSegment });
+    await this.#commit.append(recordsToRelog, 'truncation', firstSegment);
     this.#settings.trace('first-segment-recorded');
     await this.#guarded('removing segments', () => this.#remove(removed.map(({ number }) => number)));
     this.#writer.removeSealed(removed.length);
@@ -192,10 +191,9 @@ export class WriteAheadLog implements Journal<LogRecord> {
     return firstKept < 0 ? sealed : sealed.slice(0, firstKept);
   }
 
-  /** Whether the queued records and `recordsToRelog` fit into the active segment or the reserve. */
-  #hasSpaceToTruncate(recordsToRelog: readonly LogRecord[]): boolean {
+  /** Whether the queued records and further ones of these sizes fit into the active segment or the reserve. */
+  #hasSpaceToTruncate(sizes: readonly number[]): boolean {
     if (this.hasSpace) return true;
-    const sizes = recordsToRelog.map(recordBytes);
     const bytes = sizes.reduce((sum, size) => sum + size, this.#commit.queuedBytes);
     // At the end of every segment, up to the size of the longest record can remain unused.
     const usableBytes = this.#commit.recordLimitBytes - Math.max(0, ...sizes);
@@ -221,16 +219,5 @@ export class WriteAheadLog implements Journal<LogRecord> {
       this.#commit.fail(failure);
       throw failure;
     }
-  }
-
-  /** Checks the records, and splits those that no frame can hold. */
-  #prepare(records: readonly LogRecord[]): readonly LogRecord[] {
-    if (this.#closed !== undefined) throw new Error('the log is closed');
-    for (const record of records) checkRecord(record);
-    return splitLongRecords(records, this.#commit.recordLimitBytes);
-  }
-
-  #noSpace(): NoSpaceError {
-    return new NoSpaceError(segmentName(this.#writer.activeNumber + 1));
   }
 }
