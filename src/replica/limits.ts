@@ -77,7 +77,7 @@ export interface LimitsOptions {
   readonly settings: Pick<ReplicaSettings, 'proposedLimits' | 'helloIntervalMs' | 'clock' | 'logger'>;
   readonly state: KeyValueStateMachine;
   readonly registry: Pick<PeerRegistry, 'peers' | 'activeReplicas'>;
-  readonly helloProtocol: Pick<HelloProtocol, 'lastHello'>;
+  readonly helloProtocol: Pick<HelloProtocol, 'lastHello' | 'nextRound'>;
   readonly log: ProposableLog;
   readonly isServing: () => boolean;
   /** The number of replicas that act before this one. */
@@ -165,6 +165,6 @@ export async function maintainLimits(options: LimitsOptions): Promise<void> {
     await proposeIfDue(options, proposedLimits).catch(() => undefined);
     if (clock.now() >= nextWarningMs && warn(options)) nextWarningMs = clock.now() + warningIntervalMs;
     // Clients can fill a small heap within one interval.
-    await clock.sleep(isUnset(state) ? helloIntervalMs / 10 : helloIntervalMs, closing);
+    await (isUnset(state) ? clock.sleep(helloIntervalMs / 10, closing) : options.helloProtocol.nextRound());
   }
 }

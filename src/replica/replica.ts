@@ -9,7 +9,7 @@ import { ReadView } from '../state/read-view.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
-import { includesMajority, type Membership } from '../replicated-log/membership.js';
+import { majorityOfVoters, type Membership } from '../replicated-log/membership.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
 import { shareable } from '../runtime/abort.js';
@@ -167,7 +167,7 @@ export class Replica<Opened extends Engine = Engine> {
       ...{ log, clock, random: settings.random, closing: this.#closing.signal },
     });
     this.#leaseExpiry = new LeaseExpiry({
-      versions: () => this.versions,
+      versions: () => state.versions,
       stateChanged: state.changed,
       propose: (command: LeaseCommand) => log.propose(encodeCommand(command), this.#closing.signal),
       ...{ ...turns, log, random: settings.random },
@@ -430,10 +430,11 @@ export class Replica<Opened extends Engine = Engine> {
     if (!registry.hasActiveMajority(this.helloProtocol.contactLimitMs))
       return 'no contact with a majority of the replicas';
     if (!this.engine.isReady) return 'no leader that can commit';
-    const writable = registry.members.map(({ id }) => id).filter((id) => !this.#isDiskFull(id));
-    return includesMajority(registry.epochs.current, writable)
-      ? ''
-      : 'the disks of a majority of the replicas are full';
+    const epoch = registry.epochs.current;
+    let writable = 0;
+    for (const { id } of registry.members)
+      if (epoch.voters.includes(id) && !this.#isDiskFull(id)) writable += 1;
+    return writable >= majorityOfVoters(epoch) ? '' : 'the disks of a majority of the replicas are full';
   }
 
   #isDiskFull(id: ReplicaId): boolean {
@@ -468,14 +469,13 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   #ownHello(): Hello {
-    return {
-      ...ownHello(this.#settings, this.registry, this.#state, this.engine.log),
+    return ownHello(this.#settings, this.registry, this.#state, this.engine.log, {
       engine: this.#engineName,
       checkpoint: this.#divergenceDetector.latest,
       lostVoters: this.#membership.lostVoters,
       handover: this.handover.request,
       leases: this.#leaseExpiry.report(),
-    };
+    });
   }
 }
 

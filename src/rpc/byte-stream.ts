@@ -1,25 +1,35 @@
 import { status, type Client, type ServiceError, type StatusObject } from '@grpc/grpc-js';
 import { formatAddress } from './address.js';
 import { toCallError } from './call-error.js';
-import type { ByteStream, ByteStreamEvents } from './call.js';
-import { ClosableClient, receiveLimitBytes } from './channel.js';
-import type { CredentialsWithinLimits } from './connect.js';
+import type { ByteStream, ByteStreamEvents, Call } from './call.js';
+import { ClosableClient, receiveLimitBytes, unaryCall } from './channel.js';
 import { DirectChannel } from './direct/channel.js';
 import { fromServiceError } from './status.js';
 
-const directChannel = (route: CredentialsWithinLimits): DirectChannel =>
-  new DirectChannel(() => route.dial(), {
+/** Undefined if the channel is closed, or if interceptors must see its calls. */
+function directChannel(channel: Client): DirectChannel | undefined {
+  if (!(channel instanceof ClosableClient) || channel.route === undefined) return undefined;
+  const { route } = channel;
+  return (channel.direct ??= new DirectChannel(() => route.dial(), {
     scheme: route._isSecure() ? 'https' : 'http',
     authority: route.address.kind === 'tcp' ? formatAddress(route.address) : 'localhost',
     receiveLimitBytes,
-  });
+  }));
+}
 
 const identity = (bytes: Buffer): Buffer => bytes;
 
-/** Opens a bidirectional stream, on a second connection unless interceptors must see it. Failures are reported in a later turn. */
+/** A unary method with encoded messages, on the connection of the streams. Of the options, only the timeout applies. */
+export function byteCall(channel: Client, path: string): Call<Buffer, Buffer> {
+  const intercepted = unaryCall(channel, { path, requestSerialize: identity, responseDeserialize: identity });
+  return (request, { timeoutMs }) =>
+    directChannel(channel)?.request(path, request, timeoutMs) ?? intercepted(request, { timeoutMs });
+}
+
+/** Opens a bidirectional stream. Failures are reported in a later turn. */
 export function openByteStream(channel: Client, path: string, events: ByteStreamEvents): ByteStream {
-  if (channel instanceof ClosableClient && channel.route !== undefined)
-    return (channel.direct ??= directChannel(channel.route)).open(path, events);
+  const direct = directChannel(channel);
+  if (direct !== undefined) return direct.open(path, events);
   try {
     const call = channel.makeBidiStreamRequest(path, identity, identity);
     call.on('data', events.onMessage);

@@ -11,11 +11,11 @@ import {
 } from '@grpc/grpc-js';
 import type { ConnectionTls } from '../tls/connect.js';
 import type { Address } from './address.js';
-import type { ByteCounter } from './byte-counter.js';
-import type { ByteStream, ByteStreamEvents, Call, OpenDuplex, StreamCall } from './call.js';
+import type { Call, OpenDuplex, StreamCall } from './call.js';
 import { CallError, toCallError } from './call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
-import { connectionLimits, CredentialsWithinLimits } from './connect.js';
+import { connectionLimits, CredentialsWithinLimits, type OnSocket } from './connect.js';
+import type { DirectChannel } from './direct/channel.js';
 import { channelTarget } from './host-resolver.js';
 import { clusterMetadata, fromServiceError, leaderOf } from './status.js';
 import { directKey, requestIdKey } from './metadata.js';
@@ -54,8 +54,8 @@ const channelOptions: ChannelOptions = {
 export class ClosableClient extends Client {
   /** Undefined after `close`, or if interceptors must see every call. */
   route: CredentialsWithinLimits | undefined;
-  /** Set by `openByteStream`, whose code clerks do not load. */
-  direct: { open(path: string, events: ByteStreamEvents): ByteStream; close(): void } | undefined;
+  /** Set by `byte-stream.ts`, whose code clerks do not load. */
+  direct: DirectChannel | undefined;
 
   override close(): void {
     this.route = undefined;
@@ -70,9 +70,9 @@ export function openChannel(
   address: Address,
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
-  bytes?: ByteCounter,
+  onSocket?: OnSocket,
 ): Client {
-  const credentials = new CredentialsWithinLimits(address, tls, bytes);
+  const credentials = new CredentialsWithinLimits(address, tls, onSocket);
   const channel = new ClosableClient(channelTarget(address), credentials, {
     ...channelOptions,
     interceptors: [...interceptors],
@@ -98,7 +98,7 @@ export const openQuietChannel = (
 
 export function unaryCall<Request, Reply>(
   channel: Client,
-  method: MethodDefinition<Request, Reply>,
+  method: Pick<MethodDefinition<Request, Reply>, 'path' | 'requestSerialize' | 'responseDeserialize'>,
 ): Call<Request, Reply> {
   /** Shared by consecutive calls for one cluster. */
   let metadata = new Metadata();

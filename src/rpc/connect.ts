@@ -1,10 +1,10 @@
 import { ChannelCredentials, credentials, type experimental } from '@grpc/grpc-js';
 import { connect, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { Clock } from '../runtime/clock.js';
 import { Patience } from '../runtime/patience.js';
 import { secureSocket, type ConnectionTls } from '../tls/connect.js';
 import type { Address } from './address.js';
-import type { ByteCounter } from './byte-counter.js';
 
 /**
  * TCP doubles the wait before each retransmission. A connection or an attempt that lived through an outage therefore stays
@@ -15,7 +15,7 @@ export const connectionLimits = {
   attemptMs: 100,
   /** Time until an attempt to connect fails. A peer with a longer round trip is unreachable. */
   connectMs: 500,
-  /** Interval of pings while a call is running, which a peer answers even if it has nothing to send. */
+  /** Interval of the pings of grpc-js while a call is running, which a peer answers even if it has nothing to send. */
   pingMs: 250,
   /** End of a connection on which no answer arrives. Measured delays extend it. */
   silenceMs: 800,
@@ -54,6 +54,9 @@ const firstSocket = (address: Address, limitMs: number): Promise<Socket> =>
 export const probe = async (address: Address, limitMs: number): Promise<void> =>
   void (await firstSocket(address, limitMs)).destroy();
 
+/** Called with each new connection of a channel, before anything is sent. The attempt fails if it throws. */
+export type OnSocket = (socket: Socket) => void;
+
 /**
  * Credentials that limit the time to connect: grpc-js waits for a connection as long as the operating system does. A probe first
  * shows that the peer can be reached. Without `tls`, connections are not encrypted.
@@ -65,7 +68,7 @@ export class CredentialsWithinLimits extends ChannelCredentials {
   constructor(
     readonly address: Address,
     private readonly tls?: ConnectionTls,
-    private readonly bytes?: ByteCounter,
+    private readonly onSocket?: OnSocket,
     /** Without frequent pings, a slow response cannot be distinguished from silence. */
     private readonly detectsSilence = true,
   ) {
@@ -102,7 +105,7 @@ export class CredentialsWithinLimits extends ChannelCredentials {
 
   async #prepare(socket: Socket): Promise<Socket> {
     const { address, tls } = this;
-    this.bytes?.add(socket);
+    this.onSocket?.(socket);
     if (this.detectsSilence) endWhenSilent(socket, this.#patience);
     if (tls === undefined) return socket;
     return secureSocket(socket, address.kind === 'tcp' ? address.host : 'localhost', tls);
@@ -113,6 +116,8 @@ type ConnectorArguments = Parameters<ChannelCredentials['_createSecureConnector'
 
 type Traffic = Pick<Socket, 'bytesRead' | 'bytesWritten'>;
 
+const noTraffic: Traffic = { bytesRead: 0, bytesWritten: 0 };
+
 export const silenceCheckMs = connectionLimits.silenceMs / 5;
 
 /**
@@ -120,7 +125,7 @@ export const silenceCheckMs = connectionLimits.silenceMs / 5;
  * was suspended has not yet read what arrived meanwhile. Late responses and late checks extend the limit.
  */
 export class SilenceDetector {
-  #answered: Traffic = { bytesRead: 0, bytesWritten: 0 };
+  #answered: Traffic = noTraffic;
   #silentChecks = 0;
   #checkedMs: number;
 
@@ -138,7 +143,7 @@ export class SilenceDetector {
     this.#checkedMs = nowMs;
     if (bytesRead > this.#answered.bytesRead || bytesWritten === this.#answered.bytesWritten) {
       // The first silent check may have come just after the request.
-      this.patience.observeDelay((this.#silentChecks - 1) * silenceCheckMs);
+      if (this.#silentChecks > 1) this.patience.observeDelay((this.#silentChecks - 1) * silenceCheckMs);
       this.#answered = { bytesRead, bytesWritten };
       this.#silentChecks = 0;
       return false;
@@ -149,11 +154,30 @@ export class SilenceDetector {
   }
 }
 
-const endWhenSilent = (socket: Socket, patience: Patience): void => {
+const connectionChecks = new Set<() => void>();
+let checkTimer: NodeJS.Timeout | undefined;
+
+/** Calls `check` every `silenceCheckMs` until the socket closes. All connections share one timer, so an idle process wakes up once. */
+export function checkRegularly(socket: Duplex, check: () => void): void {
+  if (socket.destroyed) return;
+  connectionChecks.add(check);
+  checkTimer ??= setInterval(() => {
+    for (const each of connectionChecks) each();
+  }, silenceCheckMs).unref();
+  socket.once('close', () => {
+    connectionChecks.delete(check);
+    if (connectionChecks.size > 0) return;
+    clearInterval(checkTimer);
+    checkTimer = undefined;
+  });
+}
+
+function endWhenSilent(socket: Socket, patience: Patience): void {
   const detector = new SilenceDetector(patience, performance);
-  const check = () => {
-    if (detector.check(socket)) socket.destroy();
-  };
-  const checks = setInterval(check, silenceCheckMs).unref();
-  socket.once('close', () => clearInterval(checks));
-};
+  // The shared timer can fire at once, which must not shorten the time for the handshake.
+  let isNew = checkTimer !== undefined;
+  checkRegularly(socket, () => {
+    if (detector.check(isNew ? noTraffic : socket)) socket.destroy();
+    isNew = false;
+  });
+}

@@ -162,13 +162,15 @@ export function fromTrailers(trailers: RequestMetadata): CallError | undefined {
   });
 }
 
+export const silentServerText =
+  'the server did not respond on the new connection; it may be hung or require TLS';
+
 /** Removes the words of grpc-js around the reason why there is no connection. */
 function messageOf({ details }: ServiceError): string {
   const [, reason] =
     /^No connection established\. Last error: (?:\w*Error: )?(.*)\. Resolution note: /s.exec(details) ?? [];
   // The message of grpc-js for a connection that ends before the first frame of the server.
-  if (reason?.startsWith('Failed to connect'))
-    return 'the server did not respond on the new connection; it may be hung or require TLS';
+  if (reason?.startsWith('Failed to connect')) return silentServerText;
   return reason ?? details;
 }
 

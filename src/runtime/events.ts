@@ -5,6 +5,10 @@ export class Listeners<Details extends readonly unknown[]> {
     this.#listeners.add(listener);
   }
 
+  remove(listener: (...details: Details) => void): void {
+    this.#listeners.delete(listener);
+  }
+
   emit(...details: Details): void {
     for (const listener of this.#listeners) listener(...details);
   }

@@ -33,6 +33,7 @@ import type {
   StartPrimaryBackupOptions,
   StartReplicaOptions,
 } from './options.js';
+import type { OnPeerSocket } from './peer-channel.js';
 import type { ClusterOptions, DirectoryOptions } from './storage.js';
 import type { EtcdTrust } from './tls.js';
 
@@ -61,6 +62,7 @@ export interface NodeConfig extends Given<NodeOptions>, Given<LoginOptions>, Dir
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
   readonly peerInterceptors?: StartReplicaOptions['peerInterceptors'];
+  readonly onPeerSocket?: OnPeerSocket | undefined;
   /** Undefined for an engine without the etcd API. */
   readonly watches?: { readonly progressIntervalMs: number };
   readonly maxRequestBytes?: number | undefined;

@@ -52,7 +52,10 @@ export class Node {
     this.channels = new PeerChannels(
       (peer) => config.peerInterceptors?.(peer),
       tls.toPeerWith,
-      peerServer.bytes,
+      (peer, socket) => {
+        config.onPeerSocket?.(peer, socket);
+        peerServer.bytes.add(socket);
+      },
     );
     this.#metricsServer.limitConnections(metricsConnections, () => undefined);
     limitConnections(config.listeners.clients && clientServer, peerServer, config.logger);
@@ -141,7 +144,9 @@ export class Node {
     const access = (this.#access = this.accessFor(backend));
     const { listeners, dataDirectory, peerInterceptors } = config;
     const channelTo = (address: string, id: number): Client =>
-      openPeerChannel(address, peerInterceptors?.(id), this.channels.tlsTo(id));
+      openPeerChannel(address, peerInterceptors?.(id), this.channels.tlsTo(id), (socket) =>
+        config.onPeerSocket?.(id, socket),
+      );
     const page = {
       peerServer,
       metricsServer: this.#metricsServer,

@@ -1,11 +1,12 @@
 import type { Client, Interceptor } from '@grpc/grpc-js';
+import type { Socket } from 'node:net';
 import { GroupServiceService as groups } from '../../gen/synod/group/v1/group.js';
 import type { ConnectToGroup } from '../api/shards/links.js';
 import type { Member } from '../replicated-log/peer-registry.js';
 import type { PeerScheme } from '../replicated-log/peer-urls.js';
 import { parseAddress } from '../rpc/address.js';
-import type { ByteCounter } from '../rpc/byte-counter.js';
 import { openChannel, openQuietChannel, streamTo } from '../rpc/channel.js';
+import type { OnSocket } from '../rpc/connect.js';
 import type { ConnectionTls } from '../tls/connect.js';
 
 /** Opens the channel to another replica. @param address the peer address @throws RangeError if it cannot be parsed */
@@ -13,7 +14,8 @@ export const openPeerChannel = (
   address: string,
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
-): Client => openChannel(parseAddress(address), interceptors, tls);
+  onSocket?: OnSocket,
+): Client => openChannel(parseAddress(address), interceptors, tls, onSocket);
 
 /** Further streams detect silence only by themselves, and later: pings to 1,000 groups would keep a core busy. */
 const pingedStreams = 64;
@@ -41,6 +43,9 @@ export function groupConnector(
 /** Returns the TLS for a peer with this scheme; without one, for a peer with the scheme of this replica. */
 export type TlsForScheme = (scheme: PeerScheme | undefined) => ConnectionTls | undefined;
 
+/** As `OnSocket`, for the connections to all peers. */
+export type OnPeerSocket = (peer: number, socket: Socket) => void;
+
 /** One channel for each peer. A channel connects again and again until it is closed. */
 export class PeerChannels {
   readonly #channels = new Map<number, Client>();
@@ -49,13 +54,15 @@ export class PeerChannels {
   constructor(
     private readonly interceptorsFor: (peer: number) => readonly Interceptor[] | undefined,
     private readonly tlsFor: TlsForScheme,
-    private readonly bytes?: ByteCounter,
+    private readonly onSocket: OnPeerSocket,
   ) {}
 
   /** Closes the channel to the former address of the peer. */
   open({ id, address, scheme }: Member): Client {
     this.#schemes.set(id, scheme);
-    const channel = openChannel(parseAddress(address), this.interceptorsFor(id), this.tlsTo(id), this.bytes);
+    const channel = openPeerChannel(address, this.interceptorsFor(id), this.tlsTo(id), (socket) =>
+      this.onSocket(id, socket),
+    );
     this.#channels.get(id)?.close();
     this.#channels.set(id, channel);
     return channel;

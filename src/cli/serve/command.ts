@@ -208,13 +208,13 @@ function replicaServer(
   // A replica that joins learns its id only when it starts.
   const id = cluster.kind === 'founder' ? cluster.me : undefined;
   const peerAddress = formatAddress(config.peerAddress);
-  const peerInterceptors = parentProcess && linkSwitch(parentProcess);
+  const onPeerSocket = parentProcess && linkSwitch(parentProcess);
   return {
     name: id === undefined ? `replica at ${peerAddress}` : `replica ${id}`,
     config,
     start: async (onFailure) => {
       const logger = pinoLogger(logLevel, { replica: id ?? peerAddress });
-      const server = await runReplica({ ...config, logger, onFailure, peerInterceptors });
+      const server = await runReplica({ ...config, logger, onFailure, onPeerSocket });
       return {
         server,
         notice:

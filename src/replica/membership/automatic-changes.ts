@@ -46,7 +46,8 @@ export class AutomaticChanges {
   /** The voters without contact to this replica for longer than the policy allows. */
   get lostVoters(): readonly ReplicaId[] {
     const { registry, membership, clock } = this.#options;
-    const { replaceAfterMs = Infinity, epochs } = membership();
+    const { replaceAfterMs, epochs } = membership();
+    if (replaceAfterMs === undefined) return [];
     const silenceMs = (id: ReplicaId) => registry.peer(id).lastContactMsAgo ?? clock.now() - this.#startedMs;
     return latestEpoch({ epochs }).voters.filter(
       (id) => id !== registry.me && silenceMs(id) > replaceAfterMs,
@@ -76,6 +77,7 @@ export class AutomaticChanges {
     const learners = membership.replicas.filter(
       ({ id }) => !epoch.voters.includes(id) && operations.isPromotable(id),
     );
+    if (learners.length === 0) return undefined;
     const witnessesOf = (lost: ReplicaId) =>
       registry.peers.filter((id) => this.#reports.get(id)?.includes(lost) && operations.isCurrent(id));
     const lost = this.lostVoters.find((id) => includesMajority(epoch, [registry.me, ...witnessesOf(id)]));

@@ -25,7 +25,7 @@ export interface MembershipChangesOptions {
   /** Undefined if this replica has only an address, and as long as the state cannot hold URLs (R14). */
   readonly peerUrls?: () => PeerUrlSettings | undefined;
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'fillThrough'>;
-  /** Emits after each applied slot. */
+  /** Emits after each applied slot. Slots that change nothing of the members can be left out while `isIdle` is true. */
   readonly stateChanged: Listeners<[]>;
   readonly propose: (command: MemberCommand) => Promise<unknown>;
   /** 0 for the replica that is to act first, 1 for the next one. */
@@ -46,6 +46,8 @@ type Step =
  * (R18). Also registers the directory and the address of this replica.
  */
 export class MembershipChanges {
+  /** Whether nothing is to be done until the membership or the state version changes. */
+  isIdle = false;
   readonly #options: MembershipChangesOptions;
   #timer: { readonly dueMs: number; readonly timer: Timer } | undefined;
   #isProposing = false;
@@ -55,6 +57,7 @@ export class MembershipChanges {
     this.#options = options;
     options.stateChanged.add(() => {
       const step = this.#nextStep;
+      this.isIdle = step === undefined;
       // While another replica fills the log, two proposals for a slot would delay each other.
       if (step?.kind === 'fill' && options.precedence() > 0) this.#cancelTimer();
       if (step !== undefined) this.#schedule(0);

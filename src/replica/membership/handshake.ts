@@ -6,6 +6,7 @@ import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js
 import type { Call } from '../../rpc/call.js';
 import { describeCallError } from '../../rpc/describe-error.js';
 import { anySignal } from '../../runtime/abort.js';
+import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { Listeners } from '../../runtime/events.js';
@@ -95,17 +96,16 @@ const idsOf = (members: readonly Member[]): string => members.map(({ id }) => id
 
 /** Describes the first difference between two identities; undefined if they are equal. */
 export function identityMismatch(ours: ClusterIdentity, theirs: ClusterIdentity): string | undefined {
-  const differences = [
-    ['engine is', ours.engine, theirs.engine],
-    ['members are', idsOf(ours.members), idsOf(theirs.members)],
-    [
-      'session parameters are',
-      describeSessionParameters(ours.sessionParameters),
-      describeSessionParameters(theirs.sessionParameters),
-    ],
-  ] as const;
-  const different = differences.find(([, own, other]) => own !== other);
-  return different && `its ${different[0]} ${different[2]}, not ${different[1]}`;
+  if (ours.engine !== theirs.engine) return `its engine is ${theirs.engine}, not ${ours.engine}`;
+  const { members } = ours;
+  if (
+    members.length !== theirs.members.length ||
+    members.some(({ id }, index) => id !== theirs.members[index]?.id)
+  )
+    return `its members are ${idsOf(theirs.members)}, not ${idsOf(members)}`;
+  const own = describeSessionParameters(ours.sessionParameters);
+  const other = describeSessionParameters(theirs.sessionParameters);
+  return own === other ? undefined : `its session parameters are ${other}, not ${own}`;
 }
 
 /** Describes why the senders of two Hellos cannot be replicas of one cluster; undefined if they can. */
@@ -165,9 +165,12 @@ export class HelloProtocol {
   readonly #failures = new Map<ReplicaId, HelloFailure>();
   /** Cancels the delay after a failed Hello. */
   readonly #retryWaits = new Map<ReplicaId, AbortController>();
-  readonly #closing = new AbortController();
+  readonly #closing = new Cancellation();
   /** Peers that receive Hellos. */
   readonly #greeted = new Set<ReplicaId>();
+  /** The fields that identify the cluster never change. */
+  #firstHello: Hello | undefined;
+  #nextRound: Promise<void> | undefined;
 
   constructor(options: HelloProtocolOptions) {
     this.#options = options;
@@ -185,8 +188,21 @@ export class HelloProtocol {
     this.#closing.abort();
   }
 
+  /** Resolves when the next Hellos are due, within one interval. They share a timer, so that an idle replica wakes up once for all. */
+  nextRound(): Promise<void> {
+    return (this.#nextRound ??= this.#sleepOneInterval());
+  }
+
+  async #sleepOneInterval(): Promise<void> {
+    const { clock, intervalMs, registry } = this.#options;
+    const dueMs = clock.now() + intervalMs;
+    await clock.sleep(intervalMs, this.#closing);
+    this.#nextRound = undefined;
+    registry.patience.observeDelay(clock.now() - dueMs);
+  }
+
   #isClosed(): boolean {
-    return this.#closing.signal.aborted;
+    return this.#closing.aborted;
   }
 
   /** The silence after which a peer is out of contact, and a Hello fails. */
@@ -236,16 +252,15 @@ export class HelloProtocol {
       const [askedMs, timeoutMs] = [clock.now(), this.contactLimitMs];
       try {
         const answer = await link.hello(registry.envelope(peer, ownHello()), { timeoutMs });
-        if (isConnected) registry.patience.observeDelay(clock.now() - askedMs);
+        const roundTripMs = clock.now() - askedMs;
+        if (isConnected) registry.patience.observeDelay(roundTripMs);
         isConnected = true;
-        this.exchanged.emit(peer, clock.now() - askedMs);
+        this.exchanged.emit(peer, roundTripMs);
         await this.#receive(answer, askedMs);
         this.#failures.delete(peer);
         onOutcome(peer, answer.body);
         retryMs = firstRetryMs;
-        const dueMs = clock.now() + intervalMs;
-        await clock.sleep(intervalMs, this.#closing.signal);
-        registry.patience.observeDelay(clock.now() - dueMs);
+        await this.nextRound();
       } catch (error) {
         if (this.#isClosed()) break;
         isConnected = false;
@@ -272,7 +287,7 @@ export class HelloProtocol {
     const { clock } = this.#options;
     const wait = new AbortController();
     this.#retryWaits.set(peer, wait);
-    const either = anySignal(wait.signal, this.#closing.signal);
+    const either = anySignal(wait.signal, this.#closing);
     await clock.sleep(ms, either.signal);
     either.release();
     this.#retryWaits.delete(peer);
@@ -280,7 +295,7 @@ export class HelloProtocol {
 
   async #receive({ header, body }: Envelope<Hello>, askedMs: number | undefined): Promise<void> {
     const { registry, ownHello, recordPeer, onHello } = this.#options;
-    const own = ownHello();
+    const own = (this.#firstHello ??= ownHello());
     const isOtherCluster = header.clusterId !== registry.clusterId;
     const difference = helloMismatch(own, body) ?? (isOtherCluster ? addressMismatch(own, body) : undefined);
     const problem = difference && `replica ${header.from} belongs to another cluster: ${difference}`;

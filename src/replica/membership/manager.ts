@@ -14,6 +14,7 @@ import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
+import { Listeners } from '../../runtime/events.js';
 import { Hasher } from '../../runtime/hash.js';
 import type { ReplicaSettings } from '../replica-options.js';
 import { RemovedFromCluster } from './admission.js';
@@ -57,8 +58,9 @@ export class MembershipManager {
   readonly #options: MembershipManagerOptions;
   readonly #changes: MembershipChanges;
   readonly #automaticChanges: AutomaticChanges;
-  /** Every reply to a client contains it. */
-  #addressesHash = 0;
+  readonly #mayNeedStep = new Listeners<[]>();
+  /** Every response to a clerk contains it. Undefined after a Hello, until it is needed. */
+  #addressesHash: number | undefined = 0;
   #followed: Membership | undefined;
   #isLeaving = false;
   /** The slot that brought the present membership, or a later one. */
@@ -90,7 +92,7 @@ export class MembershipManager {
       ...options,
       membership: () => (state.version.hasMembership ? state.membership : undefined),
       peerUrls: () => (state.version.hasPeerUrls ? settings.peerUrls : undefined),
-      stateChanged: state.changed,
+      stateChanged: this.#mayNeedStep,
       propose: (command) => propose(command, closing),
     });
     this.#automaticChanges = new AutomaticChanges({
@@ -101,7 +103,13 @@ export class MembershipManager {
       logger: settings.logger,
     });
     this.#follow();
-    state.changed.add(() => this.#follow());
+    let { version } = state;
+    state.changed.add(() => {
+      if (state.membership === this.#followed && state.version === version && this.#changes.isIdle) return;
+      ({ version } = state);
+      this.#follow();
+      this.#mayNeedStep.emit();
+    });
   }
 
   start(): void {
@@ -114,7 +122,7 @@ export class MembershipManager {
 
   /** Hash of the addresses of all members for clients, as far as the Hellos have named them. */
   get addressesHash(): number {
-    return this.#addressesHash;
+    return (this.#addressesHash ??= this.#hashAddresses());
   }
 
   /** Whether this replica is about to stop. It refuses new requests, so that its clients move while its last batches are decided. */
@@ -129,10 +137,14 @@ export class MembershipManager {
   /** Must be called after each Hello. */
   onHello(peer: ReplicaId, { lostVoters }: Hello): void {
     this.#automaticChanges.onHello(peer, lostVoters);
+    this.#addressesHash = undefined;
+  }
+
+  #hashAddresses(): number {
     const { members, clientAddresses } = this.#options.registry;
     const hash = new Hasher();
     for (const { id } of members) hash.text(`${id} ${clientAddresses.get(id) ?? ''}\n`);
-    this.#addressesHash = hash.finish().first >>> 0;
+    return hash.finish().first >>> 0;
   }
 
   /** A new replica keeps to the members that it was given, until it has applied its own registration. */

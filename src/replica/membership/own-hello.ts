@@ -14,13 +14,19 @@ export function maximumStateVersionOf(settings: ReplicaSettings, state: KeyValue
   return holdStateVersion ? state.stateVersion : maximumStateVersion;
 }
 
-/** The fields of a replica's Hello that follow from its settings, its peers, its state and its log. */
+/** Creates a replica's Hello from its settings, its peers, its state, its log, and what its other parts report. */
 export const ownHello = (
   settings: ReplicaSettings,
   registry: PeerRegistry,
   state: KeyValueStateMachine,
   { lastSlot, applied }: Pick<Hello, 'lastSlot' | 'applied'>,
-): Omit<Hello, 'engine' | 'checkpoint' | 'lostVoters' | 'leases'> => ({
+  parts: Pick<Hello, 'engine' | 'checkpoint' | 'lostVoters' | 'leases' | 'handover'>,
+): Hello => ({
+  engine: parts.engine,
+  checkpoint: parts.checkpoint,
+  lostVoters: parts.lostVoters,
+  leases: parts.leases,
+  handover: parts.handover,
   clientAddress: registry.clientAddresses.get(registry.me),
   members: settings.members,
   sessionParameters: settings.sessionParameters,
@@ -30,9 +36,13 @@ export const ownHello = (
   minimumStateVersion: stateVersions.minimum,
   maximumStateVersion: maximumStateVersionOf(settings, state),
   stateVersion: state.stateVersion,
-  reportedPeers: registry
-    .recordedPeers()
-    .map(({ replica, incarnation, log }) => ({ replica, incarnation, ...log })),
+  reportedPeers: registry.recordedPeers().map(({ replica, incarnation, log }) => ({
+    replica,
+    incarnation,
+    bootCounter: log.bootCounter,
+    durableLsn: log.durableLsn,
+    earlierDurableLsn: log.earlierDurableLsn,
+  })),
   isDiskFull: settings.directory?.log.hasSpace === false,
   reachedMembers: registry.reachedMembers,
   proposedLimits: settings.proposedLimits,

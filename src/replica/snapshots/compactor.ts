@@ -2,6 +2,7 @@ import type { Slot } from '../../replicated-log/ids.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { Snapshotable, StateSnapshot } from '../../replicated-log/state-machine.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Listeners } from '../../runtime/events.js';
 import type { Logger } from '../../runtime/logger.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import type { SnapshotFiles } from '../../storage/snapshots/files.js';
@@ -18,6 +19,8 @@ export interface LogLimits {
 export const defaultLogLimits: LogLimits = { slots: 16_384, bytes: 16 * 1024 * 1024 };
 
 const checkIntervalMs = 100;
+/** After this long without a new slot, checks are this far apart, until the next slot is applied. */
+const idleIntervalMs = 2000;
 /** Delay after a snapshot that did not fit on the disk. */
 const retryIntervalMs = 5000;
 /** Pause after each part of a snapshot, relative to the time that the part took. Otherwise requests would get little of the processor. */
@@ -39,7 +42,7 @@ export interface CompactorStorage {
 }
 
 export interface LogCompactorOptions {
-  readonly state: Snapshotable;
+  readonly state: Snapshotable & { readonly changed: Listeners<[]> };
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'truncate' | 'status'>;
   /** Undefined if the replica runs in memory: then the state itself serves as the snapshot. */
   readonly storage: CompactorStorage | undefined;
@@ -69,6 +72,8 @@ export class LogCompactor {
   #lacksSpace = false;
   #holdsExpireMs = 0;
   #nextSweepMs = 0;
+  #checkedSlot: Slot | undefined;
+  #idleChecks = 0;
   #work: Promise<void> = Promise.resolve();
 
   constructor(options: LogCompactorOptions) {
@@ -98,7 +103,11 @@ export class LogCompactor {
 
   #schedule(ms: number): void {
     if (this.#closed) return;
-    this.#timer = this.#options.clock.timer(ms, () => {
+    const { state, clock } = this.#options;
+    const sleeps = ms === checkIntervalMs && this.#countIdleCheck() * checkIntervalMs > idleIntervalMs;
+    if (sleeps) state.changed.add(this.#wake);
+    this.#timer = clock.timer(sleeps ? idleIntervalMs : ms, () => {
+      state.changed.remove(this.#wake);
       this.#work = this.#compact().then(
         (waitMs) => this.#schedule(waitMs),
         (error: unknown) => {
@@ -107,6 +116,25 @@ export class LogCompactor {
       );
     });
   }
+
+  /** Returns the number of consecutive checks that found no new slot and no unfinished work. */
+  #countIdleCheck(): number {
+    const { log, keeper, storage } = this.#options;
+    const isIdle =
+      log.applied === this.#checkedSlot &&
+      keeper?.hasGarbage !== true &&
+      storage?.log.hasSpace !== false &&
+      !this.#isOverLimit();
+    this.#checkedSlot = log.applied;
+    return (this.#idleChecks = isIdle ? this.#idleChecks + 1 : 0);
+  }
+
+  readonly #wake = (): void => {
+    this.#options.state.changed.remove(this.#wake);
+    this.#timer?.cancel();
+    this.#idleChecks = 0;
+    this.#schedule(checkIntervalMs);
+  };
 
   /** Returns the delay until the next run. */
   async #compact(): Promise<number> {

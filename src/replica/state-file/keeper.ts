@@ -47,9 +47,7 @@ export class StateKeeper {
   #running: { readonly beganMs: number; readonly changeCount: number } | undefined;
   #isClosed = false;
 
-  constructor(readonly options: KeeperOptions) {
-    options.state.changed.add(() => this.#afterSlot?.());
-  }
+  constructor(readonly options: KeeperOptions) {}
 
   /** Whether the state belongs in a state file instead of snapshots. */
   get isInCharge(): boolean {
@@ -82,7 +80,9 @@ export class StateKeeper {
 
   get isCongested(): boolean {
     const { state, clock } = this.options;
-    const hasFile = state.versions?.stored !== undefined;
+    const store = state.versions;
+    if (store?.unstored === undefined) return false;
+    const hasFile = store.stored !== undefined;
     const isMemoryFull = this.#waitingCommits > congestionFactor;
     if (hasFile && isMemoryFull) return true;
     if (this.#running === undefined) return false;
@@ -152,7 +152,15 @@ export class StateKeeper {
       await work();
     };
     if (this.options.state.isBetweenSlots || this.#isClosed) return run();
-    return new Promise((resolve) => (this.#afterSlot = () => resolve(run())));
+    const { changed } = this.options.state;
+    return new Promise((resolve) => {
+      const afterSlot = (): void => {
+        changed.remove(afterSlot);
+        resolve(run());
+      };
+      this.#afterSlot = afterSlot;
+      changed.add(afterSlot);
+    });
   }
 
   async #commit(store: VersionedStore, stored: StoredVersions): Promise<void> {

@@ -1,5 +1,5 @@
-import { errorCode } from '../../grpc-server/frames.js';
-import { encodeFields, type HeaderField } from '../../grpc-server/hpack.js';
+import { errorCode, frameFlag, frameType } from '../../grpc-server/frames.js';
+import type { HeaderField } from '../../grpc-server/hpack.js';
 import { MessageReader } from '../../grpc-server/message-reader.js';
 import { MessageStream } from '../../grpc-server/message-stream.js';
 import { ReceivedMetadata } from '../../grpc-server/metadata.js';
@@ -12,16 +12,18 @@ export const unavailable = (message: string): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'UNKNOWN', message });
 
 export interface CallTarget {
-  readonly scheme: 'http' | 'https';
-  readonly authority: string;
-  readonly path: string;
+  /** The encoded headers of the request. */
+  readonly headers: Uint8Array;
   readonly receiveLimitBytes: number;
 }
 
-/** The client's end of a bidirectional stream. */
+const noBytes = new Uint8Array(0);
+
+/** The client's end of a call. */
 export class DirectCall extends MessageStream implements ByteStream {
   readonly #reader: MessageReader;
-  #error: CallError | undefined = unavailable('the stream ended without a status');
+  #status: CallError | 'ok' | undefined;
+  #isRequestEnded = false;
 
   constructor(
     id: number,
@@ -37,20 +39,21 @@ export class DirectCall extends MessageStream implements ByteStream {
   }
 
   start(): void {
-    const { scheme, authority, path } = this.target;
-    const fields = Object.entries({
-      ':method': 'POST',
-      ':scheme': scheme,
-      ':authority': authority,
-      ':path': path,
-      'content-type': 'application/grpc',
-      te: 'trailers',
-    });
-    this.host.writer.headers(this.id, encodeFields(fields.map(([name, value]) => ({ name, value }))), false);
+    this.host.writer.headers(this.id, this.target.headers, false);
   }
 
   write(message: Buffer, onSent: () => void): void {
     if (!this.isEnded) this.sendMessage(message, onSent);
+  }
+
+  /** Sends the last message of the request. */
+  writeLast(message: Buffer): void {
+    const endRequest = (): void => {
+      if (this.isEnded || this.#isRequestEnded) return;
+      this.#isRequestEnded = true;
+      this.host.writer.frame(frameType.data, frameFlag.endStream, this.id, noBytes);
+    };
+    if (this.sendMessage(message, endRequest)) endRequest();
   }
 
   cancel(): void {
@@ -60,11 +63,12 @@ export class DirectCall extends MessageStream implements ByteStream {
   receiveHeaders(fields: readonly HeaderField[], endsStream: boolean): void {
     const httpStatus = fields.find(({ name }) => name === ':status')?.value ?? '200';
     if (httpStatus === '200' && !endsStream) return;
-    this.#error =
+    this.#status =
       httpStatus === '200'
-        ? fromTrailers(new ReceivedMetadata(fields))
+        ? (fromTrailers(new ReceivedMetadata(fields)) ?? 'ok')
         : unavailable(`HTTP status ${httpStatus}`);
-    this.cancel();
+    if (endsStream && this.#isRequestEnded) this.close();
+    else this.cancel();
   }
 
   /** @throws Error if a message is too large or compressed */
@@ -78,11 +82,12 @@ export class DirectCall extends MessageStream implements ByteStream {
 
   /** Ends the call without a frame, because the server or the network has ended it. */
   fail(message: string): void {
-    this.#error = unavailable(message);
+    this.#status = unavailable(message);
     this.close();
   }
 
   protected onEnded(): void {
-    this.events.onEnd(this.#error);
+    const status = this.#status ?? unavailable('the stream ended without a status');
+    this.events.onEnd(status === 'ok' ? undefined : status);
   }
 }

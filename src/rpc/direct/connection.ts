@@ -18,7 +18,8 @@ import { encodeSettings, readSettings } from '../../grpc-server/settings.js';
 import type { Stream, StreamHost } from '../../grpc-server/stream.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { ByteStreamEvents } from '../call.js';
-import { connectionLimits } from '../connect.js';
+import { checkRegularly } from '../connect.js';
+import { silentServerText } from '../status.js';
 import { DirectCall, type CallTarget } from './call.js';
 
 /** A smaller window would let a follower receive less in a round trip than a busy leader appends. */
@@ -43,10 +44,10 @@ export class DirectConnection implements StreamHost {
     if (fields === undefined) throw protocolError('the headers are too large');
     this.#calls.get(id)?.receiveHeaders(fields, endsStream);
   });
-  readonly #pings = setInterval(() => this.#pingIfSilent(), connectionLimits.pingMs).unref();
   #nextId = 1;
   #unacknowledgedBytes = 0;
   #isSilent = false;
+  #hasSettings = false;
   #isDraining = false;
 
   constructor(readonly socket: Duplex) {
@@ -62,7 +63,9 @@ export class DirectConnection implements StreamHost {
       }
     });
     socket.on('error', (error) => this.#close(error.message));
-    for (const event of ['end', 'close']) socket.on(event, () => this.#close('the connection was closed'));
+    for (const event of ['end', 'close'])
+      socket.on(event, () => this.#close(this.#hasSettings ? 'the connection was closed' : silentServerText));
+    checkRegularly(socket, () => this.#pingIfSilent());
     socket.write(preface);
     const settings = encodeSettings([
       [setting.enablePush, 0],
@@ -98,7 +101,7 @@ export class DirectConnection implements StreamHost {
 
   /** The response shows the `SilenceDetector` that a server with nothing to send is alive. */
   #pingIfSilent(): void {
-    if (this.#isSilent) this.writer.frame(frameType.ping, 0, 0, Buffer.alloc(8));
+    if (this.#isSilent && this.#calls.size > 0) this.writer.frame(frameType.ping, 0, 0, Buffer.alloc(8));
     this.#isSilent = true;
   }
 
@@ -150,6 +153,7 @@ export class DirectConnection implements StreamHost {
   #receiveSettings(payload: Buffer): void {
     const { window = this.sendQueue.streamWindow, shrinksHeaderTable } = readSettings(payload);
     this.writer.frame(frameType.settings, frameFlag.ack, 0, Buffer.alloc(0));
+    this.#hasSettings = true;
     if (shrinksHeaderTable) this.writer.dropHeaderTable();
     const changeBytes = window - this.sendQueue.streamWindow;
     this.sendQueue.streamWindow = window;
@@ -158,7 +162,6 @@ export class DirectConnection implements StreamHost {
 
   #close(reason: string): void {
     this.#isDraining = true;
-    clearInterval(this.#pings);
     this.writer.end();
     this.sendQueue.close();
     this.socket.destroy();

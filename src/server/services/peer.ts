@@ -14,13 +14,8 @@ import type { ReplicaId } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import { invalidArgument } from '../../replica/call-errors.js';
 import { serveUnary, type CallContext } from '../../rpc/handlers.js';
-import {
-  countMalformed,
-  peerCall,
-  peerStream,
-  servePeerMethod,
-  servePeerStream,
-} from '../../rpc/peer-method.js';
+import { countMalformed, peerStream, servePeerStream } from '../../rpc/peer-method.js';
+import { periodicCall, servePeriodicMethod } from '../../rpc/periodic-method.js';
 import type { Server } from '../../rpc/server.js';
 import { errorMessage } from '../../runtime/errors.js';
 
@@ -30,9 +25,7 @@ export function servePeer(
   { registry, helloProtocol, snapshotProvider: provider, memberOperations }: Replica,
 ): void {
   const { hello, pullSnapshot, join } = definition;
-  servePeerMethod(server, registry, hello, helloCodec, helloCodec, (request) =>
-    helloProtocol.handleHello(request),
-  );
+  servePeriodicMethod(server, registry, hello, helloCodec, (request) => helloProtocol.handleHello(request));
   servePeerStream(server, registry, pullSnapshot, pullRequestCodec, transferChunkCodec, (request, signal) =>
     provider.handlePull(request, signal),
   );
@@ -61,7 +54,7 @@ export function peerServiceLink(
   channel: Client,
 ): HelloLink & SnapshotLink {
   return {
-    hello: peerCall(registry, peer, channel, definition.hello, helloCodec, helloCodec),
+    hello: periodicCall(registry, peer, channel, definition.hello, helloCodec),
     pullSnapshot: peerStream(
       registry,
       peer,
