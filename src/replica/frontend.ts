@@ -1,18 +1,19 @@
-import { encodeCommand, openSessionCommand } from '../state/codec/command.js';
-import { encodeWriteCommand } from '../state/codec/encoded-write.js';
-import { encodeIssuer } from '../state/codec/issuer.js';
-import type { SessionParameters } from '../state/limits.js';
-import type { GetOperation, Result } from '../state/operation.js';
-import type { ReadView } from '../state/read-view.js';
-import { leaseProblem } from '../state/store-validate.js';
-import { operationProblem, requestIdProblem, sessionProblem } from '../state/validate.js';
-import type { LeaseId } from '../state/mvcc/version.js';
 import { LogError } from '../replicated-log/errors.js';
 import type { ReplicatedLog } from '../replicated-log/replicated-log.js';
 import { abortable } from '../runtime/abort.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Random } from '../runtime/random.js';
+import { encodeCommand } from '../state/codec/command.js';
+import { encodeWriteCommand } from '../state/codec/encoded-write.js';
+import { encodeIssuer } from '../state/codec/issuer.js';
+import type { SessionParameters } from '../state/limits.js';
+import type { LeaseId } from '../state/mvcc/version.js';
+import type { GetOperation, Result } from '../state/operation.js';
+import { openSessionCommand } from '../state/parts/sessions.js';
+import type { ReadView } from '../state/read-view.js';
+import { operationProblem, requestIdProblem, sessionProblem } from '../state/validate.js';
+import { leaseProblem } from '../state/writes/checks.js';
 import {
   invalidArgument,
   leavingCluster,
@@ -35,6 +36,8 @@ type Write = Extract<Proposal, { readonly kind: 'write' }>;
 export interface KeyValueFrontendOptions {
   readonly log: ProposableLog;
   readonly parameters: SessionParameters;
+  /** See `StateVersion`. Default: never. */
+  readonly numbersBatches?: () => boolean;
   /** How the next Get becomes linearizable: by a read barrier or by a log entry. */
   readonly reads: () => ReadPath;
   /** Reads a text from the local state. */

@@ -157,6 +157,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.group = new LocalGroup({ ...shared, settings, closing, leader: () => actingReplica(this) });
     this.frontend = new KeyValueFrontend({
       parameters: settings.sessionParameters,
+      numbersBatches: () => state.version.numbersBatches,
       reads: () => settings.reads,
       view: () => this.view(),
       hasLeader: () => this.hasLeader,

@@ -1,23 +1,27 @@
+import { LogError } from '../replicated-log/errors.js';
+import type { ReplicatedLog, Stamp } from '../replicated-log/replicated-log.js';
+import { CallError } from '../rpc/call-error.js';
+import { abortable } from '../runtime/abort.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
+import type { Random } from '../runtime/random.js';
 import { ClientSession, sessionFor, type OpenedSession } from '../state/client-session.js';
-import { encodeCommand, openSessionCommand } from '../state/codec/command.js';
+import { encodeCommand } from '../state/codec/command.js';
 import {
   encodeWriteCommand,
+  withBatchSession,
   type EncodedStoreOperation,
   type EncodedWrite,
 } from '../state/codec/encoded-write.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { Result } from '../state/operation.js';
-import { LogError } from '../replicated-log/errors.js';
-import type { ReplicatedLog } from '../replicated-log/replicated-log.js';
-import { CallError } from '../rpc/call-error.js';
-import { abortable } from '../runtime/abort.js';
-import type { CancelSignal } from '../runtime/cancellation.js';
-import type { Random } from '../runtime/random.js';
+import { openSessionCommand } from '../state/parts/sessions.js';
 import { sessionlessWriteError } from './call-errors.js';
 
 export interface ServerSessionOptions {
   readonly log: Pick<ReplicatedLog<Result>, 'propose'>;
   readonly parameters: SessionParameters;
+  /** See `StateVersion`. Default: never. */
+  readonly numbersBatches?: () => boolean;
   readonly random: Random;
   /** Aborts when the server closes, and stops attempts to open a session. */
   readonly closing: CancelSignal;
@@ -31,15 +35,19 @@ const waitingLimitBytes = 64 * 1024 * 1024;
 const callOverheadBytes = 1024;
 
 /**
- * The session for writes of clients without one. With a session, a write is applied at most once even if its batch is
- * decided in two slots (R9). Writes beyond the session's window wait, in the order of their arrival.
+ * The session for the writes of clients without one. A batch can be decided in two slots, and its writes must run only once (R9). Each
+ * batch therefore takes a sequence number of this session, which the first of these writes carries.
+ *
+ * Before state version 11, each write needs its own number. Writes beyond the window of the session then wait, in the order of arrival.
  */
 export class ServerSession {
   readonly #log: ServerSessionOptions['log'];
   readonly #session: ClientSession;
+  readonly #numbersBatches: () => boolean;
   #waitingBytes = 0;
 
-  constructor({ log, parameters, random, closing }: ServerSessionOptions) {
+  constructor({ log, parameters, numbersBatches = () => false, random, closing }: ServerSessionOptions) {
+    this.#numbersBatches = numbersBatches;
     this.#log = log;
     const open = async () => {
       const result = await log.propose(encodeCommand(openSessionCommand(random)), closing).catch(notSent);
@@ -57,24 +65,30 @@ export class ServerSession {
     for (;;) {
       const session = this.#session.opened ?? (await this.#opened(write, signal));
       const { window } = session;
-      const sequence = window.take() ?? (await this.#nextSequence(session, write, signal));
+      const sharesSequence = this.#numbersBatches();
+      let sequence = sharesSequence
+        ? undefined
+        : (window.take() ?? (await this.#nextSequence(session, write, signal)));
+      const command = encodeWriteCommand(
+        write,
+        sequence === undefined ? undefined : sessionFor(session, sequence),
+      );
+      const stamp: Stamp = () =>
+        withBatchSession(command, sessionFor(session, (sequence = window.takeOrAbandon())));
       let result: Result;
       try {
-        result = await this.#log.propose(
-          encodeWriteCommand(write, sessionFor(session, sequence)),
-          signal,
-          outcomeWaitMs,
-        );
+        result = await this.#log.propose(command, signal, outcomeWaitMs, sharesSequence ? stamp : undefined);
       } catch (error) {
         throw write.requestId === undefined ? sessionlessWriteError(error) : error;
       } finally {
-        window.settle(sequence);
+        if (sequence !== undefined) window.settle(sequence);
       }
-      const hasSession =
-        result.kind !== 'refused' || (result.refusal !== 'expired' && result.refusal !== 'never-issued');
-      if (hasSession) return result;
-      // The write was refused when it was applied, so a retry in a new session cannot run it twice.
-      this.#session.invalidate(session);
+      if (result.kind !== 'refused') return result;
+      // This is the result of the first copy in the log. These refusals hold for all later ones too, so a retry cannot run twice.
+      const hasEnded = result.refusal === 'expired' || result.refusal === 'never-issued';
+      const isOvertaken = result.refusal === 'already-acknowledged' && this.#numbersBatches();
+      if (!hasEnded && !isOvertaken) return result;
+      if (hasEnded && sequence !== undefined) this.#session.invalidate(session);
     }
   }
 

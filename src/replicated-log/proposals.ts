@@ -5,33 +5,35 @@ import { LogError, type LogFailure } from './errors.js';
 import type { Slot } from './ids.js';
 import { limits } from './limits.js';
 import type { CommandObserver, LogObserver } from './observer.js';
+import type { Stamp } from './replicated-log.js';
+
+/** Each batch leaves this much room for its stamp. */
+const stampLimitBytes = 64;
 
 /** A command whose caller waits for the result. */
 export interface Proposal<Result> {
-  readonly command: Uint8Array;
-  observer?: CommandObserver | undefined;
+  command: Uint8Array;
+  readonly stamp: Stamp | undefined;
+  isQueued: boolean;
+  observer: CommandObserver | undefined;
   /** See `ReplicatedLog.propose`; 0 once the proposal is settled. */
-  outcomeWaitMs?: number;
+  outcomeWaitMs: number;
   readonly settle: (outcome: { readonly result: Result } | { readonly failure: LogFailure }) => void;
 }
 
 /** Commands that wait for a batch, up to 64 MiB. A refused command was never queued, so it was not executed. */
 export class ProposalQueue<Result> {
-  readonly #queued = new InFlightMap<Proposal<Result>, true>();
+  /** Cancelled proposals stay here for a while, because thousands can be cancelled at once. */
+  #queued: Proposal<Result>[] = [];
+  #commands = 0;
   #bytes = 0;
+  #cancelledBytes = 0;
   #hasBatchLeft = false;
 
   constructor(private readonly observer?: LogObserver) {}
 
-  /** Returns the observer for the command that is added next. */
-  observe(signal: CancelSignal): CommandObserver | undefined {
-    const isFirst = this.#hasBatchLeft || this.#queued.size === 0;
-    this.#hasBatchLeft = false;
-    return this.observer?.onQueued(signal, isFirst);
-  }
-
   get commands(): number {
-    return this.#queued.size;
+    return this.#commands;
   }
 
   get bytes(): number {
@@ -39,48 +41,70 @@ export class ProposalQueue<Result> {
   }
 
   /** @throws LogError if the command is too large or the queue is full */
-  add(proposal: Proposal<Result>): void {
+  add(proposal: Proposal<Result>, signal: CancelSignal): void {
     const bytes = proposal.command.length;
-    if (bytes > limits.commandBytes) {
-      const detail = `the command has ${bytes} bytes; the limit is ${limits.commandBytes}`;
+    const limitBytes = limits.commandBytes - (proposal.stamp ? stampLimitBytes : 0);
+    if (bytes > limitBytes) {
+      const detail = `the command has ${bytes} bytes; the limit is ${limitBytes}`;
       throw new LogError({ kind: 'refused', reason: 'command-too-large', detail });
     }
     if (this.#bytes + bytes > limits.queueBytes) {
       const detail = `${this.#bytes} bytes are waiting to be proposed; the limit is ${limits.queueBytes}. Retry later`;
       throw new LogError({ kind: 'refused', reason: 'queue-full', detail });
     }
-    this.#queued.set(proposal, true);
+    proposal.observer = this.observer?.onQueued(signal, this.#hasBatchLeft || this.#commands === 0);
+    this.#hasBatchLeft = false;
+    this.#queued.push(proposal);
+    this.#commands += 1;
     this.#bytes += bytes;
   }
 
   /** Removes a cancelled proposal. Returns whether the proposal was still queued. */
   remove(proposal: Proposal<Result>): boolean {
-    if (!this.#queued.delete(proposal)) return false;
-    this.#bytes -= proposal.command.length;
+    if (!proposal.isQueued) return false;
+    this.#take(proposal);
+    this.#cancelledBytes += proposal.command.length;
+    if (this.#queued.length > 2 * this.#commands || this.#cancelledBytes > limits.commandBytes) {
+      this.#queued = this.#queued.filter(({ isQueued }) => isQueued);
+      this.#cancelledBytes = 0;
+    }
     return true;
   }
 
   /** Removes the oldest proposals that fit into one batch; at least one, unless the queue is empty. */
   takeBatch(): Proposal<Result>[] {
     const batch: Proposal<Result>[] = [];
+    let stamped: Proposal<Result> | undefined;
     let bytes = 0;
-    for (const proposal of this.#queued.keys()) {
-      bytes += proposal.command.length;
-      if (batch.length === limits.batchCommands || (batch.length > 0 && bytes > limits.batchBytes)) break;
-      batch.push(proposal);
+    let end = 0;
+    for (const proposal of this.#queued) {
+      if (proposal.isQueued) {
+        const isStamped = stamped === undefined && proposal.stamp !== undefined;
+        bytes += proposal.command.length + (isStamped ? stampLimitBytes : 0);
+        if (batch.length === limits.batchCommands || (batch.length > 0 && bytes > limits.batchBytes)) break;
+        if (isStamped) stamped = proposal;
+        this.#take(proposal);
+        batch.push(proposal);
+      }
+      end += 1;
     }
-    for (const proposal of batch) {
-      this.remove(proposal);
-      proposal.observer?.onProposed(batch.length);
-    }
+    this.#queued = this.#queued.slice(end);
     this.#hasBatchLeft = true;
+    if (stamped?.stamp) stamped.command = stamped.stamp(stamped.command);
+    for (const proposal of batch) proposal.observer?.onProposed(batch.length);
     return batch;
   }
 
   drain(): Proposal<Result>[] {
-    const all = [...this.#queued.keys()];
-    for (const proposal of all) this.remove(proposal);
+    const all = this.#queued.splice(0).filter(({ isQueued }) => isQueued);
+    for (const proposal of all) this.#take(proposal);
     return all;
+  }
+
+  #take(proposal: Proposal<Result>): void {
+    proposal.isQueued = false;
+    this.#commands -= 1;
+    this.#bytes -= proposal.command.length;
   }
 }
 
@@ -95,6 +119,7 @@ export function submit<Result>(
   signal: CancelSignal,
   onAnswer: () => void,
   outcomeWaitMs = 0,
+  stamp?: Stamp,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) throw new LogError({ kind: 'cancelled' });
@@ -106,7 +131,9 @@ export function submit<Result>(
     };
     const proposal: Proposal<Result> = {
       command,
-      observer: queue.observe(signal),
+      stamp,
+      isQueued: true,
+      observer: undefined,
       outcomeWaitMs,
       settle: (outcome) => {
         proposal.observer?.onSettled('result' in outcome);
@@ -119,7 +146,7 @@ export function submit<Result>(
         } else reject(new LogError(outcome.failure));
       },
     };
-    queue.add(proposal);
+    queue.add(proposal, signal);
     signal.addEventListener('abort', cancel);
   });
 }
@@ -186,7 +213,7 @@ export class InflightBatches<Result> {
   failOverdue(number: number, waitedMs: number, failure: LogFailure): void {
     let isAwaited = false;
     for (const proposal of this.#batches.get(number)?.proposals ?? []) {
-      if ((proposal.outcomeWaitMs ?? 0) > waitedMs) isAwaited = true;
+      if (proposal.outcomeWaitMs > waitedMs) isAwaited = true;
       else proposal.settle({ failure });
     }
     if (!isAwaited) this.#batches.delete(number);

@@ -18,6 +18,12 @@ export interface LogStatus {
   readonly open: readonly OpenSlot[];
 }
 
+/**
+ * Returns a command with up to 64 further bytes that hold for its whole batch. When a batch is formed, this is called for the first of its
+ * commands that has a stamp, and for no other.
+ */
+export type Stamp = (command: Uint8Array) => Uint8Array;
+
 export interface OpenSlot {
   readonly slot: Slot;
   readonly promised: string;
@@ -37,7 +43,7 @@ export interface ReplicatedLog<Result> {
    * only for an election, which suits a caller that can retry at another replica
    * @throws LogError
    */
-  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs?: number): Promise<Result>;
+  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs?: number, stamp?: Stamp): Promise<Result>;
   /** The highest slot that this replica has voted for or knows decided. `Hello` reports it to peers. */
   readonly lastSlot: Slot | undefined;
   /** The highest applied slot. */

@@ -100,6 +100,21 @@ export class Reader {
     return this.isNext(tag) ? this.varint(varintType) : 0;
   }
 
+  /** Reads a signed number of 64 bits, and returns it in decimal. Returns undefined if the field is missing. */
+  decimal(tag: number): string | undefined {
+    if (!this.isNext(tag)) return undefined;
+    if (this.source[this.#position] !== ((tag << 3) | varintType) || tag > 15) return this.reject(undefined);
+    let value = 0n;
+    for (let position = this.#position + 1, shift = 0n; position < this.#end && shift < 64n; shift += 7n) {
+      const byte = this.source[position++] ?? 0;
+      value |= BigInt(byte & 127) << shift;
+      if (byte >= 128) continue;
+      this.#position = position;
+      return String(BigInt.asIntN(64, value));
+    }
+    return this.reject(undefined);
+  }
+
   /** Skips a field with bytes, text or a message. Its content is in `source`, from the returned offset to `position`. */
   skip(tag: number): number {
     if (!this.isNext(tag)) return this.#position;
@@ -120,6 +135,13 @@ export class Reader {
   /** Reads bytes without copying them. */
   bytes(tag: number): Buffer {
     return this.source.subarray(this.skip(tag), this.#position);
+  }
+
+  /** Like `bytes`, but returns undefined if the field is missing, or if the reader abridges. */
+  optionalBytes(tag: number): Buffer | undefined {
+    if (!this.isNext(tag)) return undefined;
+    const start = this.skip(tag);
+    return this.isAbridged ? undefined : this.source.subarray(start, this.#position);
   }
 
   /** Reads text, and replaces bytes that are not valid UTF-8. */

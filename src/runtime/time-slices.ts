@@ -86,6 +86,14 @@ export class SliceBudget {
 /** Work that yields when its budget is spent. The caller renews the budget, and continues in a later turn. */
 export type Sliced<Result> = Generator<void, Result, void>;
 
+/** Completes work in this turn. It must have no budget, which nothing would renew. */
+export function atOnce<Result>(work: Sliced<Result>): Result {
+  for (;;) {
+    const step = work.next();
+    if (step.done === true) return step.value;
+  }
+}
+
 /** The results of a search. Undefined stands for work that has found nothing, after which the caller can pause. */
 export type Steps<Item> = Iterable<Item | undefined>;
 

@@ -33,6 +33,15 @@ export class SequenceWindow {
     return this.#last;
   }
 
+  /** Returns the next sequence. If the window is full, it abandons the oldest ones, which are then refused unless they are applied first. */
+  takeOrAbandon(): number {
+    for (;;) {
+      const sequence = this.take();
+      if (sequence !== undefined) return sequence;
+      this.settle(this.#acknowledgedThrough + 1);
+    }
+  }
+
   /**
    * Resolves with the next sequence as soon as the window has room for it. Rejects with `failure()` once `signal` aborts.
    */

@@ -1,12 +1,11 @@
 import type { Clock } from '../runtime/clock.js';
-import { TimeSlices, type Steps } from '../runtime/time-slices.js';
+import { TimeSlices } from '../runtime/time-slices.js';
+import { visitEach, decide, type Decision, type Scan } from './mvcc/evaluator.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Position, VersionedStore } from './mvcc/store.js';
 import {
-  holdsFor,
   replyOf,
   revisionRefusal,
-  type Compare,
   type OperationReply,
   type Outcome,
   type StoreRefusal,
@@ -49,38 +48,21 @@ export async function replyInSlices(
   return reply;
 }
 
-/** Yields whether a compare holds for each key, up to the first for which it does not. */
-function* verdictsOf(compare: Compare, versions: Steps<Version>): Generator<boolean> {
-  let isEmpty = true;
-  for (const version of versions) {
-    isEmpty &&= version === undefined;
-    const holds = version === undefined || holdsFor(compare, version);
-    yield holds;
-    if (!holds) return;
-  }
-  if (isEmpty) yield holdsFor(compare, undefined);
-}
-
 /** Evaluates a transaction whose operations are all reads, in slices, on the state of the store at this call. */
 export async function evaluateInSlices(
   store: VersionedStore,
-  { compares, success, failure }: Transaction,
+  transaction: Transaction,
   clock: Clock,
   memory = new RequestMemory(Infinity),
 ): Promise<TransactionReply | StoreRefusal> {
   const { revision, compactRevision } = store;
   const reader = store.frozen();
   const slices = new TimeSlices(clock);
-  const verdicts = new Set<boolean>();
-  for (const compare of compares) {
-    if (verdicts.has(false)) break;
-    await slices.forEach(verdictsOf(compare, reader.liveSteps(compare.range, { revision })), (holds) =>
-      verdicts.add(holds),
-    );
-  }
-  const succeeded = !verdicts.has(false);
+  const decision: Decision = { succeeded: [], taken: [] };
+  const scan: Scan = ({ range }, visit) => visitEach(reader.liveSteps(range, { revision }), visit);
+  await slices.forEach(decide(transaction, decision, scan), () => undefined);
   const operations: OperationReply[] = [];
-  for (const operation of succeeded ? success : failure) {
+  for (const operation of decision.taken) {
     if (operation.kind !== 'read') throw new Error(`a read-only transaction contains a ${operation.kind}`);
     const at = { revision: operation.revision ?? revision };
     const refusal = revisionRefusal({ revision, compactRevision }, at.revision);
@@ -92,5 +74,5 @@ export async function evaluateInSlices(
     );
     operations.push({ operation, versions, revision, reply: undefined });
   }
-  return { succeeded, operations };
+  return { succeeded: decision.succeeded[0] === true, operations };
 }

@@ -1,14 +1,8 @@
-import type { Slicing } from './mvcc/sliced.js';
-import { emptyStore, type VersionedStore } from './mvcc/store.js';
 import type { Slot } from '../replicated-log/ids.js';
 import {
-  applyMemberCommand,
   changeDistanceSlots,
   epochOfSlot,
   type Epoch,
-  withoutUrls,
-  type MemberCommand,
-  type MemberResult,
   type Membership,
 } from '../replicated-log/membership.js';
 import type {
@@ -18,80 +12,55 @@ import type {
   StateMachine,
 } from '../replicated-log/state-machine.js';
 import { Listeners } from '../runtime/events.js';
-import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
-import { initialAdministration, type Administration, type Login } from './administration.js';
+import { SliceBudget, atOnce, type Sliced } from '../runtime/time-slices.js';
+import type { Administration, Login } from './administration.js';
 import { CheckpointSchedule } from './checkpoint-schedule.js';
-import { checkCommand } from './command-check.js';
-import { decodeCommand } from './codec/command.js';
-import { withoutIssuer } from './codec/issuer.js';
+import { commandProblem } from './command-check.js';
 import { digestOf } from './digest.js';
-import { applyImportStep, type ImportStep } from './import-steps.js';
-import { Store } from './legacy/store.js';
-import { versionedStoreOf } from './legacy/upgrade.js';
-import {
-  foundersOf,
-  historyLimitsOf,
-  usedHistoryLimitOf,
-  type KeyValueStateOptions,
-} from './machine-options.js';
-import type { Command, GetOperation, Result } from './operation.js';
-import {
-  applyLimitsCommand,
-  inheritedLimits,
-  newLimits,
-  usedBytes,
-  type ClusterLimits,
-  type LimitsCommand,
-} from './quota.js';
-import { QuotaGuard } from './quota-guard.js';
-import { Sessions } from './sessions.js';
+import { foundersOf, type KeyValueStateOptions } from './machine-options.js';
+import type { VersionedStore } from './mvcc/store.js';
+import { spendOnTransaction, spendOnLease } from './mvcc/work.js';
+import type { GetOperation, Result } from './operation.js';
+import { ruleOf } from './parts/all.js';
+import { readText } from './parts/keys.js';
+import { clearAlarm } from './parts/limits.js';
+import type { SlotContext } from './parts/part.js';
+import { setVersion } from './parts/version.js';
+import { inheritedLimits, usedBytes, type ClusterLimits } from './quota.js';
 import type { RecentRequests } from './recent-requests.js';
-import { applyShardCommand, configureStore, noResult, notUpgraded } from './shards/commands.js';
-import type { ShardCommand } from './shards/messages.js';
+import { Sessions } from './sessions.js';
+import { configureStore } from './shards/commands.js';
 import { withOrigin } from './shards/origin.js';
-import { notHere, servesKey } from './shards/ownership.js';
-import { StoreWrites } from './store-writes.js';
 import { prefetchSlot } from './slot-prefetch.js';
 import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.js';
 import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
+import { State } from './state.js';
 import type { StateStore } from './store.js';
-import { decodeSlot, spendIfShort, type Decoded } from './unbounded-commands.js';
-import { VersionedTexts } from './versioned-texts.js';
-import {
-  latestVersion,
-  stateVersionOf,
-  stateVersions,
-  UnsupportedVersion,
-  type StateVersion,
-} from './versions.js';
-import { bytesWriteOf, decodeBytesWrite, utf8Of } from './codec/write-decoder.js';
-import { WriteLedger } from './write-ledger.js';
+import { latestVersion, type StateVersion } from './versions.js';
+import { applyWrite, recordedResultOf } from './writes/apply.js';
+import { decodeEntry, type Entry } from './writes/entry.js';
 
 export type { ApplyObserver, KeyValueStateOptions } from './machine-options.js';
 
+/** Only a faulty replica proposes a write that neither a session nor its batch covers. */
+const withoutSession: Result = {
+  kind: 'refused',
+  refusal: 'never-issued',
+  detail: 'the write has no session',
+};
+
 /**
- * The replicated state: store, sessions, membership, limits, users and state version. Deterministic; changes only by `apply` and by installing a
- * snapshot.
+ * Applies the log to the replicated state: begins a slot, passes each command to writes/ or to its part in parts/, and ends the slot.
+ * It is deterministic, and the state changes only by a slot or by the installation of a snapshot.
  */
 export class KeyValueStateMachine implements StateMachine<Result>, CommandChecker, Snapshotable {
   /** Emits in the turn in which the state has changed: after each applied slot, and after the installation of a snapshot. */
   readonly changed = new Listeners<[]>();
   readonly loggedIn = new Listeners<[Login]>();
   isCongested?: () => boolean;
-  readonly #quota = new QuotaGuard(this);
-  readonly #writes = new StoreWrites(
-    this,
-    this.#quota,
-    () => this.#ledger,
-    (next) => (this.#administration = next),
-  );
+  readonly #state: State;
   readonly #options: KeyValueStateOptions;
   readonly #schedule: CheckpointSchedule;
-  #store: StateStore;
-  #ledger: WriteLedger;
-  #version: StateVersion;
-  #membership: Membership;
-  #administration = initialAdministration;
   #applied: Slot | undefined;
   #clusterId: string | undefined;
   /** While a slot is applied in slices: the state before it, for digests and snapshots (R22). */
@@ -100,28 +69,22 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   constructor(options: KeyValueStateOptions) {
     this.#options = options;
     this.#clusterId = options.clusterId;
-    this.#version = stateVersionOf(options.initialStateVersion ?? stateVersions.maximum);
-    this.#store = this.#version.hasVersionedStore
-      ? new VersionedTexts(emptyStore(historyLimitsOf(this.#options)))
-      : new Store();
+    this.#state = new State(options);
     this.#schedule = new CheckpointSchedule(options.checkpointIntervalSlots);
-    this.#ledger = new WriteLedger(this, new Sessions(options.sessionParameters));
-    this.#membership = foundersOf(this.#options);
-    this.#quota.limits = this.#version.hasLimits ? newLimits : undefined;
   }
 
   get store(): StateStore {
-    return this.#store;
+    return this.#state.store;
   }
 
   /** The versioned store; undefined before state version 4. A snapshot or a new state version can replace it. */
   get versions(): VersionedStore | undefined {
-    return this.#store.versions;
+    return this.#state.store.versions;
   }
 
   /** Whether no command has lengthened the history yet; see `usedHistoryLimitBytes`. */
   get hasShortHistory(): boolean {
-    return (this.versions?.limits.historyBytes ?? 0) < this.usedHistoryLimitBytes;
+    return this.#state.hasShortHistory;
   }
 
   /** The short history of a store that only `KVService` uses does not count: it is cheap to copy. */
@@ -130,34 +93,34 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   get sessions(): Sessions {
-    return this.#ledger.sessions;
+    return this.#state.sessions;
   }
 
   get requests(): RecentRequests {
-    return this.#ledger.requests;
+    return this.#state.requests;
   }
 
   get stateVersion(): number {
-    return this.#version.number;
+    return this.#state.version.number;
   }
 
   /** The rules of the active state version. */
   get version(): StateVersion {
-    return this.#version;
+    return this.#state.version;
   }
 
   /** Changes from state version 5 on. */
   get membership(): Membership {
-    return this.#membership;
+    return this.#state.membership;
   }
 
   /** Undefined before state version 6. */
   get limits(): ClusterLimits | undefined {
-    return this.#quota.limits;
+    return this.#state.limits;
   }
 
   get administration(): Administration {
-    return this.#administration;
+    return this.#state.administration;
   }
 
   get isBetweenSlots(): boolean {
@@ -172,102 +135,111 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   /** Returns the epoch that decides `slot`; undefined if a command that is not applied yet can change it (R17). */
   epochAt(slot: Slot): Epoch | undefined {
     const { changeDistanceSlots: distance = changeDistanceSlots } = this.#options;
-    return slot <= (this.#applied ?? -1) + distance ? epochOfSlot(this.#membership, slot) : undefined;
+    return slot <= (this.#applied ?? -1) + distance ? epochOfSlot(this.#state.membership, slot) : undefined;
   }
 
   /** Covers store, sessions, requests, counters, membership, limits and state version (R13). */
   digest(): Uint8Array {
     if (this.#beforeSlot !== undefined) return this.#beforeSlot.digest;
-    const { version, membership, limits, administration } = this;
-    const [store, { sessions, requests }] = [this.#store.counters, this.#ledger];
-    return digestOf({ store, sessions, requests, version, membership, limits, administration });
+    const { store, sessions, requests, version, membership, limits, administration } = this.#state;
+    return digestOf({
+      store: store.counters,
+      sessions,
+      requests,
+      version,
+      membership,
+      limits,
+      administration,
+    });
   }
 
   /**
    * @throws UnknownCommand, UnsupportedVersion: the replica must stop, because skipping the command would make it
    * diverge
    */
-  apply(slot: Slot, commands: readonly Uint8Array[], decoded: Decoded = []): Result[] {
-    this.#beginSlot(slot);
+  apply(slot: Slot, commands: readonly Uint8Array[]): Result[] {
+    return atOnce(this.#applySlot(slot, commands, decodeSlot(commands), undefined));
+  }
+
+  applyInSlices(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result> {
+    const entries = decodeSlot(commands);
+    const isShort = spendIfShort(this.versions, entries, budget);
+    const work = this.#applySlot(slot, commands, entries, isShort ? undefined : budget);
+    return isShort ? atOnce(work) : work;
+  }
+
+  *#applySlot(
+    slot: Slot,
+    commands: readonly Uint8Array[],
+    entries: readonly Entry[],
+    budget: SliceBudget | undefined,
+  ): Sliced<Result[]> {
+    const state = this.#state;
+    const { observer, onApply, onCheckpoint } = this.#options;
+    const expected = (this.#applied ?? -1) + 1;
+    if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
+    observer?.onApplyStart(slot);
+    if (budget) this.#beforeSlot = this.snapshot();
+
+    const context: SlotContext = {
+      state,
+      slot,
+      budget,
+      loggedIn: this.loggedIn,
+      batchRefusal: withoutSession,
+    };
+    const results: Result[] = [];
+    for (const entry of entries) {
+      const bytesWhileFull = state.limits?.isFull === true ? usedBytes(this.versions) : 0;
+      const work =
+        entry.kind === 'write'
+          ? applyWrite(context, entry)
+          : ruleOf(entry.command.kind).apply(context, entry.command, entry.issuer);
+      results.push('kind' in work ? work : yield* work);
+      if (bytesWhileFull > 0) clearAlarm(state, bytesWhileFull);
+    }
+
+    this.#beforeSlot = undefined;
     this.#applied = slot;
-    const results = commands.map((bytes, index) => this.#runAndClearAlarm(slot, bytes, decoded[index]));
-    return this.#endSlot(slot, commands, results);
+    this.versions?.sweep();
+    onApply?.(slot, commands, results);
+    this.changed.emit();
+    if (this.#schedule.isDueAfter(slot, commands)) onCheckpoint?.(slot, this.digest());
+    observer?.onApplyEnd(commands.length);
+    return results;
   }
 
   get(operation: GetOperation): Result {
-    const { sharding } = this.#administration;
-    return sharding && !servesKey(sharding, utf8Of(operation.key).text)
-      ? notHere
-      : this.#store.get(operation);
+    return readText(this.#state, operation);
   }
 
   prefetch(commands: readonly Uint8Array[]): Promise<unknown> | undefined {
     return prefetchSlot(this.versions, commands);
   }
 
-  applyInSlices(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result> {
-    const store = this.versions;
-    const decoded = decodeSlot(commands);
-    if (store === undefined || spendIfShort(store, decoded, budget))
-      return this.apply(slot, commands, decoded);
-    return this.#applyLong(slot, commands, decoded, { store, budget });
-  }
-
-  *#applyLong(slot: Slot, commands: readonly Uint8Array[], decoded: Decoded, on: Slicing): Sliced<Result[]> {
-    this.#beginSlot(slot);
-    this.#beforeSlot = this.snapshot();
-    const results: Result[] = [];
-    for (const [index, bytes] of commands.entries()) {
-      const command = decoded[index];
-      const usedBefore = this.#quota.usedWhileFull;
-      // An import can replace the store within a slot.
-      const slicing = { ...on, store: this.versions ?? on.store };
-      results.push(
-        command ? yield* this.#writes.executeInSlices(command, bytes, slicing) : this.#run(slot, bytes),
-      );
-      this.#quota.clearAlarm(usedBefore);
-    }
-    this.#beforeSlot = undefined;
-    this.#applied = slot;
-    return this.#endSlot(slot, commands, results);
-  }
-
-  #beginSlot(slot: Slot): void {
-    const expected = (this.#applied ?? -1) + 1;
-    if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
-    this.#options.observer?.onApplyStart(slot);
-  }
-
-  #endSlot(slot: Slot, commands: readonly Uint8Array[], results: Result[]): Result[] {
-    this.versions?.sweep();
-    this.#options.onApply?.(slot, commands, results);
-    this.changed.emit();
-    if (this.#schedule.isDueAfter(slot, commands)) this.#options.onCheckpoint?.(slot, this.digest());
-    this.#options.observer?.onApplyEnd(commands.length);
-    return results;
-  }
-
   check(command: Uint8Array): void {
-    checkCommand(command, this.#options);
+    const problem = commandProblem(command, this.#options);
+    if (problem !== undefined) throw new Error(`a command cannot be applied: ${problem}`);
   }
 
   recordedResult(command: Uint8Array): Result | undefined {
-    return this.#ledger.recordedResult(command);
+    const entry = decodeEntry(command);
+    return entry.kind === 'write' ? recordedResultOf(this.#state, entry) : undefined;
   }
 
   snapshot(): ViewSnapshot {
     if (this.#beforeSlot !== undefined) return this.#beforeSlot;
     return createSnapshot({
       through: this.#applied,
-      version: this.#version,
-      membership: this.#membership,
-      limits: this.#quota.limits,
-      administration: this.#administration,
+      version: this.#state.version,
+      membership: this.#state.membership,
+      limits: this.#state.limits,
+      administration: this.#state.administration,
       sessionParameters: this.#options.sessionParameters,
       clusterId: this.#clusterId,
-      store: this.#store.snapshot(),
-      sessions: this.#ledger.sessions.view(),
-      requests: this.#ledger.requests.view(),
+      store: this.#state.store.snapshot(),
+      sessions: this.#state.sessions.view(),
+      requests: this.#state.requests.view(),
       chunkLimitFragments: this.#options.chunkLimitFragments,
     });
   }
@@ -281,13 +253,16 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (this.#applied !== undefined && (through === undefined || through < this.#applied)) {
       throw new Error(`a snapshot through ${through ?? 'nothing'} cannot follow slot ${this.#applied}`);
     }
-    this.#store = store;
-    this.#ledger = new WriteLedger(this, sessions, requests);
-    this.#administration = built.administration;
+    this.#state.store = store;
+    this.#state.sessions = sessions;
+    this.#state.requests = requests;
+    this.#state.administration = built.administration;
     if (store.versions) configureStore(store.versions, built.administration.sharding);
-    this.#version = version;
-    this.#membership = version.hasMembership ? membership : foundersOf(this.#options, membership.nextId);
-    this.#quota.limits = built.limits;
+    this.#state.version = version;
+    this.#state.membership = version.hasMembership
+      ? membership
+      : foundersOf(this.#options, membership.nextId);
+    this.#state.limits = built.limits;
     this.#applied = through;
     this.#clusterId = this.#options.clusterId ?? built.clusterId;
     this.#beforeSlot = undefined;
@@ -301,17 +276,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
    * @param revisionBump is added to the revision; unless it is 0, all earlier revisions are compacted
    */
   beginCluster(revisionBump = 0): void {
-    const { nextId } = this.#membership;
-    this.#ledger = new WriteLedger(
-      this,
-      new Sessions(this.#options.sessionParameters),
-      this.#ledger.requests,
-    );
-    this.#setVersion(latestVersion);
-    this.#membership = foundersOf(this.#options, nextId);
-    const { sharding, ...administration } = this.#administration;
+    const { nextId } = this.#state.membership;
+    this.#state.sessions = new Sessions(this.#options.sessionParameters);
+    setVersion(this.#state, latestVersion);
+    this.#state.membership = foundersOf(this.#options, nextId);
+    const { sharding, ...administration } = this.#state.administration;
     if (sharding !== undefined && this.versions !== undefined) {
-      this.#administration = administration;
+      this.#state.administration = administration;
       configureStore(this.versions, undefined);
       for (const { id, ttlSeconds, share } of this.versions.leases.view().entries())
         if (share) this.versions.leases.renew(id, ttlSeconds);
@@ -320,135 +291,34 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     }
     if (revisionBump > 0) this.versions?.bump(revisionBump);
     if (this.versions !== undefined)
-      this.#administration = withOrigin(this.#administration, this.versions, sharding, this.#clusterId);
-    this.#quota.limits = inheritedLimits;
+      this.#state.administration = withOrigin(
+        this.#state.administration,
+        this.versions,
+        sharding,
+        this.#clusterId,
+      );
+    this.#state.limits = inheritedLimits;
   }
+}
 
-  #runAndClearAlarm(slot: Slot, issued: Uint8Array, decoded: Command | undefined): Result {
-    const usedBefore = this.#quota.usedWhileFull;
-    const result = this.#run(slot, issued, decoded);
-    this.#quota.clearAlarm(usedBefore);
-    return result;
-  }
+const decodeSlot = (commands: readonly Uint8Array[]): Entry[] =>
+  commands.map((command) => decodeEntry(command));
 
-  #changeLimits(command: LimitsCommand): Result {
-    const { versions, hasShortHistory } = this;
-    // A faulty replica that proposes the command before its state version must not stop the others.
-    if (this.#quota.limits !== undefined && versions !== undefined) {
-      this.#quota.limits = applyLimitsCommand(this.#quota.limits, command, usedBytes(versions));
-      if (!hasShortHistory || !this.hasShortHistory) versions.setHistoryLimit(this.usedHistoryLimitBytes);
-    }
-    return { kind: 'limits-set' };
+/** Returns whether the commands of a slot need less than a slice. If so, their work is spent from the budget. */
+function spendIfShort(
+  store: VersionedStore | undefined,
+  entries: readonly Entry[],
+  budget: SliceBudget,
+): boolean {
+  if (store === undefined) return true;
+  const work = new SliceBudget(budget.limits);
+  for (const entry of entries) {
+    const operation = entry.kind === 'write' ? entry.operation : entry.command;
+    if (operation.kind === 'transaction') spendOnTransaction(store, operation.transaction, work);
+    else if (operation.kind === 'revoke-lease' || operation.kind === 'expire-lease')
+      spendOnLease(store, operation.id, work);
+    if (work.isSpent) return false;
   }
-
-  #run(slot: Slot, issued: Uint8Array, decoded?: Command): Result {
-    const bytes = withoutIssuer(issued);
-    const write = decoded === undefined ? decodeBytesWrite(bytes) : undefined;
-    // For a store that holds only text, `decodeCommand` replaces bytes that are not valid UTF-8.
-    if (write !== undefined && this.#store.canHold(write))
-      return this.#ledger.fenced(issued) ?? this.#writes.write(write.session, write);
-    return this.#execute(slot, decoded ?? decodeCommand(bytes), issued);
-  }
-
-  #execute(slot: Slot, command: Command, bytes: Uint8Array): Result {
-    const { version, versions } = this;
-    switch (command.kind) {
-      case 'get':
-        return this.get(command);
-      case 'write': {
-        const requestId = version.hasRequestIds ? command.requestId : undefined;
-        return (
-          this.#ledger.fenced(bytes) ??
-          this.#writes.write(command.session, bytesWriteOf(command.operation), requestId)
-        );
-      }
-      case 'open-session': {
-        const idOffset = version.hasRandomSessionIds ? command.idOffset : 0;
-        return {
-          kind: 'session-opened',
-          clientId: this.#ledger.sessions.open(idOffset, version.expiresUnusedSessionsFirst),
-        };
-      }
-      case 'close-session':
-        this.#ledger.sessions.close(command.clientId);
-        return { kind: 'session-closed' };
-      case 'raise-version':
-        return this.#raiseVersion(command.stateVersion);
-      case 'store-write':
-      case 'renew-leases':
-      case 'expire-lease':
-        // Only a faulty replica proposes them before this version. None of its messages may stop the others.
-        return versions === undefined
-          ? { kind: 'stored', outcome: 'not-available' }
-          : this.#writes.execute(versions, command, bytes);
-      case 'register':
-      case 'announce':
-      case 'set-member-policy':
-      case 'change-members':
-      case 'settle-members':
-        return this.#changeMembership(slot, command);
-      case 'set-limits':
-      case 'set-alarm':
-        return this.#changeLimits(command);
-      case 'log-in':
-        this.loggedIn.emit(command);
-        return { kind: 'administered' };
-      case 'import':
-        return this.#import(command);
-      case 'shard':
-        return this.#shard(command.command);
-    }
-  }
-
-  #shard(command: ShardCommand): Result {
-    const { versions: store, requests } = this;
-    if (!this.#version.hasShards || !store)
-      return { kind: 'sharded', result: { ...noResult, problem: notUpgraded } };
-    const lengthenHistory = (): void => store.raiseHistoryLimit(this.usedHistoryLimitBytes);
-    const { hasRoom, admits } = this.#quota;
-    const context = { store, requests, lengthenHistory, hasRoom, admits, version: this.#version };
-    const { administration, result } = applyShardCommand(this.#administration, context, command);
-    this.#administration = administration;
-    return { kind: 'sharded', result };
-  }
-
-  #import(step: ImportStep): Result {
-    const { administration, versions: store, version, limits } = this;
-    if (!version.hasAdministration || !store) return { kind: 'administered', problem: 'not available' };
-    const next = applyImportStep({ administration, store }, step, limits);
-    if (typeof next === 'string') return { kind: 'administered', problem: next };
-    this.#administration = next.administration;
-    if (next.store !== store) this.#store = new VersionedTexts(next.store);
-    next.store.raiseHistoryLimit(this.usedHistoryLimitBytes);
-    return { kind: 'administered' };
-  }
-
-  #changeMembership(slot: Slot, command: MemberCommand): MemberResult {
-    // As above, a faulty replica must not stop the others.
-    if (!this.#version.hasMembership) return { kind: 'members-refused', refusal: 'not-available' };
-    const distance = this.#options.changeDistanceSlots;
-    const known = this.#version.hasPeerUrls ? command : withoutUrls(command);
-    const { membership, result } = applyMemberCommand(this.#membership, slot, known, distance);
-    this.#membership = membership;
-    return result;
-  }
-
-  #raiseVersion(number: number): Result {
-    const { maximumStateVersion = stateVersions.maximum } = this.#options;
-    if (number > maximumStateVersion) throw new UnsupportedVersion(number, maximumStateVersion);
-    this.#setVersion(stateVersionOf(Math.max(this.stateVersion, number)));
-    return { kind: 'version-raised', stateVersion: this.stateVersion };
-  }
-
-  #setVersion(version: StateVersion): void {
-    if (version.hasVersionedStore && !this.#version.hasVersionedStore)
-      this.#store = versionedStoreOf(this.#store, historyLimitsOf(this.#options));
-    if (version.hasMembership && !this.#version.hasMembership) this.#membership = foundersOf(this.#options);
-    if (version.hasLimits) this.#quota.limits ??= inheritedLimits;
-    this.#version = version;
-  }
-
-  get usedHistoryLimitBytes(): number {
-    return usedHistoryLimitOf(this.#options, this.limits?.historyBytes ?? 0);
-  }
+  budget.add(work);
+  return true;
 }

@@ -42,20 +42,27 @@ export interface WriteOperation {
 
 export type Operation = GetOperation | WriteOperation;
 
-/** Names a write of a client, so that copies of it do not run; see `RecentRequests`. */
-interface Repeatable {
+/** A write of a client, which must run at most once. `store-write` exists from state version 4 on. */
+export type WriteCommand = {
+  /** Undefined if the session of the batch covers the write, from state version 11 on. */
+  readonly session: Session | undefined;
+  /** Names the write, so that copies of it do not run; see `RecentRequests`. */
   readonly requestId?: string;
-}
+} & (
+  | { readonly kind: 'write'; readonly operation: WriteOperation }
+  | { readonly kind: 'store-write'; readonly operation: SessionOperation }
+);
 
 /** A command in the replicated log. Contains the arguments of an operation, never its result. */
 export type Command =
   | GetOperation
-  | ({ readonly kind: 'write'; readonly session: Session; readonly operation: WriteOperation } & Repeatable)
+  | WriteCommand
   /** `idOffset` is random, or 0 if the command was proposed by software without state version 2; see `Sessions.open`. */
   | { readonly kind: 'open-session'; readonly idOffset: number }
   | { readonly kind: 'close-session'; readonly clientId: ClientId }
   | { readonly kind: 'raise-version'; readonly stateVersion: number }
-  | StoreCommand
+  /** From state version 4 on. */
+  | LeaseCommand
   /** From state version 5 on. */
   | MemberCommand
   | LimitsCommand
@@ -67,15 +74,6 @@ export type Command =
 
 /** What a `store-write` runs once. Users can change from state version 7 on. */
 export type SessionOperation = StoreOperation | { readonly kind: 'change-auth'; readonly change: AuthChange };
-
-/** Commands from state version 4 on. */
-export type StoreCommand =
-  | ({
-      readonly kind: 'store-write';
-      readonly session: Session;
-      readonly operation: SessionOperation;
-    } & Repeatable)
-  | LeaseCommand;
 
 /** Proposed by the replicas themselves, and safe to repeat. */
 export type LeaseCommand =
@@ -134,3 +132,6 @@ export type Request =
   /** With a session, a write is applied at most once, however often it is sent. Without, at most once per attempt. */
   | { readonly kind: 'operation'; readonly operation: Operation; readonly session: Session | undefined }
   | SessionRequest;
+
+/** The result of an operation on the store that the state version lacks. */
+export const notAvailable: WriteResult = { kind: 'stored', outcome: 'not-available' };

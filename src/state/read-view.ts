@@ -2,16 +2,16 @@ import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices, type Steps } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
+import { evaluateInSlices, readsRanges, replyInSlices } from './long-reads.js';
 import { ReadAhead } from './mvcc/disk/read-ahead.js';
+import { evaluate } from './mvcc/evaluator.js';
 import type { FollowedHistory } from './mvcc/followed-history.js';
 import type { StoreEvent } from './mvcc/history.js';
-import { evaluateInSlices, readsRanges, replyInSlices } from './long-reads.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Leases } from './mvcc/leases.js';
 import type { VersionReader } from './mvcc/reader.js';
 import type { VersionedStore } from './mvcc/store.js';
 import {
-  evaluate,
   replyOf,
   revisionRefusal,
   type Outcome,

@@ -2,7 +2,7 @@ import { Hasher, HashSum, type Hash64 } from '../runtime/hash.js';
 import { hashText } from './hashed-text.js';
 import type { WriteResult } from './operation.js';
 import { recordedReply, replyBytes, resultText, type RecordedReply } from './session-entry.js';
-import type { WriteIdentity } from './write-identity.js';
+import type { WriteIdentity } from './writes/write-identity.js';
 
 /** Part of the state version, like the limits of values. Each request can be repeated while this many others follow it. */
 export const requestLimit = 65_536;
@@ -78,18 +78,14 @@ export class RecentRequests {
     return identity.hasHash(reply.writeHash) ? reply.result : reused(id);
   }
 
-  /** Runs a write, or returns the recorded result if a copy of it ran before. */
-  runOnce(id: string, identity: WriteIdentity, run: () => WriteResult, key?: string): WriteResult {
-    const recorded = this.recorded(id, identity);
-    if (recorded !== undefined) return recorded;
-    const result = run();
+  /** Records the result of a write whose id is not known. */
+  record(id: string, identity: WriteIdentity, result: WriteResult, key?: string): void {
     const text = hashText(resultText(result));
     this.add({
       id,
       key,
       reply: recordedReply({ sequence: this.#next, result, text, writeHash: identity.hash }),
     });
-    return result;
   }
 
   /** Adds a request of another group, unless it is known from an earlier stay of its key. */

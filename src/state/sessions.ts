@@ -2,9 +2,16 @@ import sortedBTree from 'sorted-btree';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { hashText } from './hashed-text.js';
 import type { SessionParameters } from './limits.js';
-import { clientId, type ClientId, type Session, type SessionRefusal, type WriteResult } from './operation.js';
+import {
+  clientId,
+  type ClientId,
+  type Session,
+  type SessionRefusal,
+  type WriteResult,
+  type Result,
+} from './operation.js';
 import { recordedReply, resultText, SessionEntry, type RecordedReply } from './session-entry.js';
-import type { WriteIdentity } from './write-identity.js';
+import { noIdentity, type WriteIdentity } from './writes/write-identity.js';
 
 export type WriteDecision =
   | { readonly kind: 'run' }
@@ -44,6 +51,14 @@ const repeatedWrite = (id: ClientId, recorded: RecordedReply, identity: WriteIde
       };
 
 const run: WriteDecision = { kind: 'run' };
+
+/** A batch records no result, but snapshots need one of the kinds that they know. */
+const batchRecord: WriteResult = { kind: 'put' };
+const repeatedBatch: Result = {
+  kind: 'refused',
+  refusal: 'sequence-reused',
+  detail: 'the batch was already applied',
+};
 
 /** Counters of an empty table. */
 const initialCounters = { firstClientId: 0, nextClientId: 1, uses: 0 };
@@ -176,6 +191,16 @@ export class Sessions {
       };
     }
     return run;
+  }
+
+  /** Records the sequence of a batch. Returns undefined if its writes are to run, and otherwise the result of each (R9). */
+  beginBatch(session: Session): Result | undefined {
+    const decision = this.beginWrite(session, noIdentity);
+    if (decision.kind === 'duplicate') return repeatedBatch;
+    // The proposer relies on a refusal to hold for all later copies. The window bounds these records, so they need no other limit.
+    if (decision.kind === 'refused' && decision.refusal !== 'replies-full') return decision;
+    this.record(session, batchRecord, noIdentity.hash);
+    return undefined;
   }
 
   /**

@@ -1,11 +1,8 @@
-import { Reader } from '../runtime/protobuf.js';
-import { decodeCommand } from './codec/command.js';
-import { argumentTags, commandTags, enterWrite } from './codec/encoded-write.js';
-import { withoutIssuer } from './codec/issuer.js';
+import { toBinaryString } from '../runtime/bytes.js';
 import { utf8Of } from './codec/write-decoder.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { Transaction, TransactionOperation } from './mvcc/transaction.js';
-import { decodeAhead, type UnboundedCommand } from './unbounded-commands.js';
+import { decodeEntry, type Entry } from './writes/entry.js';
 
 type Load = (key: string, needsValue: boolean) => void;
 
@@ -24,24 +21,11 @@ function loadOperations(operations: readonly TransactionOperation[], load: Load)
   }
 }
 
-function loadUnbounded(command: UnboundedCommand, load: Load): void {
-  if (command.kind === 'store-write' && command.operation.kind === 'transaction')
-    loadTransaction(command.operation.transaction, load);
-}
-
-/** Does not decode the value of a plain write. */
-function loadEncoded(bytes: Uint8Array, load: Load): void {
-  const reader = new Reader(bytes);
-  reader.skip(commandTags.session);
-  const kind = enterWrite(reader, commandTags);
-  if (kind !== undefined) {
-    load(reader.binaryString(argumentTags.key) ?? '', kind !== 'put');
-    return;
-  }
-  const command = decodeCommand(bytes);
-  if (command.kind === 'get') load(utf8Of(command.key).text, true);
-  else if (command.kind === 'write')
-    load(utf8Of(command.operation.key).text, command.operation.kind !== 'put');
+function loadEntry(entry: Entry, load: Load): void {
+  const operation = entry.kind === 'write' ? entry.operation : entry.command;
+  if (operation.kind === 'transaction') loadTransaction(operation.transaction, load);
+  else if (operation.kind === 'text') load(toBinaryString(operation.key), operation.action !== 'put');
+  else if (operation.kind === 'get') load(utf8Of(operation.key).text, true);
 }
 
 /**
@@ -53,7 +37,6 @@ export function prefetchSlot(
   commands: readonly Uint8Array[],
 ): Promise<unknown> | undefined {
   if (store?.reader.isCold !== true) return undefined;
-  const decoded = decodeAhead(commands);
   const loads: Promise<void>[] = [];
   let lastKey: string | undefined;
   const load: Load = (key, needsValue) => {
@@ -63,10 +46,6 @@ export function prefetchSlot(
     const loading = store.prefetch(key, needsValue);
     if (loading !== undefined) loads.push(loading);
   };
-  commands.forEach((bytes, index) => {
-    const command = decoded[index];
-    if (command === undefined) loadEncoded(withoutIssuer(bytes), load);
-    else loadUnbounded(command, load);
-  });
+  for (const command of commands) loadEntry(decodeEntry(command), load);
   return loads.length === 0 ? undefined : Promise.all(loads);
 }

@@ -17,9 +17,7 @@ export interface StateStore {
   get(operation: GetOperation): Result;
   /** Returns all keys with their values in key order, except those that are not valid UTF-8. */
   texts(): Iterable<readonly [key: string, value: string]>;
-  /** Returns false if the store cannot hold the bytes of the key or the value unchanged. */
-  canHold(write: BytesWrite): boolean;
-  /** Applies a write that the store can hold. A rejected write changes nothing. */
+  /** Before state version 4, key and value must be valid UTF-8. A rejected write changes nothing. */
   apply(write: BytesWrite): WriteResult;
   /** Returns the current content without copying it. Later writes do not affect the result. */
   snapshot(): StoreSnapshot;

@@ -79,10 +79,6 @@ export class VersionedTexts implements StateStore {
     }
   }
 
-  canHold(): boolean {
-    return true;
-  }
-
   /** Applies a write in a revision of its own. The key has no lease afterwards. */
   apply(write: BytesWrite): WriteResult {
     const { kind, key, value } = write;

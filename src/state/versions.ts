@@ -35,6 +35,8 @@ export interface StateVersion {
   readonly fencesRenewals: boolean;
   /** A compaction also drops the changes of its own revision if they have replaced many values. */
   readonly dropsLargeCompactedRevisions: boolean;
+  /** The writes of a batch that have no session share one sequence number. */
+  readonly numbersBatches: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -62,6 +64,7 @@ const initial: StateVersion = {
   ignoresEmptyPermissionKeys: false,
   hasOrigins: false,
   fencesRenewals: false,
+  numbersBatches: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -125,6 +128,8 @@ const withMemberDirectory: StateVersion = {
   ignoresEmptyPermissionKeys: true,
 };
 
+const withBatchSessions: StateVersion = { ...withMemberDirectory, number: 11, numbersBatches: true };
+
 const all = [
   initial,
   withWriteHashes,
@@ -136,10 +141,11 @@ const all = [
   withLargeStores,
   withShards,
   withMemberDirectory,
+  withBatchSessions,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withMemberDirectory;
+export const latestVersion = withBatchSessions;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

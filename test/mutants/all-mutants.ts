@@ -1,5 +1,6 @@
 import { agreementMutants } from './agreement.js';
 import { apiMutants } from './api.js';
+import { batchMutants } from './batches.js';
 import { durabilityMutants } from './durability.js';
 import { fastPathMutants } from './fast-paths.js';
 import { logMutants } from './log.js';
@@ -30,4 +31,5 @@ export const mutants: readonly Mutant[] = [
   ...upgradeMutants,
   ...membershipMutants,
   ...shardMutants,
+  ...batchMutants,
 ];

@@ -99,13 +99,7 @@ export const apiMutants: readonly Mutant[] = [
     rule: 'R23: a write that was checked before a withdrawal is rejected when it is applied',
     engine,
     detectedBy: 'sim/permissions',
-    edits: [
-      {
-        file: 'state/write-ledger.js',
-        find: 'issuerOf(issued).fence >= this.state.administration.fence',
-        replace: 'true',
-      },
-    ],
+    edits: [{ file: 'state/parts/users.js', find: 'fence < state.administration.fence', replace: 'false' }],
   },
   {
     name: 'withdrawn-permission-still-reads',
@@ -152,7 +146,7 @@ export const apiMutants: readonly Mutant[] = [
     rule: 'R23: a renewal that was checked before AuthEnable is rejected when it is applied',
     engine,
     enablesAuth: true,
-    edits: [{ file: 'state/store-writes.js', find: 'this.state.version.fencesRenewals', replace: 'false' }],
+    edits: [{ file: 'state/parts/keys.js', find: 'state.version.fencesRenewals', replace: 'false' }],
   },
   {
     name: 'session-opened-at-a-stale-replica',
@@ -187,6 +181,8 @@ export const apiMutants: readonly Mutant[] = [
     rule: 'R13: a replica takes users and roles from a snapshot',
     engine,
     detectedBy: 'state/administration',
-    edits: [{ file: 'state/machine.js', find: 'this.#administration = built.administration;', replace: '' }],
+    edits: [
+      { file: 'state/machine.js', find: 'this.#state.administration = built.administration;', replace: '' },
+    ],
   },
 ];

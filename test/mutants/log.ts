@@ -11,9 +11,9 @@ export const logMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/machine.js',
-        find: 'sessions: this.#ledger.sessions.view(),',
+        find: 'sessions: this.#state.sessions.view(),',
         replace: `sessions: {
-                ...this.#ledger.sessions.view(),
+                ...this.#state.sessions.view(),
                 size: 0,
                 sum: { first: 0, second: 0 },
                 entries: () => [],
@@ -51,7 +51,7 @@ export const logMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/write-identity.js',
+        file: 'state/writes/write-identity.js',
         find: 'sameHash(recorded, this.hash) || sameHash(recorded, textHashOf(this.write))',
         replace: 'sameHash(recorded, this.hash)',
       },

@@ -116,9 +116,9 @@ export const readMutants: readonly Mutant[] = [
     ],
     edits: [
       {
-        file: 'state/write-ledger.js',
-        find: 'this.sessions.record(',
-        replace: "if (result.kind !== 'refused') this.sessions.record(",
+        file: 'state/writes/apply.js',
+        find: 'sessions.record(',
+        replace: "if (result.kind !== 'refused') sessions.record(",
       },
     ],
   },
@@ -128,9 +128,9 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/write-ledger.js',
-        find: 'this.sessions.record(',
-        replace: "if (result.kind !== 'append') this.sessions.record(",
+        file: 'state/writes/apply.js',
+        find: 'sessions.record(',
+        replace: "if (result.kind !== 'append') sessions.record(",
       },
     ],
   },
@@ -147,8 +147,8 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/machine.js',
-        find: 'new WriteLedger(this, sessions, requests)',
-        replace: 'new WriteLedger(this, sessions)',
+        find: 'this.#state.requests = requests;',
+        replace: 'this.#state.requests = new requests.constructor();',
       },
     ],
   },
@@ -173,10 +173,9 @@ export const readMutants: readonly Mutant[] = [
         return this.#log.propose(command, signal);`,
       },
       {
-        file: 'state/store-writes.js',
-        find: 'if (repeated !== undefined) return repeated;',
-        replace:
-          "if (repeated !== undefined) return repeated.kind === 'refused' ? repeated : store.apply(write);",
+        file: 'state/writes/apply.js',
+        find: 'return decision.result;',
+        replace: "return 'key' in operation ? state.store.apply(operation) : decision.result;",
       },
     ],
   },

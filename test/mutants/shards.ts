@@ -32,7 +32,7 @@ const [ofBalancing, ofBackups] = [testedBy('sim/balancing'), testedBy('api/shard
 const [planner, backup] = ['state/shards/planner', 'api/shards/backup'];
 const [leases, list, watch] = ['state/shards/leases', 'api/shards/spread-range', 'api/shards/spread-watch'];
 const [steps, pieces, commands] = ['state/shards/move-steps', 'state/shards/pieces', 'state/shards/commands'];
-const [mover, ledger] = ['replica/shards/mover', 'state/write-ledger'];
+const [mover, ledger] = ['replica/shards/mover', 'state/writes/apply'];
 
 export const shardMutants: readonly Mutant[] = [
   simulated('no-lanes', 'S1: each group writes in its own lane', [
@@ -53,7 +53,7 @@ export const shardMutants: readonly Mutant[] = [
   simulated(
     'get-without-owner',
     'S4: a read checks ownership',
-    ['state/machine', 'sharding && !servesKey(', 'false && !servesKey('],
+    ['state/parts/keys', 'sharding && !servesKey(', 'false && !servesKey('],
     ['api/caller', "operation.key !== ''", 'false'],
   ),
   simulated('writes-while-frozen', 'S4: a frozen range takes no write', [
@@ -150,13 +150,13 @@ export const shardMutants: readonly Mutant[] = [
   ),
   directed('not-here-not-recorded', 'S11: a session records that the key was elsewhere', [
     ledger,
-    'this.runOnce(session, undefined, identity, () => notHere, subject)',
-    'notHere',
+    'sessions.record(',
+    'if (result !== notHere) sessions.record(',
   ]),
   directed('owner-before-session', 'S11: the record of the session comes before ownership', [
-    'state/store-writes',
-    'const repeated = this.ledger().repeated(session, identity) ??',
-    "const repeated = [this.state.get({ key: write.key.text })].find(({ refusal }) => refusal === 'not-here') ?? this.ledger().repeated(session, identity) ??",
+    'state/writes/apply',
+    'const decision = session &&',
+    'if (!isOwned(state, operation)) return notHere; const decision = session &&',
   ]),
   directed('request-ids-stay', 'S12: request ids move with their keys', [
     pieces,
@@ -164,9 +164,9 @@ export const shardMutants: readonly Mutant[] = [
     '',
   ]),
   directed('refusal-under-request-id', 'S12: no request id records that the key was elsewhere', [
-    'state/store-writes',
-    'if (repeated !== undefined)',
-    "if (repeated?.refusal === 'not-here' && requestId) this.ledger().requests.runOnce(requestId, identity, () => repeated); if (repeated !== undefined)",
+    'state/writes/apply',
+    'if (result === undefined) {',
+    'if (result === notHere && requestId) state.requests.record(requestId, identity, result); if (result === undefined) {',
   ]),
   {
     ...simulated(

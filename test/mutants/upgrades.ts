@@ -21,9 +21,9 @@ export const upgradeMutants: readonly Mutant[] = [
     engine: 'omnipaxos',
     edits: [
       {
-        file: 'state/store-writes.js',
-        find: 'run(store, operation, this.quota.admits)',
-        replace: 'run(store, operation)',
+        file: 'state/writes/apply.js',
+        find: 'operation, state.admits, budget',
+        replace: 'operation, undefined, budget',
       },
     ],
   },
@@ -32,7 +32,7 @@ export const upgradeMutants: readonly Mutant[] = [
     rule: 'R14: a replica takes the limits and alarms from a snapshot',
     engine: 'omnipaxos',
     detectedBy: 'state/quota',
-    edits: [{ file: 'state/machine.js', find: 'this.#quota.limits = built.limits;', replace: '' }],
+    edits: [{ file: 'state/machine.js', find: 'this.#state.limits = built.limits;', replace: '' }],
   },
   {
     name: 'state-version-not-held',

@@ -34,9 +34,9 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/store-writes.js',
-        find: 'runOnce(session, requestId, identity, write,',
-        replace: 'runOnce(session, undefined, identity, write,',
+        file: 'state/writes/apply.js',
+        find: 'result ??= state.requests.recorded(',
+        replace: "if ('key' in operation) result ??= state.requests.recorded(",
       },
     ],
   },
@@ -70,15 +70,14 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/mvcc/transaction.js',
-        find: `for (const operation of taken)
-        runTaken(store, operation);
-    const changes = store.commit();`,
-        replace: `let changes = 0;
-    for (const operation of taken) {
-        runTaken(store, operation);
-        changes += store.commit();
-    }`,
+        file: 'state/mvcc/evaluator.js',
+        find: 'put(store, operation);',
+        replace: 'put(store, operation); decision.changes = (decision.changes ?? 0) + store.commit();',
+      },
+      {
+        file: 'state/mvcc/evaluator.js',
+        find: 'const changes = store.commit();',
+        replace: 'const changes = (decision.changes ?? 0) + store.commit();',
       },
     ],
   },
@@ -94,7 +93,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     rule: 'R22: between the slices of a slot, a snapshot has the state before it',
     engine,
     detectedBy: 'state/sliced-apply',
-    edits: [{ file: 'state/machine.js', find: 'this.#beforeSlot = this.snapshot();', replace: '' }],
+    edits: [{ file: 'state/machine.js', find: 'this.#beforeSlot = this.snapshot();', replace: ';' }],
   },
   {
     name: 'progress-ahead-of-events',

@@ -83,7 +83,7 @@ describe('KeyValueFrontend', () => {
           offsets.push(command.idOffset);
           return { kind: 'session-opened', clientId: clientId(offsets.length) };
         }
-        const isFirst = command.kind === 'write' && command.session.clientId === 1;
+        const isFirst = command.kind === 'write' && command.session?.clientId === 1;
         return isFirst ? { kind: 'refused', refusal, detail: '' } : { kind: 'put' };
       });
       expect(await execute(frontend, put(), signal)).to.deep.equal({ kind: 'put' });

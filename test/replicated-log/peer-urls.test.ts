@@ -12,7 +12,7 @@ import { addressOfUrl, ownUrls, type Route } from '../../src/replicated-log/peer
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters as sessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
-import { membershipFromWire, membershipToWire } from '../../src/state/snapshot/membership-wire.js';
+import { membershipFromWire, membershipToWire } from '../../src/state/parts/members.js';
 import { FakeClock } from '../support/fake-clock.js';
 
 const [one, two] = [replicaId(1), replicaId(2)];

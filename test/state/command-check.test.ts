@@ -1,15 +1,14 @@
-import { expect } from 'chai';
 import fc from 'fast-check';
-import { commandProblem } from '../../src/state/command-check.js';
+import { expect } from 'chai';
 import { encodeCommand } from '../../src/state/codec/command.js';
+import { commandProblem } from '../../src/state/command-check.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
-import { stateVersions } from '../../src/state/versions.js';
-import { storeOperationProblem } from '../../src/state/store-validate.js';
 import type { StoreOperation } from '../../src/state/mvcc/operation.js';
 import type { Transaction } from '../../src/state/mvcc/transaction.js';
+import { storeOperationProblem } from '../../src/state/writes/checks.js';
 import { session } from '../support/commands.js';
 
-const limits = { ...defaultSessionParameters, maximumStateVersion: stateVersions.maximum };
+const limits = { sessionParameters: defaultSessionParameters };
 const numbers = fc.constantFrom(-1, 0, 1, 2 ** 53 - 1, 2 ** 53, -(2 ** 53), 2 ** 63, 2 ** 64, 0.5, Infinity);
 const keys = fc.constantFrom('', 'k', '\xff');
 const ranges = fc.record({ key: keys, end: fc.option(keys, { nil: undefined }) });

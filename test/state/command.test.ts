@@ -1,19 +1,16 @@
-import { expect } from 'chai';
 import fc from 'fast-check';
-import {
-  decodeCommand,
-  decodeGenerically,
-  encodeCommand,
-  UnknownCommand,
-} from '../../src/state/codec/command.js';
-import { clientId, type Command } from '../../src/state/operation.js';
-import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
+import { expect } from 'chai';
 import { Command as CommandMessage, Transaction } from '../../gen/synod/kv/v1/command.js';
-import { decodeTransaction, encodeTransaction } from '../../src/state/codec/transaction-codec.js';
+import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
+import { decodeCommand, encodeCommand, UnknownCommand } from '../../src/state/codec/command.js';
+import { commandProblem } from '../../src/state/command-check.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
+import { clientId, type Command } from '../../src/state/operation.js';
+import { encodeTransaction } from '../../src/state/writes/transaction-codec.js';
 import { commands, deleteCommand, putCommand, session, writeCommand } from '../support/commands.js';
-import { transactions } from './mvcc/transactions.js';
 import { idsOf } from '../support/registries.js';
 import { thrown } from '../support/rejection.js';
+import { transactions } from './mvcc/transactions.js';
 
 const bytesOf = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
 
@@ -109,32 +106,15 @@ describe('the encoding of commands', () => {
           session: session(1, 1),
           requestId: '',
           issuer: undefined,
+          batchSession: undefined,
           kind,
         }).finish();
-        expect(decodeGenerically(command)).to.deep.include({
+        expect(decodeCommand(command)).to.deep.include({
           operation: { kind: 'transaction', transaction },
         });
       }),
       { numRuns: 1000 },
     );
-  });
-
-  it('is read alike by the decoder for transactions and by generated code, also if damaged', () => {
-    let known = 0;
-    const change = fc.option(fc.record({ at: fc.nat(200), byte: fc.nat(255) }), { nil: undefined });
-    fc.assert(
-      fc.property(transactions, change, (transaction, changed) => {
-        const operation = { kind: 'transaction', transaction } as const;
-        const bytes = encodeCommand({ kind: 'store-write', session: session(1, 1), operation });
-        if (changed !== undefined) bytes[changed.at % bytes.length] = changed.byte;
-        const command = decodeTransaction(bytes);
-        if (command === undefined) return;
-        known += 1;
-        expect(command).to.deep.equal(decodeGenerically(bytes));
-      }),
-      { numRuns: 3000 },
-    );
-    expect(known).to.be.above(100);
   });
 
   it('does not change between versions', () => {
@@ -152,8 +132,9 @@ describe('the encoding of commands', () => {
     }
   });
 
-  it('rejects a write without a session or with an invalid client id', () => {
-    expect(() => decodeCommand(bytesOf('1a060a016b120176'))).to.throw('without a session');
+  it('rejects a write without a session before state version 11, or with an invalid client id', () => {
+    const earlier = { sessionParameters: defaultSessionParameters, maximumStateVersion: 10 };
+    expect(commandProblem(bytesOf('1a060a016b120176'), earlier)).to.equal('the write has no session');
     expect(() => decodeCommand(bytesOf('0a0210011a060a016b120176'))).to.throw(RangeError, 'client_id 0');
     expect(() => decodeCommand(bytesOf('3a00'))).to.throw(RangeError, 'client_id 0');
   });

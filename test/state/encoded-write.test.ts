@@ -35,6 +35,7 @@ const generated = ({ kind, key, value }: WriteOperation, session: Session): Uint
     session,
     requestId: '',
     issuer: undefined,
+    batchSession: undefined,
     kind: { $case, value: { key, value } },
   }).finish();
 };

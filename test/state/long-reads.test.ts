@@ -1,11 +1,13 @@
-import { expect } from 'chai';
 import fc from 'fast-check';
+import { expect } from 'chai';
 import { evaluateInSlices, readsRanges, replyInSlices } from '../../src/state/long-reads.js';
+import { evaluate } from '../../src/state/mvcc/evaluator.js';
 import { oneKey, withPrefix } from '../../src/state/mvcc/key-range.js';
 import { emptyStore } from '../../src/state/mvcc/store.js';
-import { evaluate, replyOf, transact, type Transaction } from '../../src/state/mvcc/transaction.js';
+import { replyOf, type Transaction } from '../../src/state/mvcc/transaction.js';
 import { WatchedStore } from '../api/etcd/watched-store.js';
 import { FakeClock } from '../support/fake-clock.js';
+import { transact } from './mvcc/at-once.js';
 import { transactions } from './mvcc/transactions.js';
 
 const onlyReads = ({ compares, success, failure }: Transaction): Transaction => ({

@@ -8,6 +8,7 @@ import { Step, type ShardCommand } from '../../gen/synod/shard/v1/state.js';
 import { mapCommand } from '../../src/replica/shards/local-group.js';
 import { replicaId, incarnation } from '../../src/replicated-log/ids.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
+import { withBatchSession } from '../../src/state/codec/encoded-write.js';
 import { encodeIssuer } from '../../src/state/codec/issuer.js';
 import type { KeyValueStateMachine } from '../../src/state/machine.js';
 import type { Transaction, TransactionOperation } from '../../src/state/mvcc/transaction.js';
@@ -64,7 +65,8 @@ export class RandomLog {
     const bytes = Buffer.concat([...issuer, encodeCommand(command)]);
     // This value is not UTF-8.
     if (command.kind === 'write' && bytes.includes('???')) bytes[bytes.indexOf('???')] = 0xff;
-    return bytes;
+    const beginsBatch = 'session' in command && command.session === undefined && this.#below(3) > 0;
+    return beginsBatch ? withBatchSession(bytes, this.#session()) : bytes;
   }
 
   #session(): Session {
@@ -75,7 +77,7 @@ export class RandomLog {
 
   #write(): Command {
     const common = {
-      session: this.#session(),
+      session: this.state.stateVersion >= 11 && this.#below(3) > 0 ? undefined : this.#session(),
       ...(this.#below(4) === 0 && { requestId: `id ${this.#sequence >> 2}` }),
     };
     if (this.#below(4) >= (this.state.stateVersion < 4 ? 3 : 1))

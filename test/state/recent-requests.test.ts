@@ -1,10 +1,10 @@
 import { expect } from 'chai';
+import { Hasher } from '../../src/runtime/hash.js';
 import { defaultSessionParameters, valueLimitBytes } from '../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../src/state/machine.js';
 import type { Command } from '../../src/state/operation.js';
 import { RecentRequests } from '../../src/state/recent-requests.js';
-import { KeyValueStateMachine } from '../../src/state/machine.js';
-import { identityOf } from '../../src/state/write-identity.js';
-import { Hasher } from '../../src/runtime/hash.js';
+import { identityOf } from '../../src/state/writes/write-identity.js';
 import { deleteCommand, named, session, writeCommand } from '../support/commands.js';
 import { applyEach, applyNext, chunksOf, digestHex, install } from '../support/key-value-states.js';
 
@@ -66,10 +66,10 @@ describe('RecentRequests', () => {
       const requests = new RecentRequests(limit);
       let runs = 0;
       for (const id of ids) {
-        requests.runOnce(id, identityOf(new Hasher().text('w').finish()), () => {
-          runs += 1;
-          return { kind: 'put' };
-        });
+        const identity = identityOf(new Hasher().text('w').finish());
+        if (requests.recorded(id, identity) !== undefined) continue;
+        runs += 1;
+        requests.record(id, identity, { kind: 'put' });
       }
       return { runs, requests };
     };

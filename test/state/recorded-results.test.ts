@@ -21,6 +21,7 @@ const recorded: Record<number, string> = {
   8: '1c27855a02c7376a',
   9: 'd27d88504f3496c7',
   10: '7396babb59ac8ae9',
+  11: 'a65366f1c8c2d73a',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>

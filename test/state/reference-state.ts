@@ -71,7 +71,7 @@ export class ReferenceState {
         this.stateVersion = Math.max(this.stateVersion, command.stateVersion);
         return { kind: 'version-raised', stateVersion: this.stateVersion };
       case 'write':
-        return this.#write(command.session, command.operation);
+        return this.#write(command.session!, command.operation);
       case 'store-write':
       case 'renew-leases':
       case 'expire-lease':

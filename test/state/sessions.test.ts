@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { identityOf } from '../../src/state/write-identity.js';
 import type { SessionParameters } from '../../src/state/limits.js';
 import type { Session, WriteResult } from '../../src/state/operation.js';
 import { Sessions } from '../../src/state/sessions.js';
+import { identityOf } from '../../src/state/writes/write-identity.js';
 import { session } from '../support/commands.js';
 
 const put: WriteResult = { kind: 'put' };

@@ -54,9 +54,9 @@ const readRange = (reader: Reader): KeyRange => ({
 
 function readPut(reader: Reader): TransactionOperation {
   const key = readKey(reader, putTags.key);
-  const value = reader.binaryString(putTags.value) ?? '';
-  const lease = reader.number(putTags.lease);
-  return { kind: 'put', key, value, lease: lease === 0 ? undefined : String(lease), keepsLease: false };
+  const value = reader.bytes(putTags.value);
+  const lease = reader.decimal(putTags.lease);
+  return { kind: 'put', key, value, lease: lease === '0' ? undefined : lease, keepsLease: false };
 }
 
 /** Decodes a valid PutRequest without options as a transaction. Returns undefined for any other. */

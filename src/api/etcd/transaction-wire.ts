@@ -70,7 +70,7 @@ function compareOf(message: CompareMessage): Compare {
 export const putOf = (request: PutRequest): PutOperation => ({
   kind: 'put',
   key: toBinaryString(request.key),
-  value: request.ignoreValue ? undefined : toBinaryString(request.value),
+  value: request.ignoreValue ? undefined : request.value,
   lease: request.lease === 0n ? undefined : String(request.lease),
   keepsLease: request.ignoreLease,
 });

@@ -1,3 +1,4 @@
+import { toBinaryString } from '../../runtime/bytes.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import type {
   Compare,
@@ -173,10 +174,10 @@ export class ReferenceStore {
         return found;
       }
       case 'put': {
-        const { key } = operation;
+        const { key, value } = operation;
         const before = keys.get(key);
         const after = {
-          value: operation.value ?? before?.value ?? '',
+          value: (typeof value === 'object' ? toBinaryString(value) : value) ?? before?.value ?? '',
           create: before?.create ?? revision,
           mod: revision,
           version: (before?.version ?? 0) + 1,

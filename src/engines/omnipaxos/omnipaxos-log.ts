@@ -3,8 +3,9 @@ import { formatBallot } from '../../replicated-log/ballot.js';
 import { BatchFactory } from '../../replicated-log/batch.js';
 import { LogError, noSpace, type LogFailure } from '../../replicated-log/errors.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import type { LogObserver } from '../../replicated-log/observer.js';
 import { InflightBatches, ProposalQueue, submit } from '../../replicated-log/proposals.js';
-import type { LogStatus, OpenSlot, ReplicatedLog } from '../../replicated-log/replicated-log.js';
+import type { LogStatus, OpenSlot, ReplicatedLog, Stamp } from '../../replicated-log/replicated-log.js';
 import type { StateMachine } from '../../replicated-log/state-machine.js';
 import { encodeBatch } from '../../replicated-log/wire.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -15,7 +16,6 @@ import type { OmnipaxosPeer } from './peer.js';
 import type { Phase } from './phase.js';
 import { ReadBarrier } from './read-barrier.js';
 import { Submissions } from './submissions.js';
-import type { LogObserver } from '../../replicated-log/observer.js';
 
 export interface OmnipaxosLogOptions<Result> {
   readonly peer: OmnipaxosPeer;
@@ -142,7 +142,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return (kind === 'leading' || kind === 'following') && !this.#isLeaderOverdue;
   }
 
-  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs = 0): Promise<Result> {
+  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs = 0, stamp?: Stamp): Promise<Result> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
     const result = submit(
@@ -151,6 +151,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
       signal,
       () => this.#trace('reply-settled', {}),
       outcomeWaitMs,
+      stamp,
     );
     this.#scheduleProposals();
     return result;

@@ -4,19 +4,19 @@ import { BatchFactory, sameIdentity, type Batch } from '../../replicated-log/bat
 import { LogError, noSpace, type LogFailure } from '../../replicated-log/errors.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { limits } from '../../replicated-log/limits.js';
+import type { LogObserver } from '../../replicated-log/observer.js';
 import { InflightBatches, ProposalQueue, submit } from '../../replicated-log/proposals.js';
-import type { LogStatus, ReplicatedLog } from '../../replicated-log/replicated-log.js';
+import type { LogStatus, ReplicatedLog, Stamp } from '../../replicated-log/replicated-log.js';
 import type { StateMachine } from '../../replicated-log/state-machine.js';
 import { decodeBatch, encodeBatch } from '../../replicated-log/wire.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
-import type { SliceLimits } from '../../runtime/time-slices.js';
 import type { Random } from '../../runtime/random.js';
+import type { SliceLimits } from '../../runtime/time-slices.js';
 import { GapFiller } from './gap-filler.js';
 import type { InstanceStatus, PaxosPeer } from './peer.js';
 import { ReadBarrier } from './read-barrier.js';
-import type { LogObserver } from '../../replicated-log/observer.js';
 
 const firstPollMs = 10;
 /** The Paxos lab lets the interval grow to 10 s, which delays recovery after a partition heals. */
@@ -165,10 +165,17 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     await this.#loop.replay();
   }
 
-  propose(command: Uint8Array, signal: CancelSignal): Promise<Result> {
+  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs = 0, stamp?: Stamp): Promise<Result> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
-    const result = submit(this.#queue, command, signal, () => this.#trace('reply-settled', {}));
+    const result = submit(
+      this.#queue,
+      command,
+      signal,
+      () => this.#trace('reply-settled', {}),
+      outcomeWaitMs,
+      stamp,
+    );
     if (!this.#isProposing) void this.#proposeQueued();
     return result;
   }

@@ -38,8 +38,9 @@ export const commandTags = tagsOf('synod.kv.v1.Command', {
   compact: 10,
   'grant-lease': 11,
   'revoke-lease': 12,
-  expireLease: 14,
   requestId: 15,
+  issuer: 26,
+  batchSession: 28,
 });
 
 type WriteKind = WriteOperation['kind'];
@@ -75,7 +76,7 @@ export function enterWrite(reader: Reader, tags: Record<WriteKind, number>): Wri
 }
 
 /** Skips the key and the value of a write, and rejects the message unless both are valid. */
-export function skipArguments(reader: Reader): void {
+function skipArguments(reader: Reader): void {
   reader.skipText(argumentTags.key, keyLimitBytes);
   if (reader.isNext(argumentTags.value)) reader.skipText(argumentTags.value, valueLimitBytes);
 }
@@ -88,18 +89,26 @@ export function readWrite(reader: Reader, kind: WriteKind): EncodedWrite {
   return { kind, fields: end - start === source.length ? source : source.subarray(start, end) };
 }
 
-/** Encodes the log entry of a write, a `synod.kv.v1.Command`. */
-export const encodeWriteCommand: (
-  write: EncodedWrite | EncodedStoreOperation,
-  session: Session,
-) => Uint8Array = Writer.encoder((writer, { kind, fields, requestId = '', issuer }, session) => {
-  if (issuer !== undefined) writer.fields(issuer);
+const writeSession = (writer: Writer, tag: number, session: Session): Writer =>
   writer
-    .begin(commandTags.session)
+    .begin(tag)
     .number(sessionTags.clientId, session.clientId)
     .number(sessionTags.sequence, session.sequence)
     .number(sessionTags.acknowledgedThrough, session.acknowledgedThrough)
     .end();
+
+/** Adds the session of its batch to the log entry of a write that has none of its own. */
+export const withBatchSession: (command: Uint8Array, session: Session) => Uint8Array = Writer.encoder(
+  (writer, command, session) => writeSession(writer, commandTags.batchSession, session).fields(command),
+);
+
+/** Encodes the log entry of a write, a `synod.kv.v1.Command`. */
+export const encodeWriteCommand: (
+  write: EncodedWrite | EncodedStoreOperation,
+  session: Session | undefined,
+) => Uint8Array = Writer.encoder((writer, { kind, fields, requestId = '', issuer }, session) => {
+  if (issuer !== undefined) writer.fields(issuer);
+  if (session !== undefined) writeSession(writer, commandTags.session, session);
   // This kind brings its own tag.
   if (kind === 'change-auth') writer.fields(fields);
   else writer.bytes(commandTags[kind], fields);

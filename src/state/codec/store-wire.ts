@@ -2,19 +2,19 @@ import {
   CompactOperation,
   GrantLeaseOperation,
   RevokeLeaseOperation,
-  type Transaction as TransactionMessage,
   Command as CommandMessage,
+  type Transaction as TransactionMessage,
   type Compare as CompareMessage,
   type KeyRange as KeyRangeMessage,
   type TransactionOperation as OperationMessage,
 } from '../../../gen/synod/kv/v1/command.js';
-import type { KeyRange } from '../mvcc/key-range.js';
-import { authChangeFromWire, authChangeToWire } from './administration-wire.js';
-import type { Compare, Relation, Transaction, TransactionOperation } from '../mvcc/transaction.js';
 import { toBinaryString } from '../../runtime/bytes.js';
+import type { KeyRange } from '../mvcc/key-range.js';
+import type { Compare, Relation, Transaction, TransactionOperation } from '../mvcc/transaction.js';
+import type { SessionOperation } from '../operation.js';
+import { relations, encodeTransaction } from '../writes/transaction-codec.js';
+import { authChangeFromWire, authChangeToWire } from './administration-wire.js';
 import type { EncodedStoreOperation } from './encoded-write.js';
-import type { Session, SessionOperation, StoreCommand } from '../operation.js';
-import { encodeTransaction, relations } from './transaction-codec.js';
 
 type Kind = CommandMessage['kind'];
 
@@ -78,7 +78,13 @@ const transactionFromWire = ({ compares, success, failure }: TransactionMessage)
 
 /** Encodes a command that has no other field. */
 export const encodeKind = (kind: Kind): Uint8Array =>
-  CommandMessage.encode({ session: undefined, requestId: '', issuer: undefined, kind }).finish();
+  CommandMessage.encode({
+    session: undefined,
+    batchSession: undefined,
+    requestId: '',
+    issuer: undefined,
+    kind,
+  }).finish();
 
 /** Encodes the arguments of an operation, which `encodeWriteCommand` completes with a session. */
 export function encodeStoreOperation(operation: SessionOperation): EncodedStoreOperation {
@@ -97,28 +103,19 @@ export function encodeStoreOperation(operation: SessionOperation): EncodedStoreO
   }
 }
 
-/** Returns undefined for the commands of earlier state versions. */
-export function storeCommandFromWire(kind: Kind, session: () => Session): StoreCommand | undefined {
-  const write = (operation: SessionOperation): StoreCommand => ({
-    kind: 'store-write',
-    session: session(),
-    operation,
-  });
+/** Returns undefined for any other kind of command. */
+export function storeOperationFromWire(kind: Kind): SessionOperation | undefined {
   switch (kind?.$case) {
     case 'transaction':
-      return write({ kind: 'transaction', transaction: transactionFromWire(kind.value) });
+      return { kind: 'transaction', transaction: transactionFromWire(kind.value) };
     case 'compact':
-      return write({ kind: 'compact', revision: kind.value.revision });
+      return { kind: 'compact', revision: kind.value.revision };
     case 'grantLease':
-      return write({ kind: 'grant-lease', ...kind.value });
+      return { kind: 'grant-lease', ...kind.value };
     case 'revokeLease':
-      return write({ kind: 'revoke-lease', id: kind.value.id });
+      return { kind: 'revoke-lease', id: kind.value.id };
     case 'changeAuth':
-      return write({ kind: 'change-auth', change: authChangeFromWire(kind.value) });
-    case 'renewLeases':
-      return { kind: 'renew-leases', ids: kind.value.ids };
-    case 'expireLease':
-      return { kind: 'expire-lease', ...kind.value };
+      return { kind: 'change-auth', change: authChangeFromWire(kind.value) };
     default:
       return undefined;
   }

@@ -1,19 +1,14 @@
 import { readBinaryString } from '../../runtime/bytes.js';
 import { Hasher } from '../../runtime/hash.js';
-import { Reader } from '../../runtime/protobuf.js';
+import type { Reader } from '../../runtime/protobuf.js';
 import { hashBytes, type HashedBytes } from '../mvcc/version.js';
-import { argumentTags, commandTags, enterWrite, readSession } from './encoded-write.js';
-import type { Session, WriteOperation } from '../operation.js';
+import type { WriteOperation } from '../operation.js';
 
 /** A write of state version 4, whose arguments are the bytes of the request. */
 export interface BytesWrite {
   readonly kind: WriteOperation['kind'];
   readonly key: HashedBytes;
   readonly value: HashedBytes;
-}
-
-export interface SessionWrite extends BytesWrite {
-  readonly session: Session;
 }
 
 /** Encodes the arguments of a write as UTF-8. */
@@ -26,19 +21,6 @@ export const bytesWriteOf = ({ kind, key, value }: WriteOperation): BytesWrite =
 /** The UTF-8 of a text. ASCII text stays the same string. */
 export const utf8Of = (text: string): HashedBytes =>
   hashBytes(Buffer.byteLength(text) === text.length ? text : Buffer.from(text).toString('latin1'));
-
-/**
- * Decodes a log entry if it is a write in the encoding of `encodeWriteCommand`, without a request id. Returns undefined for any other,
- * which `decodeCommand` decodes.
- */
-export function decodeBytesWrite(command: Uint8Array): SessionWrite | undefined {
-  const reader = new Reader(command);
-  const session = reader.message(commandTags.session, readSession);
-  const kind = enterWrite(reader, commandTags);
-  if (kind === undefined || !reader.isNext(argumentTags.key)) return undefined;
-  const key = readBytes(reader, argumentTags.key);
-  return reader.complete({ session, kind, key, value: readBytes(reader, argumentTags.value) });
-}
 
 /** Reads and hashes a field with bytes. */
 export function readBytes(reader: Reader, tag: number): HashedBytes {

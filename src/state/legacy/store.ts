@@ -9,7 +9,7 @@ import { compareKeys, type StoreCounters } from '../mvcc/store.js';
 import type { GetOperation, Result, WriteOperation, WriteResult } from '../operation.js';
 import type { EntryFragment, StoreSnapshot } from '../snapshot/format.js';
 import type { StateStore } from '../store.js';
-import { textOf, valueTooLarge } from '../versioned-texts.js';
+import { valueTooLarge } from '../versioned-texts.js';
 import { countersOfEntries, entryChunks, entryHash, hashWithKey, keyHash } from './entries.js';
 import { operationOf } from './write-hash.js';
 
@@ -46,10 +46,6 @@ export class Store implements StateStore {
   get({ key }: GetOperation): Result {
     const value = this.#entries.get(key);
     return { kind: 'get', value: value?.text ?? '', found: value !== undefined };
-  }
-
-  canHold({ key, value }: BytesWrite): boolean {
-    return textOf(key.text) !== undefined && textOf(value.text) !== undefined;
   }
 
   apply(write: BytesWrite): WriteResult {

@@ -1,15 +1,18 @@
-import { oneKey } from './key-range.js';
+import sortedBTree from 'sorted-btree';
+import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
+import { transact } from './evaluator.js';
+import { oneKey, compareKeys } from './key-range.js';
 import { isTimed, type LeaseShare } from './leases.js';
 import type { VersionedStore } from './store.js';
 import {
   revisionRefusal,
-  transact,
   type Admission,
   type Outcome,
   type StoreRefusal,
   type Transaction,
 } from './transaction.js';
 import type { LeaseId } from './version.js';
+import { itemsPerKey } from './work.js';
 
 /** An operation that runs once for each write of a session. */
 export type StoreOperation =
@@ -20,15 +23,24 @@ export type StoreOperation =
   /** Ends a lease and deletes its keys. */
   | { readonly kind: 'revoke-lease'; readonly id: LeaseId };
 
-/** Runs an operation, or refuses it and changes nothing. */
-export function run(
+/** Runs an operation, or refuses it and changes nothing. It pauses as evaluator.ts describes. */
+export const runOperation = (
   store: VersionedStore,
   operation: StoreOperation,
   admits?: Admission,
-): Outcome | StoreRefusal {
+  budget?: SliceBudget,
+): Sliced<Outcome | StoreRefusal> =>
+  operation.kind === 'transaction'
+    ? transact(store, operation.transaction, admits, budget)
+    : runOther(store, operation, admits, budget);
+
+function* runOther(
+  store: VersionedStore,
+  operation: Exclude<StoreOperation, { readonly kind: 'transaction' }>,
+  admits?: Admission,
+  budget?: SliceBudget,
+): Sliced<Outcome | StoreRefusal> {
   switch (operation.kind) {
-    case 'transaction':
-      return transact(store, operation.transaction, admits);
     case 'compact': {
       const { revision } = operation;
       if (revision <= store.compactRevision) return 'revision-compacted';
@@ -43,7 +55,7 @@ export function run(
       store.leases.renew(operation.id, operation.ttlSeconds, firstShare(store));
       return unchanged(store);
     case 'revoke-lease':
-      return revokeLease(store, operation.id);
+      return yield* revokeLease(store, operation.id, budget);
   }
 }
 
@@ -54,10 +66,26 @@ const firstShare = ({ lane, leases }: VersionedStore): LeaseShare | undefined =>
 
 export const unchanged = ({ revision }: VersionedStore): Outcome => ({ revision, changes: 0, succeeded: [] });
 
-function revokeLease(store: VersionedStore, id: LeaseId): Outcome | StoreRefusal {
+function* revokeLease(
+  store: VersionedStore,
+  id: LeaseId,
+  budget?: SliceBudget,
+): Sliced<Outcome | StoreRefusal> {
   const lease = store.leases.get(id);
   if (lease === undefined) return 'lease-not-found';
-  for (const key of [...store.leases.keys(id)].sort()) store.delete(oneKey(key));
+  // Sorting an array cannot be interrupted.
+  const sorted = new sortedBTree.default<string, undefined>(undefined, compareKeys);
+  for (const key of store.leases.keys(id)) {
+    if (budget?.isSpent) yield;
+    budget?.spend(1, key.length);
+    sorted.set(key, undefined);
+  }
+  if (budget) store.beginDraft();
+  for (const key of sorted.keys()) {
+    if (budget?.isSpent) yield;
+    budget?.spend(itemsPerKey(store), key.length);
+    store.delete(oneKey(key));
+  }
   const changes = store.commit();
   store.leases.remove(lease);
   return { revision: store.revision, changes, succeeded: [] };
@@ -74,8 +102,13 @@ export function renewLeases(store: VersionedStore, ids: readonly LeaseId[]): Lea
 }
 
 /** Revokes a lease, unless it was renewed after the renewal whose time has passed. */
-export function expireLease(store: VersionedStore, id: LeaseId, renewal: number): boolean {
+export function* expireLease(
+  store: VersionedStore,
+  id: LeaseId,
+  renewal: number,
+  budget?: SliceBudget,
+): Sliced<boolean> {
   if (store.leases.get(id)?.renewal !== renewal) return false;
-  revokeLease(store, id);
+  yield* revokeLease(store, id, budget);
   return true;
 }

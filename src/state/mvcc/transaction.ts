@@ -1,14 +1,6 @@
 import { contains, type KeyRange } from './key-range.js';
-import { latest, type Position, type VersionedStore } from './store.js';
-import {
-  hashBytes,
-  isTombstone,
-  noBytes,
-  revisionOf,
-  valueOf,
-  type LeaseId,
-  type Version,
-} from './version.js';
+import type { Position, VersionedStore } from './store.js';
+import { isTombstone, type LeaseId, type Version } from './version.js';
 
 export type Relation = 'equal' | 'greater' | 'less' | 'not-equal';
 
@@ -23,8 +15,8 @@ export type Compare = { readonly range: KeyRange; readonly relation: Relation } 
 export interface PutOperation {
   readonly kind: 'put';
   readonly key: string;
-  /** Undefined: the value stays. */
-  readonly value: string | undefined;
+  /** Undefined: the value stays. Bytes are a part of the request or of the log entry, which the store copies. */
+  readonly value: string | Buffer | undefined;
   /** Undefined: the key has none afterwards. */
   readonly lease: LeaseId | undefined;
   /** The key keeps its present lease; `lease` is undefined then. */
@@ -90,38 +82,6 @@ export interface Outcome {
   readonly succeeded: readonly boolean[];
 }
 
-const relate = (relation: Relation, order: number): boolean => {
-  switch (relation) {
-    case 'equal':
-      return order === 0;
-    case 'greater':
-      return order > 0;
-    case 'less':
-      return order < 0;
-    case 'not-equal':
-      return order !== 0;
-  }
-};
-
-const order = <Value extends number | bigint | string>(one: Value, other: Value): number =>
-  one < other ? -1 : one > other ? 1 : 0;
-
-export function holdsFor(compare: Compare, version: Version | undefined): boolean {
-  const { relation } = compare;
-  switch (compare.target) {
-    case 'version':
-      return relate(relation, order(version?.version ?? 0, compare.operand));
-    case 'create':
-      return relate(relation, order(version?.createRevision ?? 0, compare.operand));
-    case 'mod':
-      return relate(relation, order(version === undefined ? 0 : revisionOf(version), compare.operand));
-    case 'lease':
-      return relate(relation, order(BigInt(version?.lease ?? 0), BigInt(compare.operand)));
-    case 'value':
-      return version !== undefined && relate(relation, order(version.value, compare.operand));
-  }
-}
-
 /** The versions in a range, now or at a position. */
 function versionsOf(store: VersionedStore, range: KeyRange, at?: Position): Iterable<Version> {
   if (range.end !== undefined) return store.range(range, at);
@@ -129,28 +89,8 @@ function versionsOf(store: VersionedStore, range: KeyRange, at?: Position): Iter
   return version === undefined ? [] : [version];
 }
 
-function holds(store: VersionedStore, compare: Compare): boolean {
-  if (compare.range.end === undefined) return holdsFor(compare, store.peek(compare.range.key));
-  let isEmpty = true;
-  for (const version of store.range(compare.range)) {
-    isEmpty = false;
-    if (!holdsFor(compare, version)) return false;
-  }
-  return !isEmpty || holdsFor(compare, undefined);
-}
-
 /** The operations of the branches taken, in order, without the nested transactions around them. */
 export type Taken = Exclude<TransactionOperation, { readonly kind: 'transaction' }>;
-
-/** Decides all compares on the present state. */
-function decide(store: VersionedStore, transaction: Transaction, succeeded: boolean[], taken: Taken[]): void {
-  const isSuccess = transaction.compares.every((compare) => holds(store, compare));
-  succeeded.push(isSuccess);
-  for (const operation of isSuccess ? transaction.success : transaction.failure) {
-    if (operation.kind === 'transaction') decide(store, operation.transaction, succeeded, taken);
-    else taken.push(operation);
-  }
-}
 
 /** Why a revision cannot be read; undefined if it can. */
 export function revisionRefusal(
@@ -159,84 +99,6 @@ export function revisionRefusal(
 ): StoreRefusal | undefined {
   if (requested > revision) return 'revision-in-future';
   return requested < compactRevision ? 'revision-compacted' : undefined;
-}
-
-function refusalOf(store: VersionedStore, operation: Taken): StoreRefusal | undefined {
-  switch (operation.kind) {
-    case 'put': {
-      const { key, value, lease, keepsLease } = operation;
-      const needsKey = value === undefined || keepsLease;
-      if (needsKey && store.get(key) === undefined) return 'key-not-found';
-      return lease !== undefined && !store.leases.accepts(lease, key) ? 'lease-not-found' : undefined;
-    }
-    case 'read':
-      return operation.revision === undefined ? undefined : revisionRefusal(store, operation.revision);
-    case 'delete':
-      return undefined;
-  }
-}
-
-/** Checks the operations of the branches taken, before any of them runs. */
-export function refusalOfTaken(
-  store: VersionedStore,
-  taken: readonly Taken[],
-  admits?: Admission,
-): StoreRefusal | undefined {
-  let puts = 0;
-  let putBytes = 0;
-  for (const operation of taken) {
-    const refusal = refusalOf(store, operation);
-    if (refusal !== undefined) return refusal;
-    if (operation.kind !== 'put') continue;
-    puts += 1;
-    putBytes += operation.key.length + (operation.value?.length ?? 0);
-  }
-  if (puts > 0 && admits?.(puts, putBytes) === false) return 'no-space';
-  return undefined;
-}
-
-export function runTaken(store: VersionedStore, operation: Taken): void {
-  switch (operation.kind) {
-    case 'put': {
-      const { key, value, lease, keepsLease } = operation;
-      const before = value === undefined || keepsLease ? store.get(key, latest) : undefined;
-      const valueBefore = before === undefined ? noBytes : valueOf(before);
-      const newValue = value === undefined ? valueBefore : hashBytes(value);
-      store.put(hashBytes(key), newValue, keepsLease ? before?.lease : lease);
-      return;
-    }
-    case 'delete':
-      store.delete(operation.range);
-      return;
-    case 'read':
-  }
-}
-
-/**
- * Runs a transaction: decides all compares, nested ones too, on the state before it; then checks the operations of the
- * branches taken; then runs them in order. All changes have one revision. A refused transaction changes nothing.
- */
-export function transact(
-  store: VersionedStore,
-  transaction: Transaction,
-  admits?: Admission,
-): Outcome | StoreRefusal {
-  const succeeded: boolean[] = [];
-  const taken: Taken[] = [];
-  decide(store, transaction, succeeded, taken);
-  const refusal = refusalOfTaken(store, taken, admits);
-  if (refusal !== undefined) return refusal;
-  for (const operation of taken) runTaken(store, operation);
-  const changes = store.commit();
-  return { revision: store.revision, changes, succeeded };
-}
-
-/** As `transact`, for a transaction without puts and deletions. It commits nothing, so it can run while a draft is written. */
-export function evaluate(store: VersionedStore, transaction: Transaction): Outcome | StoreRefusal {
-  const succeeded: boolean[] = [];
-  const taken: Taken[] = [];
-  decide(store, transaction, succeeded, taken);
-  return refusalOfTaken(store, taken) ?? { revision: store.revision, changes: 0, succeeded };
 }
 
 /** What an operation read: for a read the keys, for a put or a deletion the versions that it ended. */

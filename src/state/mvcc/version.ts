@@ -1,3 +1,4 @@
+import { readBinaryString } from '../../runtime/bytes.js';
 import { emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
 
 /**
@@ -10,8 +11,11 @@ export interface HashedBytes extends Hash64 {
 
 export const noBytes: HashedBytes = { text: '', ...emptyHash };
 
-export function hashBytes(text: string): HashedBytes {
-  const { first, second } = new Hasher().groups(text);
+/** Copies bytes into the form that the store keeps, unless they have it. */
+export function hashBytes(bytes: string | Buffer): HashedBytes {
+  const text = typeof bytes === 'string' ? bytes : readBinaryString(bytes, 0, bytes.length);
+  const { first, second } =
+    typeof bytes === 'string' ? new Hasher().groups(text) : new Hasher().groupsOf(bytes, 0, bytes.length);
   return { text, first, second };
 }
 

@@ -1,4 +1,5 @@
 import { Phase, type Holding, type Reclaim, type Sharding } from '../../../gen/synod/shard/v1/state.js';
+import { atOnce } from '../../runtime/time-slices.js';
 import type { Administration } from '../administration.js';
 import { expireLease } from '../mvcc/operation.js';
 import type { VersionedStore } from '../mvcc/store.js';
@@ -61,7 +62,7 @@ export function reclaim(before: Sharding | undefined, store: VersionedStore, com
   let count = 0;
   for (const { id, renewal } of store.leases.view().entries()) {
     if ((count += 1) > leasesPerStep) break;
-    expireLease(store, id, renewal);
+    atOnce(expireLease(store, id, renewal));
   }
   const foreign = sharding.holdings.find(isForeign);
   const change =

@@ -7,11 +7,13 @@ import {
   type StoreRevisions as StoreRevisionsMessage,
   type Version as VersionMessage,
 } from '../../../gen/synod/snapshot/v1/snapshot.js';
-import { isStoreRefusal } from '../mvcc/transaction.js';
-import { hashBytes, type HashedBytes } from '../mvcc/version.js';
 import { hash64Bytes, hash64From } from '../../runtime/hash.js';
 import { hashText } from '../hashed-text.js';
+import { isStoreRefusal } from '../mvcc/transaction.js';
+import { hashBytes, type HashedBytes } from '../mvcc/version.js';
 import { clientId, type WriteResult } from '../operation.js';
+import { limitsToWire, limitsFromWire } from '../parts/limits.js';
+import { membershipToWire, membershipFromWire } from '../parts/members.js';
 import {
   InvalidSnapshot,
   type ChunkContent,
@@ -22,8 +24,6 @@ import {
   type StoreHeader,
   type VersionFragment,
 } from './format.js';
-import { limitsFromWire, limitsToWire } from './limits-wire.js';
-import { membershipFromWire, membershipToWire } from './membership-wire.js';
 import { decodeVersions, encodeVersions } from './versions.js';
 
 const storeToWire = ({ limits, ...revisions }: StoreHeader): StoreRevisionsMessage => ({

@@ -10,9 +10,10 @@ import type { KeyValue } from '../../../gen/mvccpb/kv.js';
 import type { Caller } from '../../../src/api/caller.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import type { EncodedReply } from '../../../src/api/etcd/range-encoding.js';
-import { run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { errorMessage } from '../../../src/runtime/errors.js';
 import { defaultRequestLimits } from '../../../src/state/limits.js';
+import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
+import { run } from '../../state/mvcc/at-once.js';
 import { nested, put, puts, range, reads, remove, removes, txn } from './etcd-client.js';
 import { WatchedStore } from './watched-store.js';
 

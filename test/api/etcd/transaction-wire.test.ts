@@ -1,5 +1,5 @@
-import { expect } from 'chai';
 import fc from 'fast-check';
+import { expect } from 'chai';
 import {
   KVService,
   PutRequest,
@@ -8,17 +8,18 @@ import {
   type ResponseOp,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { checkDuplicates } from '../../../src/api/etcd/duplicate-keys.js';
+import { encodeLongTransaction } from '../../../src/api/etcd/long-responses.js';
+import { keyValueOf, select } from '../../../src/api/etcd/range.js';
 import { checkOperations } from '../../../src/api/etcd/transaction-check.js';
 import { encodeReplyOfPuts, encodeTransactionReply } from '../../../src/api/etcd/transaction-encoding.js';
 import { readPutTransaction, readTransactionRequest } from '../../../src/api/etcd/transaction-request.js';
-import { keyValueOf, select } from '../../../src/api/etcd/range.js';
 import { isSerializable, revealedKeys, transactionOf } from '../../../src/api/etcd/transaction-wire.js';
-import { emptyStore } from '../../../src/state/mvcc/store.js';
-import { replyOf, transact, type TransactionReply } from '../../../src/state/mvcc/transaction.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { requestDecoder } from '../../../src/rpc/decoding.js';
-import { encodeLongTransaction } from '../../../src/api/etcd/long-responses.js';
 import { TimeSlices } from '../../../src/runtime/time-slices.js';
+import { emptyStore } from '../../../src/state/mvcc/store.js';
+import { replyOf, type TransactionReply } from '../../../src/state/mvcc/transaction.js';
+import { transact } from '../../state/mvcc/at-once.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import { transactionRequests } from './transaction-requests.js';
 

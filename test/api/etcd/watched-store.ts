@@ -1,15 +1,16 @@
 import { WatchResponse, type WatchCreateRequest, type WatchRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { Event_EventType as EventType, type Event } from '../../../gen/mvccpb/kv.js';
-import { encodeWatchReply, type WatchReply } from '../../../src/api/etcd/watch-wire.js';
 import { defaultWatchSettings, type WatchSettings } from '../../../src/api/etcd/watch-settings.js';
+import { encodeWatchReply, type WatchReply } from '../../../src/api/etcd/watch-wire.js';
 import { WatchApi, type WatchStream } from '../../../src/api/etcd/watch.js';
-import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
-import { run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
-import { emptyStore } from '../../../src/state/mvcc/store.js';
-import { ReadView } from '../../../src/state/read-view.js';
-import { hashBytes } from '../../../src/state/mvcc/version.js';
 import { fromBinaryString, toBinaryString } from '../../../src/runtime/bytes.js';
 import { Listeners } from '../../../src/runtime/events.js';
+import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
+import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
+import { emptyStore } from '../../../src/state/mvcc/store.js';
+import { hashBytes } from '../../../src/state/mvcc/version.js';
+import { ReadView } from '../../../src/state/read-view.js';
+import { run } from '../../state/mvcc/at-once.js';
 import { restored } from '../../state/mvcc/restored.js';
 import { FakeClock } from '../../support/fake-clock.js';
 

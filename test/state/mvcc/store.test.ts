@@ -1,7 +1,10 @@
-import { expect } from 'chai';
 import fc from 'fast-check';
+import { expect } from 'chai';
+import { ReferenceStore } from '../../../src/check/versioned/reference-store.js';
+import { HashSum } from '../../../src/runtime/hash.js';
+import { atOnce } from '../../../src/runtime/time-slices.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
-import { expireLease, renewLeases, run, type StoreOperation } from '../../../src/state/mvcc/operation.js';
+import { expireLease, renewLeases, type StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { emptyStore, type VersionedStore } from '../../../src/state/mvcc/store.js';
 import { replyOf, type Outcome, type TransactionReply } from '../../../src/state/mvcc/transaction.js';
 import {
@@ -11,8 +14,7 @@ import {
   type LeaseId,
   type Version,
 } from '../../../src/state/mvcc/version.js';
-import { HashSum } from '../../../src/runtime/hash.js';
-import { ReferenceStore } from '../../../src/check/versioned/reference-store.js';
+import { run } from './at-once.js';
 import { restored } from './restored.js';
 import { leaseIds, numbers, transactions, values } from './transactions.js';
 
@@ -247,13 +249,13 @@ describe('leases', () => {
     store.put(hashBytes('k'), hashBytes('v'), '7');
     store.commit();
     expect(renewLeases(store, ['7', '8'])).to.deep.equal(['7']);
-    expect(expireLease(store, '7', granted)).to.equal(false);
+    expect(atOnce(expireLease(store, '7', granted))).to.equal(false);
     expect(store.keyCount).to.equal(1);
     const renewed = store.leases.get('7')!.renewal;
-    expect(expireLease(store, '7', renewed)).to.equal(true);
+    expect(atOnce(expireLease(store, '7', renewed))).to.equal(true);
     expect(store.keyCount).to.equal(0);
     run(store, grant);
-    for (const stale of [granted, renewed]) expect(expireLease(store, '7', stale)).to.equal(false);
+    for (const stale of [granted, renewed]) expect(atOnce(expireLease(store, '7', stale))).to.equal(false);
     expect(store.leases.size).to.equal(1);
   });
 });

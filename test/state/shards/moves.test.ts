@@ -10,7 +10,7 @@ import { revisionOf } from '../../../src/state/mvcc/version.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import { RecentRequests } from '../../../src/state/recent-requests.js';
 import { notHere } from '../../../src/state/shards/ownership.js';
-import { identityOf } from '../../../src/state/write-identity.js';
+import { identityOf } from '../../../src/state/writes/write-identity.js';
 import { deleteCommand, named } from '../../support/commands.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import {
@@ -134,7 +134,7 @@ describe('a move between two groups', () => {
 
   it("does not displace the target's own request ids", () => {
     const [requests, identity] = [new RecentRequests(2), identityOf({ first: 1, second: 2 })];
-    requests.runOnce('own', identity, () => ({ kind: 'put' }), 'key');
+    requests.record('own', identity, { kind: 'put' }, 'key');
     for (const id of 'abc')
       requests.import(id, 'key', { result: { kind: 'put' }, text: hashText(''), writeHash: identity.hash });
     expect(requests.view().requests.map(({ id }) => id)).to.deep.equal(['own', 'b', 'c']);

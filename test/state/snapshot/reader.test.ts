@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
+import { foundedBy } from '../../../src/replicated-log/membership.js';
 import { Hasher } from '../../../src/runtime/hash.js';
 import { emptyText, hashText } from '../../../src/state/hashed-text.js';
 import {
@@ -7,6 +9,7 @@ import {
   valueLimitBytes,
   type SessionParameters,
 } from '../../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { clientId, type Command } from '../../../src/state/operation.js';
 import {
   InvalidSnapshot,
@@ -18,9 +21,7 @@ import {
 } from '../../../src/state/snapshot/format.js';
 import { decodeChunk, encodeChunk } from '../../../src/state/snapshot/wire.js';
 import { snapshotChecksum } from '../../../src/state/snapshot/writer.js';
-import { KeyValueStateMachine } from '../../../src/state/machine.js';
-import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
-import { foundedBy } from '../../../src/replicated-log/membership.js';
+import { stateVersions } from '../../../src/state/versions.js';
 import { deleteCommand, named, putCommand, session, writeCommand } from '../../support/commands.js';
 import { applyEach, chunksOf } from '../../support/key-value-states.js';
 import { thrown } from '../../support/rejection.js';
@@ -251,8 +252,8 @@ describe('InvalidSnapshot describes', () => {
     expect(problemOf(withHeader({ formatVersion: 6 }))).to.include(
       'format version is 6; this release supports up to 5',
     );
-    expect(problemOf(withHeader({ stateVersion: 11 }))).to.include(
-      'state version is 11; this release supports 1 to 10',
+    expect(problemOf(withHeader({ stateVersion: stateVersions.maximum + 1 }))).to.include(
+      `state version is ${stateVersions.maximum + 1}; this release supports 1 to ${stateVersions.maximum}`,
     );
     expect(problemOf(withHeader({ stateVersion: 4 }))).to.include(
       'format version is 1, which does not match state version 4',

@@ -21,7 +21,7 @@ export const protobufFileName = "synod/kv/v1/command.proto";
  * skipping it.
  */
 export interface Command {
-  /** Present on every write. */
+  /** Present on every write that batch_session does not cover. */
   session: Session | undefined;
   kind:
     | { $case: "get"; value: GetOperation }
@@ -64,8 +64,19 @@ export interface Command {
    * not execute it again. Only on writes, from state version 4 on.
    */
   requestId: string;
-  /** Only on writes, from state version 7 on. It counts only if it is encoded first. */
-  issuer: Issuer | undefined;
+  /**
+   * Only on writes, from state version 7 on. It counts only if it is encoded first, or
+   * directly after batch_session.
+   */
+  issuer:
+    | Issuer
+    | undefined;
+  /**
+   * Covers this write, and the later writes of its batch that have no session: they run
+   * in at most one copy of the batch. From state version 11 on. It counts only if it is
+   * encoded first.
+   */
+  batchSession: Session | undefined;
 }
 
 export interface OpenSessionOperation {
@@ -269,7 +280,7 @@ export interface SetAlarmOperation {
 }
 
 function createBaseCommand(): Command {
-  return { session: undefined, kind: undefined, requestId: "", issuer: undefined };
+  return { session: undefined, kind: undefined, requestId: "", issuer: undefined, batchSession: undefined };
 }
 
 export const Command: MessageFns<Command> = {
@@ -356,6 +367,9 @@ export const Command: MessageFns<Command> = {
     }
     if (message.issuer !== undefined) {
       Issuer.encode(message.issuer, writer.uint32(210).fork()).join();
+    }
+    if (message.batchSession !== undefined) {
+      Session.encode(message.batchSession, writer.uint32(226).fork()).join();
     }
     return writer;
   },
@@ -590,6 +604,14 @@ export const Command: MessageFns<Command> = {
             }
 
             message.issuer = Issuer.decode(reader, reader.uint32());
+            continue;
+          }
+          case 28: {
+            if (tag !== 226) {
+              break;
+            }
+
+            message.batchSession = Session.decode(reader, reader.uint32());
             continue;
           }
         }

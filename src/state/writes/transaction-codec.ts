@@ -1,8 +1,6 @@
+import { tagsOf, Writer, type Reader } from '../../runtime/protobuf.js';
 import type { KeyRange } from '../mvcc/key-range.js';
 import type { Compare, Relation, Transaction, TransactionOperation } from '../mvcc/transaction.js';
-import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
-import { commandTags, readSession } from './encoded-write.js';
-import type { StoreCommand } from '../operation.js';
 
 const transactionTags = tagsOf('synod.kv.v1.Transaction', { compares: 1, success: 2, failure: 3 });
 const rangeTags = tagsOf('synod.kv.v1.KeyRange', { key: 1, end: 2 });
@@ -52,7 +50,8 @@ function writeOperation(writer: Writer, operation: TransactionOperation): Writer
   switch (operation.kind) {
     case 'put':
       writer.begin(operationTags.put).binaryString(putTags.key, operation.key);
-      writer.optionalBinaryString(putTags.value, operation.value);
+      if (typeof operation.value === 'object') writer.bytes(putTags.value, operation.value);
+      else writer.optionalBinaryString(putTags.value, operation.value);
       if (operation.keepsLease) return writer.number(putTags.keepLease, 1).end();
       return writer.optionalNumber(putTags.lease, operation.lease).end();
     case 'delete':
@@ -85,6 +84,8 @@ function readCompare(reader: Reader): Compare {
   const tag = reader.nextTag;
   const target = numberTargets[tag - compareTags.version];
   if (target !== undefined) return { range, relation, target, operand: reader.number(tag) };
+  const lease = reader.decimal(compareTags.lease);
+  if (lease !== undefined) return { range, relation, target: 'lease', operand: lease };
   const operand = reader.binaryString(compareTags.value) ?? reader.reject('');
   return { range, relation, target: 'value', operand };
 }
@@ -92,13 +93,11 @@ function readCompare(reader: Reader): Compare {
 function readOperation(reader: Reader): TransactionOperation {
   if (reader.enterLast(operationTags.put)) {
     const key = reader.binaryString(putTags.key) ?? '';
-    return {
-      kind: 'put',
-      key,
-      value: reader.binaryString(putTags.value),
-      lease: undefined,
-      keepsLease: false,
-    };
+    const value = reader.optionalBytes(putTags.value);
+    const lease = reader.decimal(putTags.lease);
+    const keepsLease = lease === undefined && reader.isNext(putTags.keepLease);
+    if (keepsLease) reader.number(putTags.keepLease);
+    return { kind: 'put', key, value, lease, keepsLease };
   }
   if (reader.enterLast(operationTags.read)) {
     const range = reader.message(readTags.range, readRange);
@@ -109,23 +108,8 @@ function readOperation(reader: Reader): TransactionOperation {
   return { kind: 'transaction', transaction: reader.message(operationTags.transaction, readTransaction) };
 }
 
-const readTransaction = (reader: Reader): Transaction => ({
+export const readTransaction = (reader: Reader): Transaction => ({
   compares: reader.list(transactionTags.compares, readCompare),
   success: reader.list(transactionTags.success, readOperation),
   failure: reader.list(transactionTags.failure, readOperation),
 });
-
-/**
- * Decodes a log entry if it is a transaction with the usual fields in order. Returns undefined for any other, also for one with
- * leases, which `decodeCommand` decodes.
- * @param isAbridged cuts each key and value after its first byte, which is enough to check them
- */
-export function decodeTransaction(
-  command: Uint8Array,
-  isAbridged = false,
-): Extract<StoreCommand, { readonly kind: 'store-write' }> | undefined {
-  const reader = new Reader(command, isAbridged);
-  const session = reader.message(commandTags.session, readSession);
-  const transaction = reader.message(commandTags.transaction, readTransaction);
-  return reader.complete({ kind: 'store-write', session, operation: { kind: 'transaction', transaction } });
-}

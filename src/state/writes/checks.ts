@@ -1,7 +1,7 @@
-import type { KeyRange } from './mvcc/key-range.js';
-import type { Transaction, TransactionOperation } from './mvcc/transaction.js';
-import type { LeaseId } from './mvcc/version.js';
-import type { SessionOperation } from './operation.js';
+import type { KeyRange } from '../mvcc/key-range.js';
+import type { TransactionOperation, Transaction } from '../mvcc/transaction.js';
+import type { LeaseId } from '../mvcc/version.js';
+import type { SessionOperation } from '../operation.js';
 
 export const leaseProblem = (id: LeaseId): string | undefined =>
   id === '0' ? 'the number 0 stands for no lease' : undefined;

@@ -1,9 +1,9 @@
-import { Hasher, sameHash, type Hash64 } from '../runtime/hash.js';
-import { Reader } from '../runtime/protobuf.js';
-import { commandTags } from './codec/encoded-write.js';
-import { textHashOf } from './legacy/write-hash.js';
-import { kindNumbers } from './session-entry.js';
-import type { BytesWrite } from './codec/write-decoder.js';
+import { sameHash, emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
+import { Reader } from '../../runtime/protobuf.js';
+import { commandTags } from '../codec/encoded-write.js';
+import type { BytesWrite } from '../codec/write-decoder.js';
+import { textHashOf } from '../legacy/write-hash.js';
+import { kindNumbers } from '../session-entry.js';
 
 /** Distinguishes a copy of a write from another write with the same sequence. */
 export interface WriteIdentity {
@@ -17,6 +17,9 @@ export const identityOf = (hash: Hash64): WriteIdentity => ({
   hash,
   hasHash: (recorded) => sameHash(recorded, hash),
 });
+
+/** For what is recognized by its sequence alone. */
+export const noIdentity = identityOf(emptyHash);
 
 /** Identity from state version 3 on. Recognizes copies of writes that were recorded before. */
 export class BytesWriteIdentity implements WriteIdentity {
@@ -40,7 +43,9 @@ export class BytesWriteIdentity implements WriteIdentity {
 /** @param command encoded `store-write` */
 export function storeWriteIdentity(command: Uint8Array): WriteIdentity {
   const reader = new Reader(command);
-  // Copies of a write differ in the acknowledgement.
+  // Copies of a write can differ in these fields.
+  reader.skip(commandTags.batchSession);
+  reader.skip(commandTags.issuer);
   reader.skip(commandTags.session);
   return identityOf(new Hasher().bytes(command, reader.isRejected ? 0 : reader.position).finish());
 }

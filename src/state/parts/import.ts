@@ -1,0 +1,25 @@
+import { importStepToWire, importStepFromWire } from '../codec/administration-wire.js';
+import { importStepProblem, applyImportStep } from '../import-steps.js';
+import { VersionedTexts } from '../versioned-texts.js';
+import type { Part } from './part.js';
+
+export const importPart: Part<'import'> = {
+  rules: {
+    import: {
+      toWire: (step) => ({ $case: 'importStep', value: importStepToWire(step) }),
+      problem: importStepProblem,
+      apply({ state }, step) {
+        const { administration, version, limits } = state;
+        const store = state.store.versions;
+        if (!version.hasAdministration || !store) return { kind: 'administered', problem: 'not available' };
+        const next = applyImportStep({ administration, store }, step, limits);
+        if (typeof next === 'string') return { kind: 'administered', problem: next };
+        state.administration = next.administration;
+        if (next.store !== store) state.store = new VersionedTexts(next.store);
+        next.store.raiseHistoryLimit(state.usedHistoryLimitBytes);
+        return { kind: 'administered' };
+      },
+    },
+  },
+  fromWire: (kind) => (kind?.$case === 'importStep' ? importStepFromWire(kind.value) : undefined),
+};

@@ -1,0 +1,83 @@
+import type { Limits as Message } from '../../../gen/synod/snapshot/v1/snapshot.js';
+import { Hasher, type Hash64 } from '../../runtime/hash.js';
+import { requestLimitsProblem } from '../limits.js';
+import type { Result } from '../operation.js';
+import {
+  applyLimitsCommand,
+  usedBytes,
+  afterFreeing,
+  quotaOrigins,
+  type LimitsCommand,
+  type ClusterLimits,
+} from '../quota.js';
+import { InvalidSnapshot } from '../snapshot/format.js';
+import type { State } from '../state.js';
+import type { SlotContext, Part } from './part.js';
+
+function apply({ state }: SlotContext, command: LimitsCommand): Result {
+  const { hasShortHistory } = state;
+  const store = state.store.versions;
+  if (state.limits !== undefined && store !== undefined) {
+    state.limits = applyLimitsCommand(state.limits, command, usedBytes(store));
+    if (!hasShortHistory || !state.hasShortHistory) store.setHistoryLimit(state.usedHistoryLimitBytes);
+  }
+  return { kind: 'limits-set' };
+}
+
+export const limitsPart: Part<LimitsCommand['kind']> = {
+  rules: {
+    'set-limits': {
+      toWire: ({ quotaBytes, historyBytes, requests, isDefault }) => ({
+        $case: 'setLimits',
+        value: { quotaBytes, historyBytes, requests, isDefault },
+      }),
+      problem: ({ historyBytes, requests }) =>
+        historyBytes > 0 ? requestLimitsProblem(requests) : 'the limit of the history is 0',
+      apply,
+    },
+    'set-alarm': {
+      toWire: ({ member, isActive }) => ({ $case: 'setAlarm', value: { member, isActive } }),
+      apply,
+    },
+  },
+  fromWire(kind) {
+    if (kind?.$case === 'setLimits') return { kind: 'set-limits', ...kind.value };
+    return kind?.$case === 'setAlarm' ? { kind: 'set-alarm', ...kind.value } : undefined;
+  },
+};
+
+/** Clears the alarm of the quota if the last command has freed enough space. */
+export function clearAlarm(state: State, bytesBefore: number): void {
+  const bytes = usedBytes(state.store.versions);
+  if (state.limits?.isFull === true && bytes < bytesBefore) state.limits = afterFreeing(state.limits, bytes);
+}
+
+export function hashLimits({
+  origin,
+  quotaBytes,
+  historyBytes,
+  requests,
+  isFull,
+  alarms,
+}: ClusterLimits): Hash64 {
+  const hash = new Hasher().number(quotaOrigins.indexOf(origin)).number(quotaBytes).number(historyBytes);
+  hash.number(Number(isFull));
+  for (const member of alarms) hash.text(member).number(member.length);
+  if (requests !== undefined) hash.number(requests.bytes).number(requests.operations);
+  return hash.finish();
+}
+
+export const limitsToWire = (limits: ClusterLimits): Message => ({
+  ...limits,
+  origin: quotaOrigins.indexOf(limits.origin),
+  requests: limits.requests,
+  alarms: [...limits.alarms],
+});
+
+export function limitsFromWire(message: Message): ClusterLimits {
+  const origin = quotaOrigins[message.origin];
+  if (origin === undefined) throw new InvalidSnapshot(`the origin ${message.origin} of its quota is unknown`);
+  const problem = requestLimitsProblem(message.requests);
+  if (problem !== undefined) throw new InvalidSnapshot(problem);
+  return { ...message, origin };
+}

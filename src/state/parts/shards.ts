@@ -1,0 +1,51 @@
+import { unchanged, type StoreOperation } from '../mvcc/operation.js';
+import type { VersionedStore } from '../mvcc/store.js';
+import type { Admission } from '../mvcc/transaction.js';
+import type { WriteResult } from '../operation.js';
+import { shardCommandProblem } from '../shards/command-check.js';
+import { withCompaction, noResult, notUpgraded, applyShardCommand } from '../shards/commands.js';
+import { beginEnding } from '../shards/leases.js';
+import type { State } from '../state.js';
+import type { Part } from './part.js';
+
+/** Records what other groups must do for an operation. Returns its result if nothing is left to do in this group. */
+export function runOverGroups(
+  state: State,
+  operation: StoreOperation,
+  store: VersionedStore,
+): WriteResult | undefined {
+  const { administration } = state;
+  if (operation.kind === 'compact' && operation.revision <= store.revision)
+    state.administration = withCompaction(administration, operation.revision);
+  return operation.kind === 'revoke-lease' && beginEnding(administration.sharding, store, operation.id)
+    ? { kind: 'stored', outcome: unchanged(store) }
+    : undefined;
+}
+
+export const shardsPart: Part<'shard'> = {
+  rules: {
+    shard: {
+      toWire: ({ command }) => ({ $case: 'shard', value: command }),
+      problem: ({ command }) => shardCommandProblem(command),
+      apply({ state }, { command }) {
+        const { version, requests, admits } = state;
+        const store = state.store.versions;
+        if (!version.hasShards || !store)
+          return { kind: 'sharded', result: { ...noResult, problem: notUpgraded } };
+        const lengthenHistory = (): void => store.raiseHistoryLimit(state.usedHistoryLimitBytes);
+        // A move that does not fit must not raise the alarm.
+        const hasRoom: Admission = (entries, bytes) => {
+          const { limits } = state;
+          const isAdmitted = admits(entries, bytes);
+          state.limits = limits;
+          return isAdmitted;
+        };
+        const context = { store, requests, lengthenHistory, hasRoom, admits, version };
+        const { administration, result } = applyShardCommand(state.administration, context, command);
+        state.administration = administration;
+        return { kind: 'sharded', result };
+      },
+    },
+  },
+  fromWire: (kind) => (kind?.$case === 'shard' ? { kind: 'shard', command: kind.value } : undefined),
+};

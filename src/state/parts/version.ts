@@ -1,0 +1,36 @@
+import { versionedStoreOf } from '../legacy/upgrade.js';
+import { historyLimitsOf, foundersOf } from '../machine-options.js';
+import { inheritedLimits } from '../quota.js';
+import type { State } from '../state.js';
+import { stateVersions, UnsupportedVersion, stateVersionOf, type StateVersion } from '../versions.js';
+import type { Part } from './part.js';
+
+/** Converts the parts that a later version adds or stores in another way. */
+export function setVersion(state: State, version: StateVersion): void {
+  const { options, version: before } = state;
+  if (version.hasVersionedStore && !before.hasVersionedStore)
+    state.store = versionedStoreOf(state.store, historyLimitsOf(options));
+  if (version.hasMembership && !before.hasMembership) state.membership = foundersOf(options);
+  if (version.hasLimits) state.limits ??= inheritedLimits;
+  state.version = version;
+}
+
+export const versionPart: Part<'raise-version'> = {
+  rules: {
+    'raise-version': {
+      toWire: ({ stateVersion }) => ({ $case: 'raiseVersion', value: { stateVersion } }),
+      problem: ({ stateVersion }, { maximumStateVersion = stateVersions.maximum }) =>
+        stateVersion <= maximumStateVersion
+          ? undefined
+          : `this software does not apply state version ${stateVersion}`,
+      apply({ state }, { stateVersion }) {
+        const { maximumStateVersion = stateVersions.maximum } = state.options;
+        if (stateVersion > maximumStateVersion)
+          throw new UnsupportedVersion(stateVersion, maximumStateVersion);
+        setVersion(state, stateVersionOf(Math.max(state.version.number, stateVersion)));
+        return { kind: 'version-raised', stateVersion: state.version.number };
+      },
+    },
+  },
+  fromWire: (kind) => (kind?.$case === 'raiseVersion' ? { kind: 'raise-version', ...kind.value } : undefined),
+};

@@ -1,0 +1,157 @@
+/**
+ * The one way in which a write of a client is applied. The log can hold a write several times, and permissions or the owner of its keys
+ * can have changed since it was proposed. `applyWrite` therefore passes it through a fixed chain of checks, and then records its result.
+ * All replicas must reach the same result, so the order of the chain is part of every state version (R14).
+ */
+
+import type { Sliced } from '../../runtime/time-slices.js';
+import { leaseDenial, type Issuer } from '../administration.js';
+import { bytesWriteOf, type BytesWrite } from '../codec/write-decoder.js';
+import { textHashOf } from '../legacy/write-hash.js';
+import { untilCompacted } from '../mvcc/history.js';
+import { runOperation } from '../mvcc/operation.js';
+import { hashBytes } from '../mvcc/version.js';
+import { notAvailable, type SessionOperation, type Result, type WriteResult } from '../operation.js';
+import type { SlotContext } from '../parts/part.js';
+import { runOverGroups } from '../parts/shards.js';
+import { isFenced, rightsChanged, applyAuthChange } from '../parts/users.js';
+import { notHere, acceptsKey, acceptsOperation, readsLostHistory, footprintOf } from '../shards/ownership.js';
+import { borderLimitBytes } from '../shards/spans.js';
+import type { State } from '../state.js';
+import { noSpace } from '../versioned-texts.js';
+import { textsOf, type Write } from './entry.js';
+import {
+  noIdentity,
+  storeWriteIdentity,
+  BytesWriteIdentity,
+  identityOf,
+  type WriteIdentity,
+} from './write-identity.js';
+
+/** An operation whose texts are hashed. */
+type Prepared = SessionOperation | BytesWrite;
+
+export function* applyWrite(context: SlotContext, write: Write): Sliced<Result> {
+  const { state } = context;
+  const { version, sessions } = state;
+  const store = state.store.versions;
+  const { session } = write;
+  const requestId = version.hasRequestIds ? write.requestId : undefined;
+  const operation = prepare(state, write);
+
+  // 1. The copy of a batch runs none of the writes that its session covers (R9).
+  if (write.batchSession !== undefined && version.numbersBatches)
+    context.batchRefusal = sessions.beginBatch(write.batchSession);
+  if (session === undefined && context.batchRefusal !== undefined) return context.batchRefusal;
+
+  if (write.operation.kind !== 'text') {
+    if (store === undefined) return notAvailable;
+    // A client that compacts expects the history to stay until it does, even if the limit has overtaken this request.
+    const keepsHistory = operation.kind === 'compact' && version.hasLargeStores;
+    store.raiseHistoryLimit(keepsHistory ? untilCompacted : state.usedHistoryLimitBytes);
+  }
+
+  // 2. Permissions must not have changed (R23). A copy that ran before keeps its result.
+  if (isFenced(state, write.issuer)) return (session && recordedResultOf(state, write)) ?? rightsChanged;
+
+  // 3. A copy in a session gets the recorded result (R8).
+  const identity =
+    session === undefined && requestId === undefined ? noIdentity : identify(state, write, operation);
+  const decision = session && sessions.beginWrite(session, identity);
+  if (decision?.kind === 'duplicate') return decision.result;
+  if (decision?.kind === 'refused') return decision;
+
+  // 4. This group must own the keys. A session records the refusal (S11), but no request id does (S12).
+  let result = isOwned(state, operation) ? undefined : notHere;
+
+  // 5. A copy with a request id gets the recorded result (R8).
+  if (requestId !== undefined) result ??= state.requests.recorded(requestId, identity);
+
+  // 6. The write runs.
+  if (result === undefined) {
+    result =
+      'key' in operation ? runText(state, operation) : yield* runOnStore(context, operation, write.issuer);
+    if (requestId !== undefined) recordRequest(state, requestId, identity, result, operation);
+  }
+  if (session !== undefined)
+    sessions.record(session, result, version.recordsWriteHashes ? identity.hash : undefined);
+  return result.kind === 'put' && requestId === undefined && store
+    ? { kind: 'put', revision: store.revision }
+    : result;
+}
+
+/** Returns the result of an earlier copy of a write, if its session or its request id has recorded one. Changes nothing. */
+export function recordedResultOf(state: State, write: Write): Result | undefined {
+  const { session, requestId, operation } = write;
+  const identity = identify(
+    state,
+    write,
+    operation.kind === 'text' ? bytesWriteOf(textsOf(operation)) : operation,
+  );
+  if (session === undefined)
+    return requestId === undefined ? undefined : state.requests.recorded(requestId, identity);
+  const decision = state.sessions.decideRepeated(session, identity);
+  return decision?.kind === 'duplicate' ? decision.result : decision;
+}
+
+function prepare({ store }: State, { operation, requestId }: Write): Prepared {
+  if (operation.kind !== 'text') return operation;
+  // All releases replace invalid UTF-8 in exactly these two cases.
+  if (store.versions === undefined || requestId !== undefined) return bytesWriteOf(textsOf(operation));
+  return { kind: operation.action, key: hashBytes(operation.key), value: hashBytes(operation.value) };
+}
+
+function identify({ version }: State, { bytes }: Write, operation: Prepared): WriteIdentity {
+  if (!('key' in operation)) return storeWriteIdentity(bytes);
+  return version.hashesWritesAsBytes ? new BytesWriteIdentity(operation) : identityOf(textHashOf(operation));
+}
+
+function isOwned({ administration: { sharding } }: State, operation: Prepared): boolean {
+  if (sharding === undefined) return true;
+  return 'key' in operation
+    ? acceptsKey(sharding, operation.key.text)
+    : acceptsOperation(sharding, operation);
+}
+
+const runText = (state: State, write: BytesWrite): WriteResult =>
+  state.admits(1, write.key.text.length + write.value.text.length) ? state.store.apply(write) : noSpace;
+
+function* runOnStore(
+  { state, budget }: SlotContext,
+  operation: SessionOperation,
+  issuer: Issuer,
+): Sliced<WriteResult> {
+  const { administration, version } = state;
+  const { sharding } = administration;
+  const store = state.store.versions;
+  if (store === undefined) return notAvailable;
+  if (operation.kind === 'change-auth') return applyAuthChange(state, operation.change, store);
+  if (sharding && operation.kind === 'transaction' && readsLostHistory(sharding, operation.transaction))
+    return { kind: 'stored', outcome: 'revision-compacted' };
+  const early =
+    leaseDenial(administration, issuer, operation, store, version) ?? runOverGroups(state, operation, store);
+  if (early !== undefined) return early;
+  const outcome = yield* runOperation(store, operation, state.admits, budget);
+  if (operation.kind === 'compact' && version.dropsLargeCompactedRevisions && sharding === undefined)
+    store.dropLargeCompactedRevision();
+  return { kind: 'stored', outcome };
+}
+
+function recordRequest(
+  state: State,
+  id: string,
+  identity: WriteIdentity,
+  result: WriteResult,
+  operation: Prepared,
+): void {
+  // The write is repeated if this group only had not adopted the lease.
+  const lacksLease = result.kind === 'stored' && result.outcome === 'lease-not-found';
+  if (lacksLease && state.administration.sharding?.map?.hasLanes === true) return;
+  const key = state.version.hasShards ? firstKeyOf(operation)?.slice(0, borderLimitBytes) : undefined;
+  state.requests.record(id, identity, result, key);
+}
+
+function firstKeyOf(operation: Prepared): string | undefined {
+  if ('key' in operation) return operation.key.text;
+  return operation.kind === 'transaction' ? footprintOf(operation.transaction).ranges[0]?.key : undefined;
+}

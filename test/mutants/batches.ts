@@ -1,0 +1,111 @@
+import type { Mutant } from './mutant.js';
+
+export const batchMutants: readonly Mutant[] = [
+  {
+    name: 'copy-of-batch-runs',
+    rule: 'R9: the copy of a batch runs none of its writes without a session',
+    engine: 'omnipaxos',
+    edits: [{ file: 'state/sessions.js', find: 'return repeatedBatch;', replace: 'return undefined;' }],
+  },
+  {
+    name: 'batch-covers-only-its-first-write',
+    rule: 'R9: the session of a batch covers all of its writes without a session',
+    engine: 'omnipaxos',
+    edits: [
+      {
+        file: 'state/writes/apply.js',
+        find: 'session === undefined && context.batchRefusal !== undefined',
+        replace: 'write.batchSession !== undefined && context.batchRefusal !== undefined',
+      },
+    ],
+  },
+  {
+    name: 'acknowledged-batch-runs',
+    rule: 'R9: a batch does not run after its record was dropped',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/batch-sessions',
+    edits: [
+      {
+        file: 'state/sessions.js',
+        find: "decision.refusal !== 'replies-full'",
+        replace: "decision.refusal === 'expired'",
+      },
+    ],
+  },
+  {
+    name: 'batch-refused-for-a-while',
+    rule: 'R9: the refusal of a batch holds for all later copies',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/batch-sessions',
+    edits: [{ file: 'state/sessions.js', find: "decision.refusal !== 'replies-full'", replace: 'true' }],
+  },
+  {
+    name: 'overtaken-batch-dropped',
+    rule: 'R9: writes are proposed again if their batch is refused',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/batch-sessions',
+    edits: [{ file: 'replica/server-session.js', find: '!hasEnded && !isOvertaken', replace: '!hasEnded' }],
+  },
+  {
+    name: 'fence-before-batch-session',
+    rule: 'R23: the fence of the first write does not affect the others of its batch',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/batch-sessions',
+    edits: [
+      {
+        file: 'state/writes/apply.js',
+        find: '&& version.numbersBatches',
+        replace: '&& version.numbersBatches && !isFenced(state, write.issuer)',
+      },
+    ],
+  },
+  {
+    name: 'batch-session-applied-early',
+    rule: 'R14: a batch has a session only from state version 11 on',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/batch-sessions',
+    edits: [{ file: 'state/writes/apply.js', find: '&& version.numbersBatches', replace: '' }],
+  },
+  {
+    name: 'batch-session-proposed-early',
+    rule: 'R14: a replica proposes only what the active state version has',
+    engine: 'omnipaxos',
+    edits: [{ file: 'replica/replica.js', find: 'state.version.numbersBatches', replace: 'true' }],
+  },
+  {
+    name: 'batch-session-in-identity',
+    rule: 'R8: the copies of a named write are equal in any batch',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/batch-sessions',
+    edits: [
+      { file: 'state/writes/write-identity.js', find: 'reader.skip(commandTags.batchSession);', replace: '' },
+    ],
+  },
+  {
+    name: 'no-room-for-stamp',
+    rule: 'Limits: a batch stays within its limit with its session',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/batch-sessions',
+    edits: [{ file: 'replicated-log/proposals.js', find: '(isStamped ? stampLimitBytes : 0)', replace: '0' }],
+  },
+  {
+    name: 'history-of-compaction-limited',
+    rule: 'R14: the results and digests of a released state version never change',
+    engine: 'omnipaxos',
+    detectedBy: 'state/recorded-results',
+    edits: [{ file: 'state/writes/apply.js', find: '&& version.hasLargeStores', replace: '' }],
+  },
+  {
+    name: 'value-with-lease-copied',
+    rule: 'a put with a lease is decoded like any other',
+    engine: 'omnipaxos',
+    detectedBy: 'state/entry',
+    edits: [
+      {
+        file: 'state/writes/transaction-codec.js',
+        find: 'reader.decimal(putTags.lease)',
+        replace: 'undefined',
+      },
+    ],
+  },
+];
