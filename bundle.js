@@ -12,14 +12,43 @@ const bundled = ['@bufbuild/protobuf', '@grpc/grpc-js', 'commander', 'crc-32', '
 const manifestOf = async (folder) => JSON.parse(await readFile(`${folder}/package.json`, 'utf8'));
 const { dependencies } = await manifestOf('.');
 
+/**
+ * Gives a module a scope of its own, in which its declarations and imports are constants. esbuild would turn them into variables of one
+ * scope, which optimized code must load and check at each use. Copying an import is safe, because none is circular or assigned again.
+ */
+function withConstants(text) {
+  const imports = [];
+  const imported = [];
+  const exported = [];
+  const body = text
+    .replace(/^import (?:\{(.*)\})?.*;$/gm, (line, list = '') => {
+      imports.push(line);
+      imported.push(...(list.match(/\w+(?=\s*(,|$))/g) ?? []));
+      return '';
+    })
+    .replace(
+      /^export \{((?: \w+,?)*) ?\};$|^export (?=(?:const|class|(?:async )?function\*?) (\w+))/gm,
+      (_, list, name) => {
+        exported.push(...((list ?? name).match(/\w+/g) ?? []));
+        return '';
+      },
+    );
+  // The other forms of export are rare, and not on the path of a request.
+  if (/^export /m.test(body)) return text;
+  return `${imports.join('\n')}
+const [${exported.map((name) => `$${name}`)}] = ((${imported}) => {${body}
+return [${exported}]; })(${imported});
+export { ${exported.map((name) => `$${name} as ${name}`)} };`;
+}
+
 /** Modules find their workers and other files relative to their own location. */
-const originalUrls = {
-  name: 'original-urls',
+const modules = {
+  name: 'modules',
   setup: ({ onLoad }) =>
     onLoad({ filter: /\.js$/ }, async ({ path }) => {
       const url = `new URL(${JSON.stringify(relative(outdir, path))}, bundleUrl).href`;
-      const text = await readFile(path, 'utf8');
-      return { contents: text.replace(/^#!.*/, '').replaceAll('import.meta.url', url) };
+      const text = (await readFile(path, 'utf8')).replace(/^#!.*/, '').replaceAll('import.meta.url', url);
+      return { contents: path.startsWith(resolve('build/src')) ? withConstants(text) : text };
     }),
 };
 
@@ -49,7 +78,7 @@ const { metafile, outputFiles } = await build({
   footer: { js: '})' },
   metafile: true,
   write: false,
-  plugins: [englishOnly, originalUrls],
+  plugins: [englishOnly, modules],
 });
 // esbuild leaves other characters in comments and regular expressions. One of them would double the memory of the source.
 const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
