@@ -165,19 +165,16 @@ describe('readPutTransaction', () => {
     readPutTransaction(Buffer.from(PutRequest.encode({ ...put, ...changes }).finish()));
 
   it('reads a binary key and value with a lease', () => {
-    const success = [{ kind: 'put', key: '\xff', value: '\0\xc8', lease: '7', keepsLease: false }];
-    expect(read({})).to.deep.equal({ compares: [], success, failure: [] });
+    for (const lease of [7n, 2n ** 53n + 1n, 2n ** 63n - 1n, -1n, -(2n ** 63n)]) {
+      const success = [
+        { kind: 'put', key: '\xff', value: put.value, lease: String(lease), keepsLease: false },
+      ];
+      expect(read({ lease })).to.deep.equal({ compares: [], success, failure: [] });
+    }
   });
 
-  it('leaves options, an empty key and long lease ids to generated code', () => {
-    const others = [
-      { prevKv: true },
-      { ignoreValue: true },
-      { ignoreLease: true },
-      { key: Buffer.alloc(0) },
-      { lease: 2n ** 53n + 1n },
-      { lease: -1n },
-    ];
+  it('leaves options and an empty key to generated code', () => {
+    const others = [{ prevKv: true }, { ignoreValue: true }, { ignoreLease: true }, { key: Buffer.alloc(0) }];
     for (const changes of others) expect(read(changes)).to.equal(undefined);
   });
 });
