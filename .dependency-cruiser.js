@@ -151,6 +151,13 @@ export default {
       to: { path: '^src/', pathNot: `^src/(${[folder, ...below].join('|')})/` },
     })),
     {
+      name: 'handlers-serve-one-group',
+      comment: 'The routing stage and src/api/shards deal with other groups.',
+      severity: 'error',
+      from: { path: '^src/api/(etcd|kv)/' },
+      to: { path: '/shards/' },
+    },
+    {
       name: 'generated-code-in-adapters-only',
       severity: 'error',
       from: { path: deterministic, pathNot: [...adapters, ...codecs] },

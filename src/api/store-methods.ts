@@ -2,7 +2,14 @@ import type { ServiceBackend } from '../replica/service-backend.js';
 import type { AccessControl } from './access/access-control.js';
 import { importMethod } from './admin/import.js';
 import { adminMethods } from './admin/methods.js';
-import { etcdMethods, type EtcdSettings } from './etcd/methods.js';
+import { taskRunner } from './call/pipeline.js';
+import { AuthApi } from './etcd/auth.js';
+import { KeyValueApi } from './etcd/kv.js';
+import { LeaseApi } from './etcd/lease.js';
+import { LockKeys } from './etcd/lock-keys.js';
+import { etcdMethods, type EtcdServices, type EtcdSettings } from './etcd/methods.js';
+import { defaultWatchSettings } from './etcd/watch-settings.js';
+import { WatchApi } from './etcd/watch.js';
 import { keyValueMethods } from './kv/methods.js';
 import type { OperationObserver } from './kv/pipeline.js';
 import type { Method } from './method.js';
@@ -11,10 +18,13 @@ import { exchangeMethod } from './shards/exchange-service.js';
 import { groupCalls } from './shards/group-calls.js';
 import type { ConnectToGroup } from './shards/links.js';
 import { shardMethods } from './shards/methods.js';
+import { LinkedGroups } from './shards/other-groups.js';
 import { GroupQueries, type ExecuteQuery } from './shards/queries.js';
 import { queryExecutor } from './shards/query-executor.js';
-import { isRouted, routedMethods } from './shards/routed-methods.js';
+import { RoutedFeed } from './shards/routed-feed.js';
 import { Router } from './shards/router.js';
+import { SpreadLeases } from './shards/spread-leases.js';
+import { SpreadLockKeys } from './shards/spread-locks.js';
 
 export interface StoreMethodsOptions {
   readonly replica: ServiceBackend;
@@ -31,8 +41,14 @@ export interface StoreMethods {
   /** For the other groups. They check no rights, so they belong at the peer address. */
   readonly peerMethods: readonly Method[];
   /** Undefined without the etcd API. */
-  readonly watches: { readonly count: number; readonly routed: { readonly heldMs: number } } | undefined;
+  readonly watches: { readonly count: number } | undefined;
+  /** Undefined without shards. */
+  readonly feed?: { readonly heldMs: number };
 }
+
+/** The calls of these services belong to group 1. */
+const rootServices = /^\/(etcdserverpb\.(Lease|Auth)|synod\.shard\.v1\.ShardService)\//;
+const keyServices = /^\/(etcdserverpb\.KV|synod\.kv\.v1\.KVService)\//;
 
 /** All methods that clients call on a replica, in a real process and in a simulated one. */
 export function storeMethods({
@@ -42,26 +58,43 @@ export function storeMethods({
   operations,
   connectToGroup,
 }: StoreMethodsOptions): StoreMethods {
-  const router = replica.group && connectToGroup && new Router(replica.group, connectToGroup);
+  const router = etcd && replica.group && connectToGroup && new Router(replica.group, connectToGroup);
   const queries = router && new GroupQueries(router, (query, signal) => execute(query, signal));
-  const ofEtcd = etcd && etcdMethods(replica, access, etcd, queries);
-  const ofKeyValues = keyValueMethods(replica, access, operations, router);
-  const others = [
-    ...adminMethods(replica),
-    ...(ofEtcd ? [importMethod(replica, access), ...ofEtcd.methods] : []),
-  ];
-  const watches = ofEtcd?.watches;
-  if (!router || !queries || !ofEtcd)
-    return { methods: [...ofKeyValues, ...others], peerMethods: [], watches };
-  const execute: ExecuteQuery = queryExecutor(replica, queries, ofEtcd);
-  router.local.saveAll = (signal) => saveAllGroups(replica, queries, signal);
-  const group = { replica, execute, local: router.local, hasAccessFile: access?.file !== undefined };
-  others.push(...shardMethods(group, queries));
-  return {
-    methods: [...ofKeyValues, ...routedMethods(others, router)],
-    peerMethods: [
-      exchangeMethod(router.local, groupCalls(group, [...ofKeyValues, ...others.filter(isRouted)], access)),
-    ],
+  const groups = queries && new LinkedGroups(replica, queries);
+  const tasks = taskRunner(replica, groups);
+  const methods = [...keyValueMethods(replica, tasks, operations), ...adminMethods(replica)];
+  if (etcd === undefined) return { methods, peerMethods: [], watches: undefined };
+
+  const { clock, random } = etcd;
+  const watchSettings = { ...defaultWatchSettings, ...etcd.watches };
+  const routedFeed = queries && new RoutedFeed(queries, replica, clock, watchSettings);
+  const watches = new WatchApi(replica, clock, watchSettings, routedFeed);
+  const { feed } = watches;
+  const services: EtcdServices = {
+    tasks,
     watches,
+    keyValues: new KeyValueApi(replica, clock),
+    leases: groups
+      ? new SpreadLeases(groups.leases, replica, tasks, clock, random)
+      : new LeaseApi(replica, tasks, clock, random),
+    lockKeys: queries ? new SpreadLockKeys(queries, tasks, feed) : new LockKeys(tasks, feed),
+    auth: new AuthApi(replica, access, tasks, router),
+  };
+  methods.push(importMethod(replica), ...etcdMethods(replica, services, etcd));
+  if (!queries || !groups || !routedFeed) return { methods, peerMethods: [], watches };
+
+  const { local } = queries;
+  const execute: ExecuteQuery = queryExecutor(replica, queries, services);
+  local.saveAll = (signal) => saveAllGroups(replica, queries, signal);
+  const group = { replica, execute, local, hasAccessFile: access?.file !== undefined };
+  methods.push(...shardMethods(group, queries));
+  const passedOn = methods.filter(({ path }) => keyServices.test(path) || rootServices.test(path));
+  return {
+    methods: methods.map((method) =>
+      rootServices.test(method.path) ? { ...method, passOn: groups.passOn } : method,
+    ),
+    peerMethods: [exchangeMethod(local, groupCalls(group, passedOn, access))],
+    watches,
+    feed: routedFeed,
   };
 }

@@ -1,8 +1,9 @@
 import { CallError } from '../rpc/call-error.js';
 import type { StreamHandler } from '../rpc/handlers.js';
 import type { AccessControl } from './access/access-control.js';
-import { guarded } from './access/guard.js';
-import type { Method, MethodContext, StreamContext } from './method.js';
+import type { MethodContext, StreamContext } from './call/context.js';
+import { callUnary, endpointOf, type Endpoint } from './call/pipeline.js';
+import type { Method } from './method.js';
 
 /** What a client uses of a generated method definition. */
 export interface Stub<Request, Response> {
@@ -12,21 +13,21 @@ export interface Stub<Request, Response> {
 }
 
 /**
- * Methods by their paths, each behind the check of its permission. The gRPC server mounts a table; the simulator and the page call one
+ * Methods by their paths, each behind the stages of a call. The gRPC server mounts a table; the simulator and the page call one
  * with the bytes that a gRPC client would send.
  */
 export class MethodTable {
-  readonly #methods = new Map<string, Method>();
+  readonly #methods = new Map<string, Endpoint>();
 
   /** @param access undefined if every client may call every method */
   constructor(methods: readonly Method[], access: AccessControl | undefined) {
     for (const method of methods) {
       if (this.#methods.has(method.path)) throw new Error(`${method.path} is defined twice`);
-      this.#methods.set(method.path, access === undefined ? method : guarded(method, access));
+      this.#methods.set(method.path, endpointOf(method, access));
     }
   }
 
-  get methods(): Iterable<Method> {
+  get methods(): Iterable<Endpoint> {
     return this.#methods.values();
   }
 
@@ -42,7 +43,7 @@ export class MethodTable {
   ): Promise<Response> {
     const method = this.#methods.get(path);
     if (method?.kind !== 'unary') throw unknownMethod(path);
-    const response = (await method.handle(requestSerialize(request), context))();
+    const response = await callUnary(method, requestSerialize(request), context);
     return responseDeserialize(
       Buffer.concat(response instanceof Uint8Array ? [response] : [...response.parts]),
     );

@@ -1,5 +1,5 @@
 import { ShardServiceService as service } from '../../gen/synod/shard/v1/shard.js';
-import type { MethodContext } from '../api/method.js';
+import type { MethodContext } from '../api/call/context.js';
 import type { MethodTable } from '../api/table.js';
 import { toBinaryString } from '../runtime/bytes.js';
 import type { GroupView, ShardsView } from './protocol.js';

@@ -1,23 +1,24 @@
 import { serverAddress, type ServerAddress, type ServerIncarnation } from '../engines/primary-backup/ids.js';
 import type { BackupLink, ViewLink } from '../engines/primary-backup/messages.js';
 import { PrimaryBackupReplica } from '../engines/primary-backup/replica.js';
-import { defaultRequestLimits, type SessionParameters } from '../state/limits.js';
-import type { Result } from '../state/operation.js';
-import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/result-wire.js';
-import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
-import { ReadView } from '../state/read-view.js';
-import { withMembership } from '../state/versions.js';
+import type { LogObserver } from '../replicated-log/observer.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
-import { Listeners } from '../runtime/events.js';
 import type { Clock } from '../runtime/clock.js';
+import { Listeners } from '../runtime/events.js';
 import type { Logger } from '../runtime/logger.js';
 import type { Random } from '../runtime/random.js';
+import { initialAdministration } from '../state/administration.js';
+import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/result-wire.js';
+import { defaultRequestLimits, type SessionParameters } from '../state/limits.js';
+import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
+import type { Result } from '../state/operation.js';
+import { ReadView } from '../state/read-view.js';
+import { withMembership } from '../state/versions.js';
 import { KeyValueFrontend } from './frontend.js';
 import type { BackendIdentity, ServiceBackend } from './service-backend.js';
 import { readyToSave, snapshotChunks } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
 import type { ReplicaStatus, ViewStatus } from './status.js';
-import type { LogObserver } from '../replicated-log/observer.js';
 
 export interface PrimaryBackupServerOptions {
   /** Shown in the status; 0 for none. */
@@ -108,6 +109,7 @@ export class PrimaryBackupServer implements ServiceBackend {
   }
 
   readonly membersHash = 0;
+  readonly administration = initialAdministration;
   readonly requestLimits = defaultRequestLimits;
   readonly space = { limits: undefined, members: [], fullDisks: [] };
   readonly memberOperations = undefined;

@@ -305,6 +305,10 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#state.versions;
   }
 
+  get administration(): ReadView['administration'] {
+    return this.#state.administration;
+  }
+
   view(): ReadView {
     return new ReadView(this.#state, this.#settings.clock, spareHeapBytes(this.#settings));
   }

@@ -1,14 +1,14 @@
-import type { Login } from '../state/administration.js';
-import type { ImportStep } from '../state/import-steps.js';
-import type { StateView } from '../state/snapshot/writer.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
+import type { Listeners } from '../runtime/events.js';
+import type { Administration, Login } from '../state/administration.js';
 import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded-write.js';
+import type { ImportStep } from '../state/import-steps.js';
 import type { RequestLimits } from '../state/limits.js';
+import type { LeaseId } from '../state/mvcc/version.js';
 import type { GetOperation, Result, Session, SessionRequest } from '../state/operation.js';
 import type { ClusterLimits, SetAlarm } from '../state/quota.js';
 import type { ReadView } from '../state/read-view.js';
-import type { LeaseId } from '../state/mvcc/version.js';
-import type { CancelSignal } from '../runtime/cancellation.js';
-import type { Listeners } from '../runtime/events.js';
+import type { StateView } from '../state/snapshot/writer.js';
 import type { Handover } from './handover.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
@@ -91,6 +91,8 @@ export interface ServiceBackend {
   readonly identity: BackendIdentity;
   /** The local state, which can be behind that of the cluster. */
   view(): ReadView;
+  /** That of `view()`, which every call needs. */
+  readonly administration: Administration;
   /** False while a new member, or one that has lost its state, has less than the cluster had then. Absent without the etcd API. */
   readonly hasState?: boolean;
   /** Emits in the turn in which the state has changed. */

@@ -61,7 +61,7 @@ export function serveUnary<Request, Reply>(
     server,
     method.path,
     method.responseSerialize,
-    (bytes, context) => handler(decode(bytes), context),
+    (bytes, context, respond, fail) => void handler(decode(bytes), context).then(respond, fail),
     hooks,
   );
 }
@@ -71,25 +71,36 @@ export function mountUnary<Reply>(
   server: Server,
   path: string,
   serialize: (reply: Reply) => Uint8Array | MessageInParts,
-  handler: (request: Buffer, context: CallContext) => Promise<Reply>,
+  handler: (
+    request: Buffer,
+    context: CallContext,
+    respond: (reply: Reply) => void,
+    fail: (error: unknown) => void,
+  ) => void,
   hooks: HandlerHooks,
 ): void {
-  const handle = async (message: Buffer, call: ServerCall): Promise<void> => {
+  const handle = (message: Buffer, call: ServerCall): void => {
     const signal = new Cancellation();
     call.onCancel = () => signal.abort();
-    try {
-      const reply = await handler(message, { signal, call });
-      call.whenTaken(() => call.reply(serialize(reply), leaderTrailers(hooks.leader?.())));
-    } catch (error) {
+    const fail = (error: unknown): void => {
       const failure = handlerError(error, hooks);
       // Thousands of calls can be cancelled at once, when a client disconnects.
       if (!signal.aborted) call.end(toCallStatus(failure));
+    };
+    const respond = (reply: Reply): void => {
+      try {
+        call.whenTaken(() => call.reply(serialize(reply), hooks.leader && leaderTrailers(hooks.leader())));
+      } catch (error) {
+        fail(error);
+      }
+    };
+    try {
+      handler(message, { signal, call }, respond, fail);
+    } catch (error) {
+      fail(error);
     }
   };
-  add(server, path, hooks, {
-    request: 'single',
-    handle: (message, call) => void handle(message, call),
-  });
+  add(server, path, hooks, { request: 'single', handle });
 }
 
 /** Serves a method with a streamed reply. The next reply is requested only after the client's flow control allows it. */

@@ -1,8 +1,7 @@
-import type { Method } from '../api/method.js';
 import type { Stub } from '../api/table.js';
 import type { StoreConnection } from '../client/store.js';
-import type { CallOptions } from '../rpc/call.js';
 import { toCallError, type CallError } from '../rpc/call-error.js';
+import type { CallOptions } from '../rpc/call.js';
 import type { Random } from '../runtime/random.js';
 import { ApiTransport, type ClientEnds } from './clusters/api-transport.js';
 import { publicPrefix } from './clusters/api.js';
@@ -76,7 +75,7 @@ export class Guest {
     const transport = new ApiTransport(ends, 'guest');
     const attempt = ends.hasEtcd ? this.#draw(Object.entries(forbidden)) : undefined;
     if (attempt !== undefined) this.#expect(attempt[0], attempt[1](etcdConnection(transport)), true);
-    const method = this.#draw([...ends.api().table.methods].filter(({ kind }: Method) => kind === 'unary'));
+    const method = this.#draw([...ends.api().table.methods].filter(({ kind }) => kind === 'unary'));
     if (method === undefined) return;
     const response = transport.unary(withEmptyRequest(method.path))(undefined, options);
     this.#expect(method.path, response, method.permission === 'admin');

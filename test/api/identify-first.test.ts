@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { AccessControl } from '../../src/api/access/access-control.js';
 import { Policy } from '../../src/api/access/policy.js';
+import { callUnary } from '../../src/api/call/pipeline.js';
 import { storeMethods } from '../../src/api/store-methods.js';
 import { MethodTable } from '../../src/api/table.js';
 import { CallError } from '../../src/rpc/call-error.js';
@@ -25,7 +26,7 @@ describe('A call without credentials', () => {
       if (method.kind === 'duplex' || method.permission === 'none') continue;
       const call = async () =>
         method.kind === 'unary'
-          ? method.handle(truncated, context)
+          ? callUnary(method, truncated, context)
           : method.handle(truncated, context)[Symbol.asyncIterator]().next();
       const { code, message } = await rejection(call(), CallError);
       expect(code, method.path).to.equal('UNAUTHENTICATED');

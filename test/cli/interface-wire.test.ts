@@ -1,20 +1,12 @@
+import { readFileSync } from 'node:fs';
 import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect } from 'chai';
-import { readFileSync } from 'node:fs';
-import { checkOneUnit, NotHere } from '../../src/api/shards/placement.js';
-import { notAcrossGroups, originNotRecorded, shardsRefused } from '../../src/replica/shards/local-group.js';
-import type { Sharding } from '../../src/state/shards/messages.js';
-import { thrown } from '../support/rejection.js';
-import { Unidentified } from '../../src/api/access/unidentified.js';
-import { closedForImport } from '../../src/api/caller.js';
 import { permissionDenied } from '../../src/api/access/rights.js';
-import {
-  pipelineFrameLimitBytes,
-  pipelineFrameLimitOperations,
-  keyLimitBytes,
-  valueLimitBytes,
-} from '../../src/state/limits.js';
+import { Unidentified } from '../../src/api/access/unidentified.js';
+import { closedForImport } from '../../src/api/call/errors.js';
+import { memberErrors, refusalError as storeRefusalError } from '../../src/api/etcd/errors.js';
+import { checkOneUnit, NotHere } from '../../src/api/shards/placement.js';
 import {
   invalidArgument,
   logCallError,
@@ -23,10 +15,18 @@ import {
   wrongCluster,
 } from '../../src/replica/call-errors.js';
 import { membersNotReady, membersRefused } from '../../src/replica/membership/operations.js';
-import { memberErrors, refusalError as storeRefusalError } from '../../src/api/etcd/errors.js';
+import { notAcrossGroups, originNotRecorded, shardsRefused } from '../../src/replica/shards/local-group.js';
 import { LogError } from '../../src/replicated-log/errors.js';
 import { CallError, toCallError, type CallReason } from '../../src/rpc/call-error.js';
 import { toCallStatus } from '../../src/rpc/status.js';
+import {
+  keyLimitBytes,
+  pipelineFrameLimitBytes,
+  pipelineFrameLimitOperations,
+  valueLimitBytes,
+} from '../../src/state/limits.js';
+import type { Sharding } from '../../src/state/shards/messages.js';
+import { thrown } from '../support/rejection.js';
 import { quoted, section, table } from './interface-page.js';
 
 /** All reasons; the type makes the list complete. */

@@ -10,10 +10,10 @@ export const apiMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'api/etcd/kv.js',
-        find: "const { revision } = await caller.run({ kind: 'transaction', transaction });",
-        replace: `caller.run({ kind: 'transaction', transaction }).catch(() => undefined);
-        const revision = 1;`,
+        file: 'api/method.js',
+        find: 'tasks.run(taskOf(request), call, detour)',
+        replace:
+          "{ const task = taskOf(request); const done = tasks.run(task, call, detour); return codec.path.endsWith('/Put') && 'compares' in request ? Promise.race([done, task.respond({ revision: 1 })]) : done; }",
       },
     ],
   },
@@ -24,8 +24,8 @@ export const apiMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'api/etcd/kv.js',
-        find: 'return encodePut(this.#headers.encodedAt(revision));',
-        replace: 'return encodePut(this.#headers.encodedAt(revision - 1));',
+        find: 'encodePut(this.#headers.encodedAt(revision))',
+        replace: 'encodePut(this.#headers.encodedAt(revision - 1))',
       },
     ],
   },
@@ -66,32 +66,32 @@ export const apiMutants: readonly Mutant[] = [
     name: 'one-key-read-without-barrier',
     rule: 'R7: the fast path of a Range for one key waits for a barrier',
     engine,
-    edits: [
-      {
-        file: 'api/etcd/kv.js',
-        find: 'caller.read([{ key, end: undefined }], false)',
-        replace: 'caller.read([{ key, end: undefined }], true)',
-      },
-    ],
+    edits: [{ file: 'api/etcd/kv.js', find: 'isSerializable: false', replace: 'isSerializable: true' }],
   },
   {
     name: 'only-the-failure-branch-is-checked',
     rule: 'access control: a transaction needs the rights for both of its branches',
     engine,
-    edits: [{ file: 'api/access/rights.js', find: 'of [...success, ...failure]', replace: 'of failure' }],
+    edits: [{ file: 'api/access/rights.js', find: 'success.every(permits)', replace: 'true' }],
   },
   {
     name: 'reads-are-not-checked',
     rule: 'access control: a read needs the right to all of its keys',
     engine,
-    edits: [{ file: 'api/caller.js', find: '(rights) => rights.checkRead(ranges)', replace: '() => {}' }],
+    edits: [
+      { file: 'api/call/permissions.js', find: 'rights.checkRead(task.ranges)', replace: 'rights.user()' },
+    ],
   },
   {
     name: 'any-user-is-an-administrator',
     rule: 'access control: the table rejects a user without the permission of a method',
     engine,
     edits: [
-      { file: 'api/access/guard.js', find: "permission === 'admin' ? 'admin' : 'user'", replace: "'user'" },
+      {
+        file: 'api/call/identify.js',
+        find: "call.method.permission === 'admin' ? 'admin' : 'user'",
+        replace: "'user'",
+      },
     ],
   },
   {
@@ -107,7 +107,11 @@ export const apiMutants: readonly Mutant[] = [
     engine,
     detectedBy: 'sim/permissions',
     edits: [
-      { file: 'api/caller.js', find: 'administration.fence !== fence', replace: 'administration.fence < 0' },
+      {
+        file: 'api/call/permissions.js',
+        find: 'administration.fence !== attempt.fence',
+        replace: 'administration.fence < 0',
+      },
     ],
   },
   {
@@ -115,14 +119,20 @@ export const apiMutants: readonly Mutant[] = [
     rule: 'R23: a replica catches up before it denies a request',
     engine,
     detectedBy: 'sim/permissions',
-    edits: [{ file: 'api/caller.js', find: '!this.#dependsOnLog && !this.#isClosed', replace: 'true' }],
+    edits: [
+      {
+        file: 'api/call/permissions.js',
+        find: '!dependsOnLog(call) && !isClosedTo(call, tasks.replica.administration)',
+        replace: 'true',
+      },
+    ],
   },
   {
     name: 'stream-outlives-auth-enable',
     rule: 'R23: a stream that was admitted without a user ends before its first message from a state with Auth',
     engine,
     enablesAuth: true,
-    edits: [{ file: 'api/access/guard.js', find: '!(isOn && wasUnchecked)', replace: 'true' }],
+    edits: [{ file: 'api/call/identify.js', find: '!(isOn && wasUnchecked)', replace: 'true' }],
   },
   {
     name: 'responses-outlive-auth-enable',
@@ -130,8 +140,8 @@ export const apiMutants: readonly Mutant[] = [
     engine,
     enablesAuth: true,
     edits: [
-      { file: 'api/access/guard.js', find: 'isFirst && access.dependsOnLog(context)', replace: 'false' },
-      { file: 'api/access/guard.js', find: 'admitted.rights === undefined && access.isOn', replace: 'false' },
+      { file: 'api/call/identify.js', find: 'isFirst && access.dependsOnLog(call)', replace: 'false' },
+      { file: 'api/call/identify.js', find: '!wasChecked && access.isOn', replace: 'false' },
     ],
   },
   {
@@ -139,7 +149,7 @@ export const apiMutants: readonly Mutant[] = [
     rule: 'R23: a call that changes the cluster is checked again after a barrier',
     engine,
     enablesAuth: true,
-    edits: [{ file: 'api/access/guard.js', find: "this.recheck !== 'after-barrier'", replace: 'true' }],
+    edits: [{ file: 'api/call/identify.js', find: "recheck === 'after-barrier'", replace: 'false' }],
   },
   {
     name: 'renewal-without-fence',
@@ -155,9 +165,9 @@ export const apiMutants: readonly Mutant[] = [
     enablesAuth: true,
     edits: [
       {
-        file: 'api/caller.js',
-        find: 'await this.#confirm((rights) => rights.checkAnyWrite());',
-        replace: '',
+        file: 'api/call/handle.js',
+        find: 'confirmRights(call, replica, (rights) => rights.checkAnyWrite())',
+        replace: 'Promise.resolve()',
       },
     ],
   },

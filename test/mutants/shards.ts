@@ -54,7 +54,7 @@ export const shardMutants: readonly Mutant[] = [
     'get-without-owner',
     'S4: a read checks ownership',
     ['state/parts/keys', 'sharding && !servesKey(', 'false && !servesKey('],
-    ['api/caller', "operation.key !== ''", 'false'],
+    ['api/shards/route', "request.key !== ''", 'false'],
   ),
   simulated('writes-while-frozen', 'S4: a frozen range takes no write', [
     'state/shards/holdings',
@@ -255,7 +255,7 @@ export const shardMutants: readonly Mutant[] = [
   ]),
   simulated('watch-at-old-owner', 'S17: a watch leaves a group with its keys', [
     'api/etcd/watch-feed',
-    'this.#giveUpMoved(administration);',
+    'this.beforeRead?.();',
     '',
   ]),
   simulated(

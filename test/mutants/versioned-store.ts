@@ -23,8 +23,8 @@ export const versionedStoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'api/etcd/kv.js',
-        find: 'caller.read([range], request.serializable)',
-        replace: 'caller.read([range], true)',
+        find: 'isSerializable: request.serializable',
+        replace: 'isSerializable: true',
       },
     ],
   },

@@ -1,17 +1,18 @@
 import { expect } from 'chai';
-import { decodeCommand } from '../../src/state/codec/command.js';
-import { defaultRequestLimits, defaultSessionParameters } from '../../src/state/limits.js';
-import { clientId, type Command, type Request, type Result } from '../../src/state/operation.js';
+import type { CalledReplica } from '../../src/api/call/call.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { KeyValueFrontend } from '../../src/replica/frontend.js';
 import { LogError } from '../../src/replicated-log/errors.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { session } from '../support/commands.js';
-import { rejection } from '../support/rejection.js';
-import { execute } from '../support/execute.js';
-import type { CalledReplica } from '../../src/api/caller.js';
+import { initialAdministration } from '../../src/state/administration.js';
+import { decodeCommand } from '../../src/state/codec/command.js';
+import { defaultRequestLimits, defaultSessionParameters } from '../../src/state/limits.js';
+import { clientId, type Command, type Request, type Result } from '../../src/state/operation.js';
 import { ReadView } from '../../src/state/read-view.js';
+import { session } from '../support/commands.js';
+import { execute } from '../support/execute.js';
+import { rejection } from '../support/rejection.js';
 
 const { signal } = new AbortController();
 
@@ -19,6 +20,7 @@ const view = () => new ReadView({ versions: undefined, hasShortHistory: true }, 
 
 /** A frontend on a log that answers each command with the output of `answer`. */
 const frontendOn = (answer: (command: Command) => Result | LogError): CalledReplica => ({
+  administration: initialAdministration,
   requestLimits: defaultRequestLimits,
   view,
   frontend: new KeyValueFrontend({

@@ -1,5 +1,6 @@
 import { PutRequest } from '../../gen/synod/kv/v1/kv.js';
-import { Caller, type CalledReplica } from '../../src/api/caller.js';
+import { callOf, noMessage, type CalledReplica } from '../../src/api/call/call.js';
+import { taskRunner } from '../../src/api/call/pipeline.js';
 import { execute as executeAs, keyValueMethods } from '../../src/api/kv/methods.js';
 import type { OperationObserver } from '../../src/api/kv/pipeline.js';
 import { realClock } from '../../src/nodejs/clock.js';
@@ -8,8 +9,9 @@ import { clusterKey, metadataOf } from '../../src/rpc/metadata.js';
 import type { Server } from '../../src/rpc/server.js';
 import type { CancelSignal } from '../../src/runtime/cancellation.js';
 import { mount } from '../../src/server/services/mount.js';
-import type { Request, Result, WriteOperation } from '../../src/state/operation.js';
+import { initialAdministration } from '../../src/state/administration.js';
 import { defaultRequestLimits } from '../../src/state/limits.js';
+import type { Request, Result, WriteOperation } from '../../src/state/operation.js';
 import { ReadView } from '../../src/state/read-view.js';
 
 /** Executes a request of KVService at a replica, as a client with all rights. */
@@ -20,7 +22,11 @@ export function execute(
   clusterId?: string,
 ): Promise<Result> {
   const context = { metadata: metadataOf({ [clusterKey]: clusterId }), connection: signal, signal };
-  return executeAs(Caller.of(replica, undefined, context, 'one'), request);
+  return executeAs(
+    taskRunner(replica),
+    request,
+    callOf({ path: '', permission: 'keys' }, undefined, context, noMessage, false),
+  );
 }
 
 const unexpected = (): never => {
@@ -51,7 +57,8 @@ export function serveFakeStore(
     view: () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock),
     leaderAddress: undefined,
     membersHash: 0,
+    administration: initialAdministration,
     requestLimits: defaultRequestLimits,
   };
-  mount(server, keyValueMethods(replica, undefined, observer), { access: undefined });
+  mount(server, keyValueMethods(replica, taskRunner(replica), observer), { access: undefined });
 }

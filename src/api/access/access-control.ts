@@ -1,6 +1,6 @@
 import { CallError } from '../../rpc/call-error.js';
 import { loginKey } from '../../rpc/metadata.js';
-import type { MethodContext } from '../method.js';
+import type { MethodContext } from '../call/context.js';
 import type { AccessFile } from './access-file.js';
 import { certificateName } from './certificate.js';
 import type { Policy, User } from './policy.js';
@@ -16,6 +16,16 @@ type Identify = () => User | CallError;
 const tokenOf = ({ metadata }: Credentials): string | undefined =>
   (metadata.get('token') ?? metadata.get('authorization'))?.replace(/^Bearer +/i, '');
 
+/** Where the user of a token is found. Who that is, and whether the token is still valid, is decided at each use. */
+interface TokenLookup {
+  /** The version of the access file in which `ofFile` was looked up. */
+  policy: Policy | undefined;
+  ofFile: User | undefined;
+  findStored: (() => User | undefined) | undefined;
+}
+
+const rememberedTokens = 4096;
+
 const notExecuted = (reason: string): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${reason}` });
 
@@ -24,6 +34,9 @@ export const noState = (): CallError =>
 
 /** Decides who may do what, by the access file and by the users of the Auth API. */
 export class AccessControl {
+  /** Tokens that were valid, so that their next calls need no hash and no check of a signature. */
+  readonly #lookups = new Map<string, TokenLookup>();
+
   constructor(
     readonly file: Pick<AccessFile, 'policy' | 'watch' | 'close'> | undefined,
     readonly stored?: StoredUsers,
@@ -52,7 +65,7 @@ export class AccessControl {
       const user = identify();
       if (user instanceof CallError) throw user;
       return user;
-    });
+    }, !this.dependsOnLog(credentials));
   }
 
   /** Whether a decision about this client can differ once the replica has applied more of the log. */
@@ -60,7 +73,8 @@ export class AccessControl {
     const { file, stored } = this;
     if (file === undefined || stored === undefined) return stored !== undefined;
     const token = tokenOf(credentials);
-    if (token !== undefined) return token.includes('.') && file.policy.userWithToken(token) === undefined;
+    if (token !== undefined)
+      return token.includes('.') && this.#inFile(token, this.#lookupOf(token)) === undefined;
     const name = certificateName(credentials.connection);
     return name !== undefined && file.policy.userNamed(name) === undefined;
   }
@@ -110,18 +124,30 @@ export class AccessControl {
   #byToken(token: string, { metadata }: Credentials): Identify {
     // Only the tokens of logins may omit the scheme of this header.
     const hasScheme = metadata.get('token') !== undefined || metadata.get('authorization') !== token;
-    let policy: Policy | undefined;
-    let ofFile: User | undefined;
-    let findStored: (() => User | undefined) | undefined;
+    const lookup = this.#lookupOf(token);
     return () => {
-      if (hasScheme && policy !== this.file?.policy) {
-        policy = this.file?.policy;
-        ofFile = policy?.userWithToken(token);
+      const user =
+        (hasScheme ? this.#inFile(token, lookup) : undefined) ??
+        (lookup.findStored ??= this.stored?.finderOf(token))?.();
+      if (user === undefined) {
+        this.#lookups.delete(token);
+        return new Unidentified('invalid-token', 'invalid token');
       }
-      if (ofFile !== undefined) return ofFile;
-      findStored ??= this.stored?.finderOf(token);
-      return findStored?.() ?? new Unidentified('invalid-token', 'invalid token');
+      if (this.#lookups.set(token, lookup).size > rememberedTokens) this.#lookups.clear();
+      return user;
     };
+  }
+
+  #lookupOf(token: string): TokenLookup {
+    return this.#lookups.get(token) ?? { policy: undefined, ofFile: undefined, findStored: undefined };
+  }
+
+  #inFile(token: string, lookup: TokenLookup): User | undefined {
+    if (lookup.policy !== this.file?.policy) {
+      lookup.policy = this.file?.policy;
+      lookup.ofFile = lookup.policy?.userWithToken(token);
+    }
+    return lookup.ofFile;
   }
 
   #byCertificate({ connection }: Credentials): User | CallError {

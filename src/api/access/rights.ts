@@ -1,44 +1,35 @@
 import { CallError } from '../../rpc/call-error.js';
-import { keyOf, type EncodedWrite } from '../../state/codec/encoded-write.js';
-import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { SessionOperation } from '../../state/operation.js';
-import type { Transaction } from '../../state/mvcc/transaction.js';
-import type { LeaseId } from '../../state/mvcc/version.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { KeySet } from '../../state/auth/key-set.js';
+import { keyOf, type EncodedWrite } from '../../state/codec/encoded-write.js';
+import { everyKey, oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
+import type { Transaction, TransactionOperation } from '../../state/mvcc/transaction.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
+import type { SessionOperation } from '../../state/operation.js';
 import type { User } from './policy.js';
 import { Unidentified } from './unidentified.js';
-
-/** The keys that a request reads and writes. */
-interface Use {
-  readonly reads: Iterable<KeyRange>;
-  readonly writes: Iterable<KeyRange>;
-}
 
 /** Returns the keys of a lease, which end with it. */
 export type KeysOfLease = (id: LeaseId) => Iterable<string>;
 
-/** All branches count, whichever is taken. */
-function useOfTransaction(transaction: Transaction, keysOf: KeysOfLease): Use {
-  const reads: KeyRange[] = [];
-  const writes: KeyRange[] = [];
-  const leases = new Set<LeaseId>();
-  const visit = ({ compares, success, failure }: Transaction): void => {
-    for (const { range } of compares) reads.push(range);
-    for (const operation of [...success, ...failure]) {
-      if (operation.kind === 'transaction') visit(operation.transaction);
-      else if (operation.kind === 'read') reads.push(operation.range);
-      else if (operation.kind === 'delete') writes.push(operation.range);
-      else {
-        writes.push(oneKey(operation.key));
+/** All branches count, whichever is taken. Adds the leases of the puts to `leases`. */
+function permitsKeys(user: User, { compares, success, failure }: Transaction, leases: Set<LeaseId>): boolean {
+  const permits = (operation: TransactionOperation): boolean => {
+    switch (operation.kind) {
+      case 'transaction':
+        return permitsKeys(user, operation.transaction, leases);
+      case 'read':
+        return user.read.covers(operation.range);
+      case 'delete':
+        return user.write.covers(operation.range);
+      case 'put':
         if (operation.lease !== undefined) leases.add(operation.lease);
-      }
+        return user.write.covers(oneKey(operation.key));
     }
   };
-  visit(transaction);
-  // A lease shares its end with all of its keys.
-  for (const lease of leases) for (const key of keysOf(lease)) writes.push(oneKey(key));
-  return { reads, writes };
+  return (
+    compares.every(({ range }) => user.read.covers(range)) && success.every(permits) && failure.every(permits)
+  );
 }
 
 function isCovered(set: KeySet, ranges: Iterable<KeyRange>): boolean {
@@ -46,15 +37,13 @@ function isCovered(set: KeySet, ranges: Iterable<KeyRange>): boolean {
   return true;
 }
 
-const covers = (user: User, { reads, writes }: Use): boolean =>
-  isCovered(user.read, reads) && isCovered(user.write, writes);
-
 /** As in etcd, every user of the Auth API may have leases. */
 const mayHaveLeases = (user: User): boolean => user.stored !== undefined || !user.write.isEmpty;
 
 /** Who uses a lease can delete all of its keys, or keep them. */
 const permitsLease = (user: User, id: LeaseId, keysOf: KeysOfLease): boolean =>
-  mayHaveLeases(user) && isCovered(user.write, Array.from(keysOf(id), oneKey));
+  mayHaveLeases(user) &&
+  (user.write.covers(everyKey) || isCovered(user.write, Array.from(keysOf(id), oneKey)));
 
 export const permissionDenied = ({ name }: Pick<User, 'name'>, action: string): CallError =>
   new CallError({
@@ -63,10 +52,27 @@ export const permissionDenied = ({ name }: Pick<User, 'name'>, action: string): 
     message: `user ${JSON.stringify(name)} may not ${action}`,
   });
 
-/** The checks for the requests of one client. Each throws a `CallError`, which contains no key, unless the request is permitted. */
+/** The checks for the requests of one client. Each returns the user, or throws a `CallError`, which contains no key. */
 export class Rights {
-  /** @param user returns the client's user with its current rights, or throws if the client is not authenticated */
-  constructor(readonly user: () => User) {}
+  #assumed: User | undefined;
+
+  /**
+   * @param identify returns the client's user with its current rights, or throws if the client is not authenticated
+   * @param isOfFile does not change, so that a token that is removed from the access file is not taken for that of a login
+   */
+  constructor(
+    private readonly identify: () => User,
+    private readonly isOfFile = false,
+  ) {}
+
+  user(): User {
+    return this.#assumed ?? this.identify();
+  }
+
+  /** Saves further lookups of a user that was just found. It must be undone with undefined in the same turn. */
+  assume(user: User | undefined): void {
+    this.#assumed = user;
+  }
 
   /** The user, for a request with keys. */
   #current(): User {
@@ -76,56 +82,73 @@ export class Rights {
     return user;
   }
 
-  checkMethod(path: string, permission: 'user' | 'admin'): void {
+  checkMethod(path: string, permission: 'user' | 'admin'): User {
     const user = this.user();
     if (permission === 'admin' && !user.isAdmin) throw permissionDenied(user, `call ${path}`);
+    return user;
   }
 
-  checkGet(key: string): void {
+  checkGet(key: string): User {
     const user = this.#current();
     // Clerks ask for the empty key, which does not exist, to learn the cluster of a replica.
     if (key !== '' && !user.read.covers(oneKey(toBinaryString(Buffer.from(key)))))
       throw permissionDenied(user, 'get this key');
+    return user;
   }
 
-  checkWrite(write: EncodedWrite): void {
+  checkWrite(write: EncodedWrite): User {
     const user = this.#current();
     const range = oneKey(toBinaryString(keyOf(write)));
     // PutHash returns the previous value, so it reads too.
-    if (!covers(user, { reads: write.kind === 'put-hash' ? [range] : [], writes: [range] }))
+    if (!user.write.covers(range) || (write.kind === 'put-hash' && !user.read.covers(range)))
       throw permissionDenied(user, `${write.kind} this key`);
+    return user;
   }
 
   /** For requests that belong to no key. */
-  checkAnyWrite(): void {
+  checkAnyWrite(): User {
     const user = this.user();
     if (user.write.isEmpty) throw permissionDenied(user, 'write');
+    return user;
   }
 
-  checkRead(ranges: Iterable<KeyRange>): void {
+  checkRead(ranges: Iterable<KeyRange>): User {
     const user = this.#current();
     // Some requests read no key, but the leases or the revision of the store.
     if ((user.read.isEmpty && !mayHaveLeases(user)) || !isCovered(user.read, ranges))
       throw permissionDenied(user, 'read these keys');
+    return user;
+  }
+
+  /** For the events of an open watch. As in etcd, users of the Auth API are checked only when they create it. */
+  checkWatching(range: KeyRange): void {
+    if (this.isOfFile) this.checkRead([range]);
   }
 
   /** @param reveals the keys whose previous values the response will contain */
-  checkOperation(operation: SessionOperation, reveals: readonly KeyRange[], keysOf: KeysOfLease): void {
+  checkOperation(operation: SessionOperation, reveals: readonly KeyRange[], keysOf: KeysOfLease): User {
     const user = operation.kind === 'transaction' ? this.#current() : this.user();
     if (!isCovered(user.read, reveals) || !permitsOperation(user, operation, keysOf))
       throw permissionDenied(user, operation.kind === 'transaction' ? 'use these keys' : 'write');
+    return user;
   }
 
-  checkLease(id: LeaseId, keysOf: KeysOfLease): void {
+  checkLease(id: LeaseId, keysOf: KeysOfLease): User {
     const user = this.user();
     if (!permitsLease(user, id, keysOf)) throw permissionDenied(user, 'use this lease');
+    return user;
   }
 }
 
 function permitsOperation(user: User, operation: SessionOperation, keysOf: KeysOfLease): boolean {
   switch (operation.kind) {
-    case 'transaction':
-      return covers(user, useOfTransaction(operation.transaction, keysOf));
+    case 'transaction': {
+      const leases = new Set<LeaseId>();
+      return (
+        permitsKeys(user, operation.transaction, leases) &&
+        [...leases].every((id) => permitsLease(user, id, keysOf))
+      );
+    }
     case 'revoke-lease':
       return permitsLease(user, operation.id, keysOf);
     // They belong to no key.

@@ -11,20 +11,27 @@ export const shownName = (stored: string): string => fromBinaryString(stored).to
 
 /** The users in the replicated state, as far as this replica has applied the log. */
 export class StoredUsers {
+  /** The existing users that have made calls since the last change of users or roles. */
+  #known: { readonly auth: Auth; readonly users: Map<string, User> } | undefined;
+
   constructor(
-    readonly replica: Pick<ServiceBackend, 'view' | 'frontend' | 'hasLeader' | 'hasState'>,
+    readonly replica: Pick<ServiceBackend, 'administration' | 'frontend' | 'hasLeader' | 'hasState'>,
     readonly tokens: Tokens,
     readonly passwords: Passwords,
   ) {}
 
   get auth(): Auth {
-    return this.replica.view().administration.auth;
+    return this.replica.administration.auth;
   }
 
   /** As in etcd, a name that does not exist is a user without permissions. @param name as it is stored */
   userNamed(name: string, isOutdated = false): User {
-    const { read, write, isAdmin } = grantsOf(this.auth, name);
-    return {
+    const { auth } = this;
+    if (this.#known?.auth !== auth) this.#known = { auth, users: new Map() };
+    const known = this.#known.users.get(name);
+    if (known?.stored?.isOutdated === isOutdated) return known;
+    const { read, write, isAdmin } = grantsOf(auth, name);
+    const user = {
       name: shownName(name),
       read,
       write,
@@ -33,6 +40,8 @@ export class StoredUsers {
       tokenHashes: [],
       stored: { name, isOutdated },
     };
+    if (auth.users.has(name)) this.#known.users.set(name, user);
+    return user;
   }
 
   /** Returns a function that finds the user of a token; undefined if the token is not valid at that time. */

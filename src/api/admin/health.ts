@@ -6,7 +6,8 @@ import {
 } from '../../../gen/grpc/health/v1/health.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { responseStream, unary, type Method, type MethodContext } from '../method.js';
+import type { MethodContext } from '../call/context.js';
+import { responseStream, unary, type Method } from '../method.js';
 
 export type ServingStatus = 'SERVING' | 'NOT_SERVING';
 

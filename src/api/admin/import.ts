@@ -4,21 +4,23 @@ import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { importStepFromWire } from '../../state/codec/administration-wire.js';
 import { canBeginImport, importStepProblem } from '../../state/import-steps.js';
-import type { AccessControl } from '../access/access-control.js';
-import { Caller, type CalledReplica } from '../caller.js';
-import { notUpgraded } from '../etcd/errors.js';
+import { checkAdministration } from '../call/availability.js';
+import { barrier, frontendFor, type CalledReplica } from '../call/call.js';
 import { unary, type Method } from '../method.js';
 
 /** The method of `ImportService`. */
-export const importMethod = (replica: CalledReplica, access: AccessControl | undefined): Method =>
+export const importMethod = (replica: CalledReplica): Method =>
   unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
-    const caller = Caller.of(replica, access, context, 'many', { waitsForLeader: true });
+    const call = { ...context, waitsForLeader: context.clusterId === undefined };
     const step = message && parseField(() => importStepFromWire(message));
-    if (step === undefined) await caller.barrier();
-    if (!replica.view().hasAdministration) throw notUpgraded('data cannot be imported');
+    if (step === undefined) await barrier(call, replica);
+    checkAdministration(replica, 'data cannot be imported');
     const invalid = step && importStepProblem(step);
     if (invalid !== undefined) throw invalidArgument('BAD_REQUEST', invalid);
-    const problem = step && (await caller.administer(step));
+    const result = step && (await frontendFor(call, replica).propose(step, call));
+    if (result !== undefined && result.kind !== 'administered')
+      throw new Error(`import returned ${result.kind}`);
+    const problem = result?.problem;
     if (problem !== undefined)
       throw new CallError({ code: 'FAILED_PRECONDITION', reason: 'BAD_REQUEST', message: problem });
     const view = replica.view();

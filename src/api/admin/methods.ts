@@ -11,7 +11,8 @@ import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
 import { chunkToWire } from '../../replicated-log/wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
-import { responseStream, unary, type Method, type Traits } from '../method.js';
+import type { Traits } from '../call/context.js';
+import { responseStream, unary, type Method } from '../method.js';
 
 const forAdmins: Traits = { permission: 'admin', toError: logCallError };
 

@@ -7,15 +7,17 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { permissionFromEtcd, permissionToEtcd } from '../../etcd-data/messages.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { Login } from '../../state/administration.js';
 import { byName, root, rootPermission, type Auth } from '../../state/auth/auth.js';
 import { noArguments, type AuthChange } from '../../state/auth/changes.js';
 import type { AccessControl } from '../access/access-control.js';
 import { shownName, storedName, type StoredUsers } from '../access/stored-users.js';
 import { Unidentified } from '../access/unidentified.js';
-import type { Caller } from '../caller.js';
-import { unary, type Method, type MethodContext, type Traits } from '../method.js';
-import type { Router } from '../shards/router.js';
-import { authErrors, notOffered, notUpgraded, refusalError } from './errors.js';
+import { barrier, frontendFor, rightsOf, type Call } from '../call/call.js';
+import type { Traits } from '../call/context.js';
+import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
+import { unary, type Method } from '../method.js';
+import { authErrors, notOffered, refusalError } from './errors.js';
 import { Headers } from './header.js';
 
 /** bcrypt ignores the rest. */
@@ -27,23 +29,29 @@ interface Headed {
   readonly header: ResponseHeader;
 }
 
+/** Brings changed users and new logins to the other groups. */
+export interface UserCopies {
+  publish(): Promise<void>;
+  announce(login: Login): Promise<void>;
+}
+
 /** The service `etcdserverpb.Auth`, without its transport. */
 export class AuthApi {
   readonly #headers: Headers;
 
   constructor(
-    private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'hasLeader'>,
+    private readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'hasLeader' | 'frontend'>,
     private readonly access: AccessControl | undefined,
-    private readonly callerOf: (context: MethodContext) => Caller,
-    private readonly router?: Router,
+    private readonly tasks: TaskRunner,
+    private readonly copies?: UserCopies,
   ) {
     this.#headers = new Headers(backend);
   }
 
-  async status(context: MethodContext): Promise<Headed & { enabled: boolean; authRevision: bigint }> {
-    if (this.backend.hasLeader || this.access?.hasState === false) await this.callerOf(context).barrier();
+  async status(call: Call): Promise<Headed & { enabled: boolean; authRevision: bigint }> {
+    if (this.backend.hasLeader || this.access?.hasState === false) await barrier(call, this.backend);
     // As in etcd, the call needs no token, but rejects an invalid one.
-    const user = this.access?.file === undefined ? this.access?.userOf(context) : undefined;
+    const user = this.access?.file === undefined ? this.access?.userOf(call) : undefined;
     if (user instanceof Unidentified && user.problem === 'invalid-token') throw user;
     return {
       header: this.#headers.current,
@@ -52,88 +60,76 @@ export class AuthApi {
     };
   }
 
-  async authenticate(
-    request: AuthenticateRequest,
-    context: MethodContext,
-  ): Promise<Headed & { token: string }> {
+  async authenticate(request: AuthenticateRequest, call: Call): Promise<Headed & { token: string }> {
     const { name, password } = request;
     const policy = this.access?.file?.policy;
     // The password of a user in the access file is its token.
     const isOfFile = policy?.userNamed(name) !== undefined;
     if (isOfFile && policy.userWithToken(password)?.name !== name) throw authErrors.wrongPassword();
     return {
-      token: isOfFile ? password : await this.#logIn(request, context),
+      token: isOfFile ? password : await this.#logIn(request, call),
       header: this.#headers.current,
     };
   }
 
-  async #logIn({ name, password }: AuthenticateRequest, context: MethodContext): Promise<string> {
-    const [caller, user] = [this.callerOf(context), storedName(name)];
-    await caller.barrier();
+  async #logIn({ name, password }: AuthenticateRequest, call: Call): Promise<string> {
+    const user = storedName(name);
+    await barrier(call, this.backend);
     if (this.access?.isOn !== true) throw authErrors.notEnabled();
     const { passwords, tokens } = this.#stored;
     const found = this.#auth.users.get(user);
     if (found !== undefined && found.passwordHash === undefined) throw authErrors.noPassword();
-    if (!(await passwords.matches(password, found?.passwordHash, context))) throw authErrors.wrongPassword();
+    if (!(await passwords.matches(password, found?.passwordHash, call))) throw authErrors.wrongPassword();
     const { users, revision } = this.#auth;
     // The password may have changed while it was checked.
-    if (users.get(user)?.tokensFrom !== found?.tokensFrom) return this.#logIn({ name, password }, context);
+    if (users.get(user)?.tokensFrom !== found?.tokensFrom) return this.#logIn({ name, password }, call);
     return tokens.issue({ user, revision }, (login) =>
-      Promise.all([caller.administer(login), this.router?.announce(login)]),
+      Promise.all([frontendFor(call, this.backend).propose(login, call), this.copies?.announce(login)]),
     );
   }
 
-  async addUser({ name, password, options }: AuthUserAddRequest, context: MethodContext): Promise<Headed> {
+  async addUser({ name, password, options }: AuthUserAddRequest, call: Call): Promise<Headed> {
     if (this.access?.file?.policy.userNamed(name) !== undefined) throw refusalError('user-exists');
-    const passwordHash = options?.noPassword === true ? undefined : await this.#hash(password, context);
-    return this.change('add-user', { user: name, passwordHash }, context);
+    const passwordHash = options?.noPassword === true ? undefined : await this.#hash(password, call);
+    return this.change('add-user', { user: name, passwordHash }, call);
   }
 
   async changePassword(
     { name, password, hashedPassword }: AuthUserChangePasswordRequest,
-    context: MethodContext,
+    call: Call,
   ): Promise<Headed> {
     const given = Buffer.from(hashedPassword, 'base64');
     if (given.toString('base64') !== hashedPassword) throw authErrors.noPassword();
     const passwordHash =
-      password !== '' && hashedPassword === ''
-        ? await this.#hash(password, context)
-        : given.toString('latin1');
-    return this.change('change-password', { user: name, passwordHash }, context);
+      password !== '' && hashedPassword === '' ? await this.#hash(password, call) : given.toString('latin1');
+    return this.change('change-password', { user: name, passwordHash }, call);
   }
 
   /** @param given has names as text */
-  async change(
-    action: AuthChange['action'],
-    given: Partial<AuthChange>,
-    context: MethodContext,
-  ): Promise<Headed> {
-    const caller = this.callerOf(context);
-    if (!this.backend.view().hasAdministration) await caller.barrier();
-    if (!this.backend.view().hasAdministration) throw notUpgraded('users and roles cannot be changed');
+  async change(action: AuthChange['action'], given: Partial<AuthChange>, call: Call): Promise<Headed> {
     const { user, role, ...rest } = { ...noArguments, ...given };
     const change = { ...rest, action, user: storedName(user), role: storedName(role) };
-    const { revision } = await caller.run({ kind: 'change-auth', change });
-    await this.router?.publish();
+    const { revision } = await this.tasks.run(changeTask({ kind: 'change-auth', change }, unchanged), call);
+    await this.copies?.publish();
     return { header: this.#headers.at(revision) };
   }
 
   /** @param isOwn whether a user of this name may read it without the role `root` */
   async read<Fields>(
-    context: MethodContext,
+    call: Call,
     select: (auth: Auth) => Fields,
     isOwn?: (auth: Auth, user: string) => boolean,
   ): Promise<Headed & Fields> {
-    const caller = this.callerOf(context);
-    await caller.barrier();
-    const name = caller.user?.stored?.name;
-    if (name === undefined || isOwn?.(this.#auth, name) !== true) caller.checkAdmin('Auth for other users');
+    await barrier(call, this.backend);
+    const name = rightsOf(call)?.user().stored?.name;
+    if (name === undefined || isOwn?.(this.#auth, name) !== true)
+      rightsOf(call)?.checkMethod('Auth for other users', 'admin');
     return { header: this.#headers.current, ...select(this.#auth) };
   }
 
-  #hash(password: string, context: MethodContext): Promise<string> {
+  #hash(password: string, call: Call): Promise<string> {
     if (Buffer.byteLength(password) > passwordLimitBytes) throw authErrors.longPassword();
-    return this.#stored.passwords.hash(password, context);
+    return this.#stored.passwords.hash(password, call);
   }
 
   get #auth(): Auth {
@@ -156,7 +152,7 @@ function entryOf<Value>(entries: ReadonlyMap<string, Value>, name: string, kind:
 }
 
 export function authMethods(api: AuthApi, traits: Omit<Traits, 'permission'>): Method[] {
-  const admin: Traits = { ...traits, permission: 'admin', recheck: 'by-caller' };
+  const admin: Traits = { ...traits, permission: 'admin', recheck: 'by-task' };
   const anyUser: Traits = { ...traits, permission: 'user' };
   const anyone: Traits = { ...traits, permission: 'none', receiveLimitBytes: loginLimitBytes };
   return [

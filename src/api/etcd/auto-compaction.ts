@@ -2,7 +2,9 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { laneCount } from '../../state/mvcc/lanes.js';
-import { Caller } from '../caller.js';
+import { internalCall } from '../call/call.js';
+import { taskRunner } from '../call/pipeline.js';
+import { changeTask, unchanged } from '../call/task.js';
 import { leaderOf } from './maintenance.js';
 
 /** How much history is kept at least, unless the limit of its size is reached first. */
@@ -37,8 +39,8 @@ export async function compactByPolicy(
     samples = samples.filter(({ dueMs }) => dueMs > nowMs);
     if (revision <= view.compactRevision || leaderOf(replica.status()) !== replica.identity.replica) continue;
     // The next round makes up for a failure.
-    await Caller.internal(replica)
-      .run({ kind: 'compact', revision })
+    await taskRunner(replica)
+      .run(changeTask({ kind: 'compact', revision }, unchanged), internalCall())
       .catch(() => undefined);
   }
 }

@@ -9,12 +9,11 @@ import { addressFromWire } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
 import { membersRefused, type VoterChange } from '../../replica/membership/operations.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotersStatus } from '../../replica/status.js';
 import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated-log/peer-urls.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { VotersStatus } from '../../replica/status.js';
 import { stateVersionOf } from '../../state/versions.js';
-import type { Caller } from '../caller.js';
 import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
@@ -52,8 +51,8 @@ export class ClusterApi {
     this.#headers = new Headers(backend);
   }
 
-  async memberList({ linearizable }: MemberListRequest, caller: Caller): Promise<Answer> {
-    if (linearizable) await caller.barrier();
+  async memberList({ linearizable }: MemberListRequest, catchUp: () => Promise<unknown>): Promise<Answer> {
+    if (linearizable) await catchUp();
     return this.#answer();
   }
 

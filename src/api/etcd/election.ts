@@ -9,13 +9,13 @@ import type {
   ResignRequest,
   ResignResponse,
 } from '../../../gen/v3electionpb/v3election.js';
-import { oneKey } from '../../state/mvcc/key-range.js';
 import { toCallError } from '../../rpc/call-error.js';
-import { revisionOf, type Version } from '../../state/mvcc/version.js';
 import { isAborted } from '../../runtime/abort.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { Caller } from '../caller.js';
+import { oneKey } from '../../state/mvcc/key-range.js';
+import { revisionOf, type Version } from '../../state/mvcc/version.js';
+import { rightsOf, type Call } from '../call/call.js';
 import { requestErrors, toEtcdError } from './errors.js';
 import { Headers } from './header.js';
 import type { EtcdBackend } from './kv.js';
@@ -38,51 +38,47 @@ export class ElectionApi {
   }
 
   /** See `LockQueue.acquire`. */
-  async campaign(request: CampaignRequest, caller: Caller, signal: CancelSignal): Promise<CampaignResponse> {
-    const lease = await leaseOrNew(request.lease, this.leases, caller);
+  async campaign(request: CampaignRequest, call: Call, signal: CancelSignal): Promise<CampaignResponse> {
+    const lease = await leaseOrNew(request.lease, this.leases, call);
     const claim = { name: toBinaryString(request.name), lease, value: toBinaryString(request.value) };
-    const { key, createRevision, claimedRevision } = await this.queue.acquire(claim, caller, signal);
+    const { key, createRevision, claimedRevision } = await this.queue.acquire(claim, call, signal);
     return {
       header: this.#headers.at(claimedRevision),
       leader: { name: request.name, key: fromBinaryString(key), rev: BigInt(createRevision), lease },
     };
   }
 
-  async proclaim({ leader, value }: ProclaimRequest, caller: Caller): Promise<ProclaimResponse> {
+  async proclaim({ leader, value }: ProclaimRequest, call: Call): Promise<ProclaimResponse> {
     const claim = claimOf(leader);
-    const lease = await leaseOrNew(leader?.lease ?? 0n, this.leases, caller);
+    const lease = await leaseOrNew(leader?.lease ?? 0n, this.leases, call);
     const { revision, succeeded } = await this.queue.keys.change(
       { ...claim, put: { value: toBinaryString(value), lease } },
-      caller,
+      call,
     );
     if (!succeeded) throw lockError('election: not leader');
     return { header: this.#headers.at(revision) };
   }
 
-  async resign({ leader }: ResignRequest, caller: Caller): Promise<ResignResponse> {
-    const { revision } = await this.queue.keys.change(claimOf(leader), caller);
+  async resign({ leader }: ResignRequest, call: Call): Promise<ResignResponse> {
+    const { revision } = await this.queue.keys.change(claimOf(leader), call);
     return { header: this.#headers.at(revision) };
   }
 
-  async leader({ name }: LeaderRequest, caller: Caller): Promise<LeaderResponse> {
-    const { revision, leader } = await this.#leaderOf(toBinaryString(name), caller);
+  async leader({ name }: LeaderRequest, call: Call): Promise<LeaderResponse> {
+    const { revision, leader } = await this.#leaderOf(toBinaryString(name), call);
     if (leader === undefined) throw lockError('election: no leader');
     return this.#responseOf(leader, revision);
   }
 
   /** Yields each leader, and the values that it proclaims. Can skip what happened between two leaders. */
-  async *observe(
-    request: LeaderRequest,
-    caller: Caller,
-    signal: CancelSignal,
-  ): AsyncGenerator<LeaderResponse> {
+  async *observe(request: LeaderRequest, call: Call, signal: CancelSignal): AsyncGenerator<LeaderResponse> {
     const name = toBinaryString(request.name);
     const range = keysOfLock(name);
     while (!isAborted(signal)) {
-      const { revision, leader } = await this.#leaderOf(name, caller);
+      const { revision, leader } = await this.#leaderOf(name, call);
       if (leader !== undefined) {
         yield this.#responseOf(leader, revision);
-        yield* this.#valuesAfter(leader, caller, signal);
+        yield* this.#valuesAfter(leader, call, signal);
       } else {
         await this.queue.keys.feed.nextChange([range], revision, signal);
       }
@@ -90,7 +86,7 @@ export class ElectionApi {
   }
 
   /** Yields the later values of a leader until its key is deleted. */
-  async *#valuesAfter(leader: Version, caller: Caller, signal: CancelSignal): AsyncGenerator<LeaderResponse> {
+  async *#valuesAfter(leader: Version, call: Call, signal: CancelSignal): AsyncGenerator<LeaderResponse> {
     const range = oneKey(leader.key);
     let last = leader;
     while (!isAborted(signal)) {
@@ -103,7 +99,7 @@ export class ElectionApi {
       if (versions.length === 0) await this.queue.keys.feed.nextChange([range], revision, signal);
       for (const version of versions) {
         // The rights of the client can have changed.
-        caller.checkWatching(range);
+        rightsOf(call)?.checkWatching(range);
         yield this.#responseOf(version, revisionOf(version));
         last = version;
       }
@@ -128,8 +124,8 @@ export class ElectionApi {
     return versions.reverse();
   }
 
-  async #leaderOf(name: string, caller: Caller) {
-    const { revision, versions } = await this.queue.keys.read(keysOfLock(name), caller, caller.signal);
+  async #leaderOf(name: string, call: Call) {
+    const { revision, versions } = await this.queue.keys.read(keysOfLock(name), call, call.signal);
     let leader: Version | undefined;
     for (const version of versions)
       if (version.createRevision < (leader?.createRevision ?? Infinity)) leader = version;

@@ -1,13 +1,13 @@
+import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
+import { errorMessage } from '../../runtime/errors.js';
+import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import type { StoreRefusal } from '../../state/mvcc/transaction.js';
 import { StoreRefused } from '../../state/read-view.js';
 import { TooManyKeys } from '../../state/request-memory.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
-import { ReadExpired, TableDamage } from '../../runtime/table.js';
-import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
-import { errorMessage } from '../../runtime/errors.js';
 import { Unidentified, type CredentialsProblem } from '../access/unidentified.js';
-import { GroupUnavailable } from '../shards/placement.js';
+import { GroupUnavailable, noLeaderText } from '../call/errors.js';
 
 const invalid = (message: string): CallError =>
   new CallError({ code: 'INVALID_ARGUMENT', reason: 'BAD_REQUEST', message });
@@ -132,11 +132,6 @@ const outcomeUnknownText = 'etcdserver: request timed out';
 
 export const outcomeUnknown = (): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'OUTCOME_UNKNOWN', message: outcomeUnknownText });
-
-const noLeaderText = 'etcdserver: no leader';
-
-export const noLeader = (): CallError =>
-  new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: noLeaderText });
 
 /**
  * The text for a request that was certainly not executed. The official Go client repeats a write only with this text or the like.

@@ -1,10 +1,10 @@
-import type {
-  CompactionRequest,
+import {
   CompactionResponse,
-  DeleteRangeRequest,
-  PutRequest,
-  RangeRequest,
-  TxnRequest,
+  type CompactionRequest,
+  type DeleteRangeRequest,
+  type PutRequest,
+  type RangeRequest,
+  type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -19,14 +19,7 @@ import type {
 } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
-import { servesSince } from '../../state/shards/holdings.js';
-import { rootGroup } from '../../state/shards/map.js';
-import { footprintOf } from '../../state/shards/ownership.js';
-import { keyRangeOf } from '../../state/shards/spans.js';
-import type { Caller } from '../caller.js';
-import { checkOneUnit, checkServed, Elsewhere, NotHere, spanBelow } from '../shards/placement.js';
-import type { GroupQueries } from '../shards/queries.js';
-import { SpreadRange } from '../shards/spread-range.js';
+import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../call/task.js';
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
@@ -41,7 +34,7 @@ import {
   type EncodedReply,
   type RangeReply,
 } from './range-encoding.js';
-import { checkRange, checkStreamedRange, rangeOf, requestFor, Selection } from './range.js';
+import { checkRange, checkStreamedRange, rangeOf, Selection } from './range.js';
 import { checkOperations, checkPut } from './transaction-check.js';
 import {
   deletionTags,
@@ -63,7 +56,9 @@ import {
 
 export type EtcdBackend = Pick<ServiceBackend, 'identity' | 'view'>;
 
-/** The service `etcdserverpb.KV`, without its transport. */
+type Encoded = Uint8Array | EncodedReply;
+
+/** The service `etcdserverpb.KV`. Each handler checks its request, and returns a task whose response is encoded. */
 export class KeyValueApi {
   readonly #headers: Headers;
   /** For each history, because an import can begin again with the same revisions. */
@@ -72,64 +67,54 @@ export class KeyValueApi {
   constructor(
     private readonly backend: EtcdBackend,
     private readonly clock: Clock,
-    private readonly queries?: GroupQueries,
   ) {
     this.#headers = new Headers(backend);
   }
 
-  /** Returns an encoded RangeResponse, because a long one would block the event loop and need much memory. */
-  async range(request: RangeRequest, caller: Caller): Promise<EncodedReply> {
+  /** A long response is encoded in parts, because it would block the event loop and need much memory. */
+  range(request: RangeRequest): ReadTask<EncodedReply> {
     checkRange(request);
-    return encodeRange(await this.#read(request, caller), new TimeSlices(this.clock));
+    return this.#rangeTask(request, (reply) => encodeRange(reply, new TimeSlices(this.clock)));
   }
 
   /** As `range`, for a request that has only a key. */
-  async get(key: string, caller: Caller): Promise<Uint8Array | EncodedReply> {
-    const prefetched = this.backend.view().prefetch(key);
-    if (prefetched !== undefined) await prefetched;
-    const view = await caller.read([{ key, end: undefined }], false);
-    const { sharding } = view.administration;
-    if (sharding && !servesSince(sharding, keyRangeOf(spanBelow(key)), Infinity))
-      return this.range(requestFor(oneKey(key)), caller);
-    return encodeKey(this.#headers.encodedAt(view.revision), view.get(key));
+  get(key: string): ReadTask<Uint8Array> {
+    return {
+      kind: 'read',
+      ranges: [oneKey(key)],
+      isSerializable: false,
+      revision: 0,
+      isRange: true,
+      respond: (view, revision) => encodeKey(this.#headers.encodedAt(revision), view.get(key, revision)),
+    };
   }
 
   /** Returns encoded messages RangeStreamResponse. */
-  async *rangeStream(request: RangeRequest, caller: Caller): AsyncGenerator<Buffer> {
+  async *rangeStream(
+    request: RangeRequest,
+    run: (task: ReadTask<RangeReply>) => Promise<RangeReply>,
+  ): AsyncGenerator<Buffer> {
     checkStreamedRange(request);
     const slices = new TimeSlices(this.clock);
-    for (const message of encodeRangeStream(await this.#read(request, caller, true))) {
+    for (const message of encodeRangeStream(await run(this.#rangeTask(request, unchanged)))) {
       yield message;
       if (slices.isOver(message.length)) await slices.pause();
     }
   }
 
-  /** @param isStream a stream cannot be passed on to another group */
-  async #read(request: RangeRequest, caller: Caller, isStream = false): Promise<RangeReply> {
+  #rangeTask<Response>(
+    request: RangeRequest,
+    respond: (reply: RangeReply) => Response | Promise<Response>,
+  ): ReadTask<Response> {
     const range = rangeOf(request);
-    const { queries } = this;
-    try {
-      const view = await caller.read([range], request.serializable);
-      if (queries?.local.hasLanes === true) {
-        const named = requestedRevision(request);
-        if ((named ?? 0) > view.revision) return await this.#readSpread(queries, request, caller);
-        if (range.end === undefined && named === undefined && !request.serializable)
-          checkServed(queries.local.sharding, spanBelow(range.key));
-      }
-      return await this.select(request, range, view);
-    } catch (error) {
-      if (!(error instanceof Elsewhere || (isStream && error instanceof NotHere)) || queries === undefined)
-        throw error;
-      return this.#readSpread(queries, request, caller);
-    }
-  }
-
-  async #readSpread(queries: GroupQueries, request: RangeRequest, caller: Caller): Promise<RangeReply> {
-    const memory = this.backend.view().copyMemory();
-    const selected = await new SpreadRange(queries, request, memory, caller.signal).read();
-    // Permissions can have changed while the other groups were asked.
-    caller.checkRead([rangeOf(request)]);
-    return { ...selected, header: this.#headers.encodedAt(selected.revision) };
+    return {
+      kind: 'read',
+      ranges: [range],
+      isSerializable: request.serializable,
+      revision: requestedRevision(request) ?? 0,
+      isRange: true,
+      respond: (view) => this.select(request, range, view).then(respond),
+    };
   }
 
   /** Applies the options of a request to a range of the local store. */
@@ -161,102 +146,98 @@ export class KeyValueApi {
     };
   }
 
-  /** Returns an encoded PutResponse. In the log, a put is a transaction of one operation. */
-  put(request: PutRequest | Transaction, caller: Caller): Promise<Uint8Array> {
-    return 'compares' in request
-      ? this.#putWithoutPrevious(request, caller)
-      : this.#putAsTransaction(request, caller);
-  }
-
-  async #putWithoutPrevious(transaction: Transaction, caller: Caller): Promise<Uint8Array> {
-    const { revision } = await caller.run({ kind: 'transaction', transaction });
-    return encodePut(this.#headers.encodedAt(revision));
-  }
-
-  async #putAsTransaction(request: PutRequest, caller: Caller): Promise<Uint8Array> {
+  /** In the log, a put is a transaction of one operation. A request without options is decoded as that. */
+  put(request: PutRequest | Transaction): Task<Uint8Array> {
+    if ('compares' in request)
+      return changeTask({ kind: 'transaction', transaction: request }, this.#putResponse);
     checkPut(request);
-    const transaction = single(putOf(request));
-    if (!request.prevKv) return this.#putWithoutPrevious(transaction, caller);
-    const reveals = [rangeOf({ key: request.key, rangeEnd: noBytes })];
-    const outcome = await caller.run({ kind: 'transaction', transaction }, reveals);
-    const header = this.#headers.encodedAt(outcome.revision);
-    return encodePutReply(header, this.#replaced(transaction, outcome));
+    const put = putOf(request);
+    const transaction = single(put);
+    if (!request.prevKv) return this.put(transaction);
+    return changeTask(
+      { kind: 'transaction', transaction },
+      (outcome) =>
+        encodePutReply(this.#headers.encodedAt(outcome.revision), this.#replaced(transaction, outcome)),
+      [oneKey(put.key)],
+    );
   }
 
-  /** Returns an encoded DeleteRangeResponse. */
-  async deleteRange(request: DeleteRangeRequest, caller: Caller): Promise<Uint8Array | EncodedReply> {
+  readonly #putResponse = ({ revision }: Outcome): Uint8Array => encodePut(this.#headers.encodedAt(revision));
+
+  deleteRange(request: DeleteRangeRequest): Task<Encoded> {
     if (request.key.length === 0) throw requestErrors.emptyKey();
     const range = rangeOf(request);
     const transaction = single({ kind: 'delete', range });
-    const reveals = request.prevKv ? [range] : [];
-    const outcome = await caller.run({ kind: 'transaction', transaction }, reveals);
-    const header = this.#headers.encodedAt(outcome.revision);
-    const response = encodeDeletionReply(header, outcome.changes);
-    if (!request.prevKv) return response;
-    const before = (await this.#longReplyOf(transaction, outcome)).operations[0]?.versions ?? [];
-    return withKeyValues(response, deletionTags.prevKvs, selectAll(before), new TimeSlices(this.clock));
+    const respond = (outcome: Outcome): Encoded | Promise<Encoded> => {
+      const response = encodeDeletionReply(this.#headers.encodedAt(outcome.revision), outcome.changes);
+      if (!request.prevKv) return response;
+      return this.#longReplyOf(transaction, outcome).then(({ operations }) =>
+        withKeyValues(
+          response,
+          deletionTags.prevKvs,
+          selectAll(operations[0]?.versions ?? []),
+          new TimeSlices(this.clock),
+        ),
+      );
+    };
+    return changeTask({ kind: 'transaction', transaction }, respond, request.prevKv ? [range] : noRanges);
   }
 
-  /** Returns an encoded TxnResponse. */
-  async txn(request: TxnRequest, caller: Caller): Promise<Uint8Array | EncodedReply> {
-    checkOperations(request, caller.limits.operations);
-    return this.transact(transactionOf(request), caller, request);
+  txn(request: TxnRequest, limitOperations: number): Task<Encoded> {
+    checkOperations(request, limitOperations);
+    return this.transact(transactionOf(request), request);
   }
 
   /**
    * As `txn`, for operations that are checked.
    * @param request has the options of the operations. Default: none has any
    */
-  async transact(
-    transaction: Transaction,
-    caller: Caller,
-    request?: TxnRequest,
-  ): Promise<Uint8Array | EncodedReply> {
+  transact(transaction: Transaction, request?: TxnRequest): Task<Encoded> {
     checkDuplicates(transaction);
-    if (this.queries?.local.hasLanes === true)
-      await this.queries.closeNamed(footprintOf(transaction).newestRevision, caller.signal);
-    const reveals = request === undefined ? [] : revealedKeys(request);
-    const view = isReadOnly(transaction)
-      ? await this.#viewFor(transaction, request !== undefined && isSerializable(request), caller)
-      : undefined;
-    const isLong = readsRanges(transaction);
-    if (view !== undefined && isLong) {
-      const reply = await view.evaluateInSlices(transaction);
-      return encodeLongTransaction(
-        request,
-        this.#headers.encodedAt(view.revision),
-        reply,
-        new TimeSlices(this.clock),
-      );
-    }
-    const outcome =
-      view?.evaluate(transaction) ?? (await caller.run({ kind: 'transaction', transaction }, reveals));
-    const header = this.#headers.encodedAt(outcome.revision);
-    const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
-    if (ofPuts !== undefined) return ofPuts;
-    if (!isLong) return encodeTransactionReply(request, header, this.#replyOf(transaction, outcome));
-    const reply = await this.#longReplyOf(transaction, outcome);
-    return encodeLongTransaction(request, header, reply, new TimeSlices(this.clock));
-  }
-
-  async compact({ revision }: CompactionRequest, caller: Caller): Promise<CompactionResponse> {
-    const operation = { kind: 'compact', revision: Math.max(0, nearestExact(revision)) } as const;
-    if (this.queries?.local.hasLanes === true && this.queries.local.number === rootGroup)
-      await this.queries.closeNamed(operation.revision, caller.signal);
-    const outcome = await caller.run(operation);
-    await this.queries?.router.publishCompaction();
-    return { header: this.#headers.at(outcome.revision) };
-  }
-
-  /** Returns the local state on which a transaction without changes is evaluated. */
-  #viewFor(transaction: Transaction, isSerializable: boolean, caller: Caller): Promise<ReadView> {
-    const { compares, success, failure } = transaction;
-    const reads = [...success, ...failure].flatMap((operation) =>
-      operation.kind === 'read' ? [operation.range] : [],
+    const respond = (outcome: Outcome): Encoded | Promise<Encoded> => {
+      const header = this.#headers.encodedAt(outcome.revision);
+      const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
+      if (ofPuts !== undefined) return ofPuts;
+      return readsRanges(transaction)
+        ? this.#encodeLong(request, outcome.revision, this.#longReplyOf(transaction, outcome))
+        : encodeTransactionReply(request, header, this.#replyOf(transaction, outcome));
+    };
+    if (!isReadOnly(transaction))
+      return changeTask({ kind: 'transaction', transaction }, respond, request && revealedKeys(request));
+    const reads = [...transaction.success, ...transaction.failure].filter(
+      (operation) => operation.kind === 'read',
     );
-    const ranges = [...compares.map(({ range }) => range), ...reads];
-    checkOneUnit(this.backend.view().administration.sharding, ranges);
-    return caller.read(ranges, isSerializable);
+    return {
+      kind: 'read',
+      ranges: [...transaction.compares, ...reads].map(({ range }) => range),
+      isSerializable: request !== undefined && isSerializable(request),
+      revision: reads.reduce((found, { revision = 0 }) => Math.max(found, revision), 0),
+      isRange: false,
+      respond: (view, revision) =>
+        readsRanges(transaction)
+          ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction))
+          : respond(view.evaluate(transaction)),
+    };
+  }
+
+  compact(request: CompactionRequest): Task<Uint8Array> {
+    return changeTask(
+      { kind: 'compact', revision: Math.max(0, nearestExact(request.revision)) },
+      ({ revision }) => CompactionResponse.encode({ header: this.#headers.at(revision) }).finish(),
+    );
+  }
+
+  async #encodeLong(
+    request: TxnRequest | undefined,
+    revision: number,
+    reply: Promise<TransactionReply>,
+  ): Promise<Encoded> {
+    return encodeLongTransaction(
+      request,
+      this.#headers.encodedAt(revision),
+      await reply,
+      new TimeSlices(this.clock),
+    );
   }
 
   /** What the only operation of a transaction replaced. */
@@ -277,8 +258,6 @@ export class KeyValueApi {
     return reply;
   }
 }
-
-const noBytes = Buffer.alloc(0);
 
 const single = (operation: TransactionOperation): Transaction => ({
   compares: [],

@@ -1,21 +1,18 @@
 import {
   Compare_CompareResult as CompareResult,
   Compare_CompareTarget as CompareTarget,
-  KVService as service,
   type RequestOp,
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
+import type { Outcome } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
-import type { CalledReplica, Caller } from '../caller.js';
-import { GroupUnavailable } from '../shards/placement.js';
-import type { GroupQueries } from '../shards/queries.js';
-import type { RoutedFeed } from '../shards/routed-feed.js';
-import { SpreadRange } from '../shards/spread-range.js';
-import { requestFor } from './range.js';
+import { rightsOf, type Call } from '../call/call.js';
+import { changeTask, noRanges, stateTask, unchanged, type Detour, type TaskRunner } from '../call/task.js';
 import { transactionOf } from './transaction-wire.js';
+import type { WatchFeed } from './watch-feed.js';
 
 export interface ClaimChange {
   readonly key: string;
@@ -55,59 +52,41 @@ function requestOf({ key: text, createRevision, put }: ClaimChange): TxnRequest 
   return { compare: createRevision === undefined ? [] : [compare], success: [{ request }], failure: [] };
 }
 
-/** The keys of locks and elections, in whichever group they are. A call waits at the replica that has received it. */
+/** Reads and writes the keys of locks and elections. */
 export class LockKeys {
   constructor(
-    readonly backend: CalledReplica,
-    readonly feed: RoutedFeed,
-    private readonly queries: GroupQueries | undefined,
+    protected readonly tasks: TaskRunner,
+    readonly feed: WatchFeed,
   ) {}
 
   /** @throws CallError, StoreRefused */
-  async change(change: ClaimChange, caller: Caller, reveals: readonly KeyRange[] = []): Promise<Changed> {
+  change(change: ClaimChange, call: Call, reveals = noRanges): Promise<Changed> {
     const request = requestOf(change);
-    const here = async (): Promise<Changed> => {
-      const { revision, succeeded } = await caller.run(
-        { kind: 'transaction', transaction: transactionOf(request) },
-        reveals,
-      );
-      return { revision, succeeded: succeeded[0] === true };
-    };
-    const router = this.queries?.router;
-    if (router === undefined) return here();
-    const there = async (group: number): Promise<Changed> => {
-      const { header, succeeded } = await router.call(group, service.txn, request);
-      return { revision: Number(header?.revision ?? 0), succeeded };
-    };
-    return here().catch((error: unknown) => router.follow(error, { here, there }, caller.signal));
+    const respond = ({ revision, succeeded }: Outcome): Changed => ({
+      revision,
+      succeeded: succeeded[0] === true,
+    });
+    const task = changeTask({ kind: 'transaction', transaction: transactionOf(request) }, respond, reveals);
+    return this.tasks.run(task, call, this.detourOf?.(request));
   }
 
-  /** Includes all changes that this replica has made or applied. It checks no rights, and waits for groups that are down. */
-  async list(range: KeyRange, signal: CancelSignal, revision?: number): Promise<Listed> {
-    const { queries, backend } = this;
-    while (queries?.local.hasLanes === true) {
-      try {
-        const request = {
-          ...requestFor({ key: range.key, end: range.end ?? `${range.key}\0` }),
-          revision: BigInt(revision ?? 0),
-        };
-        return await new SpreadRange(queries, request, backend.view().copyMemory(), signal).read();
-      } catch (error) {
-        if (!(error instanceof GroupUnavailable) || signal.aborted) throw error;
-      }
-    }
-    const [view, versions] = [backend.view(), new Array<Version>()];
+  protected detourOf?(request: TxnRequest): Detour<Changed>;
+
+  /** Includes all changes that this replica has made or applied. It checks no rights. */
+  async list(range: KeyRange, _signal: CancelSignal, revision?: number): Promise<Listed> {
+    const view = this.tasks.replica.view();
+    const versions: Version[] = [];
     await view.scan(range, (version) => versions.push(version), revision);
     return { revision: view.revision, versions };
   }
 
   /** As `list`, but linearizable, and only for a client that may read the keys. */
-  async read(range: KeyRange, caller: Caller, signal: CancelSignal): Promise<Listed> {
-    await caller.read([], false);
-    caller.checkRead([range]);
+  async read(range: KeyRange, call: Call, signal: CancelSignal): Promise<Listed> {
+    await this.tasks.run(stateTask(unchanged), call);
+    rightsOf(call)?.checkRead([range]);
     const listed = await this.list(range, signal);
-    // Permissions can have changed while other groups were asked.
-    caller.checkRead([range]);
+    // Permissions can have changed meanwhile.
+    rightsOf(call)?.checkRead([range]);
     return listed;
   }
 }

@@ -1,9 +1,9 @@
-import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { Version } from '../../state/mvcc/version.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
-import { Caller } from '../caller.js';
+import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
+import type { Version } from '../../state/mvcc/version.js';
+import { internalCall, type Call } from '../call/call.js';
 import type { Listed, LockKeys } from './lock-keys.js';
 
 export interface LockClaim {
@@ -74,18 +74,18 @@ export class LockQueue {
 
   /**
    * Waits for a lock. A caller who gives up leaves no key behind.
-   * @param caller must continue after the client has given up, because the key could else appear later
+   * @param call must continue after the client has given up, because the key could else appear later
    * @param signal aborts when the caller gives up
    * @throws CallError
    */
-  async acquire(claim: LockClaim, caller: Caller, signal: CancelSignal): Promise<AcquiredLock> {
+  async acquire(claim: LockClaim, call: Call, signal: CancelSignal): Promise<AcquiredLock> {
     const key = `${claim.name}/${claim.lease.toString(16)}`;
     const callers = this.#callers.get(key) ?? { count: 0, unused: undefined, removal: undefined };
     this.#callers.set(key, callers);
     callers.count += 1;
     try {
       await callers.removal;
-      const lock = await this.#acquire(key, claim, callers, caller, signal);
+      const lock = await this.#acquire(key, claim, callers, call, signal);
       callers.unused = undefined;
       return lock;
     } finally {
@@ -98,10 +98,10 @@ export class LockQueue {
     key: string,
     claim: LockClaim,
     callers: Callers,
-    caller: Caller,
+    call: Call,
     signal: CancelSignal,
   ): Promise<AcquiredLock> {
-    const { own, isNew, claimedRevision } = await this.#claim(key, claim, caller, signal);
+    const { own, isNew, claimedRevision } = await this.#claim(key, claim, call, signal);
     if (isNew) callers.unused = own;
     let hasWaited = false;
     for (;;) {
@@ -109,7 +109,7 @@ export class LockQueue {
       const before = lastBefore(own, listed);
       if (before === undefined) {
         // This replica can be behind the others, where the lease may have ended.
-        const latest = hasWaited ? await this.keys.read(oneKey(key), caller, signal) : listed;
+        const latest = hasWaited ? await this.keys.read(oneKey(key), call, signal) : listed;
         checkClaim(own, latest, signal);
         return { ...own, claimedRevision, revision: latest.revision };
       }
@@ -120,10 +120,10 @@ export class LockQueue {
   }
 
   /** Creates the key, unless the lease has claimed the lock before. */
-  async #claim(key: string, { name, lease, value }: LockClaim, caller: Caller, signal: CancelSignal) {
+  async #claim(key: string, { name, lease, value }: LockClaim, call: Call, signal: CancelSignal) {
     const put = { value: value ?? '', lease };
     while (!signal.aborted) {
-      const { revision, succeeded } = await this.keys.change({ key, createRevision: 0, put }, caller, [
+      const { revision, succeeded } = await this.keys.change({ key, createRevision: 0, put }, call, [
         keysOfLock(name),
       ]);
       if (succeeded)
@@ -131,7 +131,7 @@ export class LockQueue {
       const [present] = (await this.keys.list(oneKey(key), signal)).versions;
       if (present === undefined) continue;
       const own: ClaimKey = { key, createRevision: present.createRevision };
-      if (value !== undefined && present.value !== value) await this.keys.change({ ...own, put }, caller);
+      if (value !== undefined && present.value !== value) await this.keys.change({ ...own, put }, call);
       return { own, isNew: false, claimedRevision: revision };
     }
     throw lockError('context canceled');
@@ -150,10 +150,10 @@ export class LockQueue {
 
   /** If this fails, the key stays until its lease ends. */
   async #remove(claim: ClaimKey): Promise<void> {
-    const caller = Caller.internal(this.keys.backend);
+    const call = internalCall();
     for (let attempt = 1; attempt <= removalAttempts; attempt += 1) {
       try {
-        await this.keys.change(claim, caller);
+        await this.keys.change(claim, call);
         return;
       } catch {
         if (attempt < removalAttempts) await this.clock.sleep(removalPauseMs);

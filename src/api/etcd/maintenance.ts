@@ -19,9 +19,8 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { Hasher } from '../../runtime/hash.js';
-import { usedBytes } from '../../state/quota.js';
+import { usedBytes, type SetAlarm } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
-import type { Caller } from '../caller.js';
 import { isLearner } from './cluster.js';
 import { memberErrors, notOffered, notUpgraded } from './errors.js';
 import { Headers, memberNumber } from './header.js';
@@ -66,6 +65,15 @@ const noCompaction = -1n;
 /** Slots count from 0, and 0 means "none" to clients of etcd. */
 const indexOf = (slot: number | undefined): bigint => BigInt((slot ?? -1) + 1);
 
+export const alarmAction = 'Alarm to raise or clear an alarm';
+
+/** The requests that `Alarm` makes for its client. */
+export interface AlarmCaller {
+  checkAdmin(action: string): unknown;
+  barrier(): Promise<unknown>;
+  setAlarm(command: SetAlarm): Promise<unknown>;
+}
+
 /** The service `etcdserverpb.Maintenance` without `Snapshot`, and without its transport. */
 export class MaintenanceApi {
   readonly #headers: Headers;
@@ -108,12 +116,9 @@ export class MaintenanceApi {
   }
 
   /** Responds with the active alarms, or with the one that the request has raised or cleared. */
-  async alarm(
-    { action, memberID, alarm }: AlarmRequest,
-    caller: Pick<Caller, 'checkAdmin' | 'barrier' | 'setAlarm'>,
-  ): Promise<AlarmResponse> {
+  async alarm({ action, memberID, alarm }: AlarmRequest, caller: AlarmCaller): Promise<AlarmResponse> {
     const respond = (alarms: AlarmMember[]): AlarmResponse => ({ header: this.#headers.current, alarms });
-    if (action !== AlarmAction.GET) caller.checkAdmin('Alarm to raise or clear an alarm');
+    if (action !== AlarmAction.GET) caller.checkAdmin(alarmAction);
     // Full disks can keep the cluster from serving, and their alarms must be listed then.
     if (this.backend.serving) await caller.barrier();
     if (action === AlarmAction.GET) return respond(this.#alarms());

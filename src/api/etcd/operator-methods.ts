@@ -5,17 +5,18 @@ import {
 import { logCallError } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
-import type { AccessControl } from '../access/access-control.js';
-import { Caller } from '../caller.js';
-import { responseStream, unary, type Method, type Traits } from '../method.js';
+import { barrier, frontendFor, rightsOf, type Call, type CalledReplica } from '../call/call.js';
+import type { Traits } from '../call/context.js';
+import { confirmRights } from '../call/permissions.js';
+import { responseStream, unary, type Method } from '../method.js';
 import { ClusterApi, type MemberSettings } from './cluster.js';
-import { MaintenanceApi } from './maintenance.js';
+import { alarmAction, MaintenanceApi, type AlarmCaller } from './maintenance.js';
 import { etcdSnapshot } from './snapshot.js';
 
 /** The methods of the etcd API that use no keys. */
 export function operatorMethods(
   replica: ServiceBackend,
-  access: AccessControl | undefined,
+
   { schemes, listings, clock }: MemberSettings & { readonly clock: Clock },
   traits: Omit<Traits, 'permission'>,
 ): Method[] {
@@ -26,8 +27,11 @@ export function operatorMethods(
   const cluster = new ClusterApi(replica, schemes, listings);
   return [
     unary(maintenanceService.status, user, () => maintenance.status()),
-    unary(maintenanceService.alarm, user, (request, context) =>
-      maintenance.alarm(request, Caller.of(replica, access, context, 'one', { waitsForOutcome: true })),
+    unary(maintenanceService.alarm, user, (request, call) =>
+      maintenance.alarm(
+        request,
+        alarmCaller(replica, { ...call, waitsForOutcome: call.clusterId === undefined }),
+      ),
     ),
     unary(maintenanceService.defragment, localAdmin, () => maintenance.defragment()),
     unary(maintenanceService.hash, localAdmin, () => maintenance.hash()),
@@ -44,8 +48,8 @@ export function operatorMethods(
       }
     }),
 
-    unary(clusterService.memberList, user, (request, context) =>
-      cluster.memberList(request, Caller.of(replica, access, context, 'one')),
+    unary(clusterService.memberList, user, (request, call) =>
+      cluster.memberList(request, () => barrier(call, replica)),
     ),
     unary(clusterService.memberAdd, admin, (request, { signal }) => cluster.memberAdd(request, signal)),
     unary(clusterService.memberUpdate, admin, (request, { signal }) => cluster.memberUpdate(request, signal)),
@@ -55,3 +59,12 @@ export function operatorMethods(
     ),
   ];
 }
+
+const alarmCaller = (replica: CalledReplica, call: Call): AlarmCaller => ({
+  checkAdmin: (action) => rightsOf(call)?.checkMethod(action, 'admin'),
+  barrier: () => barrier(call, replica),
+  async setAlarm(command) {
+    await confirmRights(call, replica, (rights) => rights.checkMethod(alarmAction, 'admin'));
+    await frontendFor(call, replica).propose(command, call);
+  },
+});

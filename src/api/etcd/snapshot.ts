@@ -2,15 +2,15 @@ import { createHash } from 'node:crypto';
 import type { SnapshotResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { etcdFile } from '../../etcd-data/export.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { TransferChunk } from '../../replica/snapshots/transfer.js';
 import { LogError } from '../../replicated-log/errors.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { StateView } from '../../state/snapshot/writer.js';
-import { closedForImport } from '../caller.js';
-import { apiVersion } from './maintenance.js';
-import type { TransferChunk } from '../../replica/snapshots/transfer.js';
 import { SnapshotEncoder } from '../../storage/snapshots/encoder.js';
 import { hashPadding } from '../../storage/snapshots/format.js';
+import { closedForImport } from '../call/errors.js';
+import { apiVersion } from './maintenance.js';
 
 type Source = Pick<ServiceBackend, 'save' | 'stateToSave' | 'localStateToSave'>;
 

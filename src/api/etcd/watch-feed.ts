@@ -1,13 +1,13 @@
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
+import { ReadExpired, TableDamage } from '../../runtime/table.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import type { ReadView } from '../../state/read-view.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
-import { servesSince } from '../../state/shards/holdings.js';
-import type { Clock, Timer } from '../../runtime/clock.js';
-import { RangeIndex } from './range-index.js';
-import { ReadExpired, TableDamage } from '../../runtime/table.js';
-import { TimeSlices } from '../../runtime/time-slices.js';
 import { StorageFailure } from '../../storage/errors.js';
+import { RangeIndex } from './range-index.js';
 import { WatchHistory } from './watch-history.js';
 import type { WatchSettings } from './watch-settings.js';
 import { eventBytes } from './watch-wire.js';
@@ -25,8 +25,8 @@ export interface Watcher {
   receive(events: readonly StoreEvent[], through: number): boolean;
   /** The history has lost changes that the watcher has not received. The feed has forgotten the watcher. */
   onCompacted(compactRevision: number): void;
-  /** This group does not have the changes from `next` on. The feed has forgotten the watcher. */
-  onMoved(watcher: Watcher): void;
+  /** Called if this group lacks the changes from `next` on, after the feed has forgotten the watcher. Default: their owners feed it. */
+  onMoved?(): void;
   /** The watcher has received everything, and waits for new changes. */
   onCaughtUp?(revision: number): void;
   /** Whether other groups must send the version before each change. */
@@ -187,7 +187,7 @@ export class WatchFeed {
   /** Watchers for the next reading of the past. */
   readonly #waiting = new Set<Watcher>();
   #history: WatchHistory | undefined;
-  #holdings: object | undefined;
+
   #timer: Timer | undefined;
   #releaseTimer: Timer | undefined;
 
@@ -215,8 +215,7 @@ export class WatchFeed {
     const { revision } = view;
     this.#paused.delete(watcher);
     this.#follow(view);
-    if (!servesSince(view.administration.sharding, watcher.range, watcher.next)) watcher.onMoved(watcher);
-    else if (watcher.next > revision) {
+    if (watcher.next > revision) {
       if (this.#live.watchers.size === 0) this.#live.begin(revision + 1);
       this.#live.add(watcher);
       watcher.onCaughtUp?.(revision);
@@ -251,6 +250,28 @@ export class WatchFeed {
     return view.revision;
   }
 
+  /** Resolves when a key in one of the ranges may have changed after a revision, or when the signal aborts. */
+  nextChange(ranges: readonly KeyRange[], revision: number, signal: CancelSignal): Promise<void> {
+    if (signal.aborted) return Promise.resolve();
+    return new Promise((resolve) => {
+      const wake = (): true => {
+        for (const watcher of watchers) this.delete(watcher);
+        signal.removeEventListener('abort', wake);
+        resolve();
+        return true;
+      };
+      const watchers = ranges.map((range): Watcher => ({
+        range,
+        next: revision + 1,
+        accepts: () => true,
+        receive: wake,
+        onCompacted: wake,
+      }));
+      for (const watcher of watchers) this.add(watcher);
+      signal.addEventListener('abort', wake);
+    });
+  }
+
   #schedule(): void {
     this.#timer ??= this.clock.timer(0, () => {
       this.#timer = undefined;
@@ -259,23 +280,15 @@ export class WatchFeed {
     });
   }
 
-  /** Precedes each read, so that no watcher gets beyond the revision at which its keys left (S17). */
-  #giveUpMoved({ sharding }: ReadView['administration']): void {
-    if (sharding?.holdings === this.#holdings) return;
-    this.#holdings = sharding?.holdings;
-    for (const watchers of [this.#live.watchers, this.#past.watchers, this.#waiting, this.#paused]) {
-      for (const watcher of watchers) {
-        const next = this.positionOf(watcher);
-        if (servesSince(sharding, watcher.range, next)) continue;
-        this.delete(watcher);
-        watcher.next = next;
-        watcher.onMoved(watcher);
-      }
-    }
+  protected beforeRead?(): void;
+
+  protected *watchers(): Generator<Watcher> {
+    for (const watchers of [this.#live.watchers, this.#past.watchers, this.#waiting, this.#paused])
+      yield* watchers;
   }
 
-  #follow({ history, administration }: ReadView): WatchHistory {
-    this.#giveUpMoved(administration);
+  #follow({ history }: ReadView): WatchHistory {
+    this.beforeRead?.();
     this.#history ??= new WatchHistory(history, this.clock);
     this.#history.follow(history);
     return this.#history;
@@ -335,4 +348,17 @@ export class WatchFeed {
     this.#waiting.clear();
     this.#past.begin(first);
   }
+}
+
+export interface WatchStart {
+  readonly revision: number;
+  readonly compactRevision: number;
+}
+
+/** A feed, with what it has in addition if keys can be in other groups. */
+export interface WatchSource extends WatchFeed {
+  /** The watchers that are not fed from the local history. */
+  readonly spread?: ReadonlyMap<Watcher, { requestProgress(onProgress: (revision: number) => void): void }>;
+  /** Returns undefined if a watch can start from the local state. */
+  prepare?(range: KeyRange, startRevision: number, signal: CancelSignal): Promise<WatchStart> | undefined;
 }

@@ -4,32 +4,31 @@ import {
   type WatchRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { FlowControl } from '../../grpc-server/call.js';
-import type { StoreEvent } from '../../state/mvcc/history.js';
-import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
-import { isTombstone } from '../../state/mvcc/version.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import type { Caller } from '../caller.js';
+import type { StoreEvent } from '../../state/mvcc/history.js';
+import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
+import { isTombstone } from '../../state/mvcc/version.js';
 import { RequestThrottle } from '../request-throttle.js';
-import type { GroupQueries } from '../shards/queries.js';
-import { RoutedFeed, type WatchStart } from '../shards/routed-feed.js';
 import { refusalError, toCancelReason } from './errors.js';
 import { Headers } from './header.js';
 import { rangeOf } from './range.js';
 import { nearestExact } from './transaction-wire.js';
-import { WatchFeed, type Watcher } from './watch-feed.js';
+import { WatchFeed, type Watcher, type WatchSource, type WatchStart } from './watch-feed.js';
 import { defaultWatchSettings } from './watch-settings.js';
 import { eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
 
-type WatchingCaller = Pick<Caller, 'run' | 'checkRead' | 'checkWatching'>;
+/** Returns the present rights of a stream's client; undefined while every client may do everything. */
+type RightsToWatch = () =>
+  | { checkRead(ranges: readonly KeyRange[]): unknown; checkWatching(range: KeyRange): void }
+  | undefined;
 
 /** The service `etcdserverpb.Watch`, without its transport. */
 export class WatchApi {
   readonly headers: Headers;
-  readonly feed: WatchFeed;
-  readonly routed: RoutedFeed;
+
   /** Number of watches in all streams. */
   count = 0;
 
@@ -37,23 +36,14 @@ export class WatchApi {
     readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'stateChanged'>,
     readonly clock: Clock,
     readonly settings = defaultWatchSettings,
-    queries?: GroupQueries,
+    readonly feed: WatchSource = new WatchFeed(backend, clock, settings),
   ) {
     this.headers = new Headers(backend);
-    this.feed = new WatchFeed(backend, clock, settings);
-    this.routed = new RoutedFeed(this.feed, queries);
   }
 
-  /** Opens a stream, which can have any number of watches. @throws CallError as long as the cluster has no versioned store */
-  open(send: SendReply<WatchReply>, caller: WatchingCaller, flow?: FlowControl): WatchStream {
-    const view = this.backend.view();
-    if (!view.isAvailable) throw refusalError('not-available');
-    // The history is short until a client writes to the versioned store.
-    if (view.hasShortHistory) {
-      const transaction = { compares: [], success: [], failure: [] };
-      caller.run({ kind: 'transaction', transaction }).catch(() => undefined);
-    }
-    return new WatchStream(this, send, caller, flow);
+  /** Opens a stream, which can have any number of watches. */
+  open(send: SendReply<WatchReply>, rights: RightsToWatch, flow?: FlowControl): WatchStream {
+    return new WatchStream(this, send, rights, flow);
   }
 }
 
@@ -105,7 +95,7 @@ export class WatchStream {
   constructor(
     private readonly api: WatchApi,
     private readonly send: SendReply<WatchReply>,
-    private readonly caller: WatchingCaller,
+    private readonly rights: RightsToWatch,
     private readonly flow: FlowControl | undefined,
   ) {
     this.#throttle = new RequestThrottle(flow, streamLimitRequests);
@@ -140,7 +130,7 @@ export class WatchStream {
 
   close(): void {
     this.#closed.abort();
-    for (const watch of this.#watches.values()) this.api.routed.delete(watch);
+    for (const watch of this.#watches.values()) this.api.feed.delete(watch);
     this.api.count -= this.#watches.size;
     this.#watches.clear();
     this.#held.clear();
@@ -165,7 +155,7 @@ export class WatchStream {
       this.#send(view.revision, { watchId: noWatchId, created: true, canceled: true, cancelReason });
       return;
     }
-    const prepared = this.api.routed.prepare(range, nearestExact(options.startRevision), this.#closed);
+    const prepared = this.api.feed.prepare?.(range, nearestExact(options.startRevision), this.#closed);
     if (prepared === undefined) this.#start(options, range, view);
     else void this.#startLater(options, range, prepared);
   }
@@ -193,7 +183,7 @@ export class WatchStream {
       range,
       next: nearestExact(options.startRevision) || revision + 1,
       hasPrevious: options.prevKv,
-      onMoved: this.api.routed.onMoved,
+
       hasReceived: false,
       accepts: ({ change }) =>
         !filters.includes(isTombstone(change) ? FilterType.NODELETE : FilterType.NOPUT),
@@ -204,7 +194,7 @@ export class WatchStream {
     this.api.count += 1;
     this.#send(revision, { watchId: watch.id, created: true });
     if (watch.next < compactRevision) watch.onCompacted(compactRevision);
-    else this.api.routed.add(watch);
+    else this.api.feed.add(watch);
     if (progressNotify) this.#progressTimer ??= this.#startProgressTimer();
   }
 
@@ -223,8 +213,8 @@ export class WatchStream {
   /** Returns why the client may not read a range. */
   #denialOf(range: KeyRange, isOpen: boolean): string | undefined {
     try {
-      if (isOpen) this.caller.checkWatching(range);
-      else this.caller.checkRead([range]);
+      if (isOpen) this.rights()?.checkWatching(range);
+      else this.rights()?.checkRead([range]);
       return undefined;
     } catch (error) {
       return toCancelReason(error);
@@ -242,7 +232,7 @@ export class WatchStream {
   }
 
   #cancel(watch: Watch, why: Pick<WatchReply, 'compactRevision' | 'cancelReason'>): void {
-    this.api.routed.delete(watch);
+    this.api.feed.delete(watch);
     this.#held.delete(watch);
     if (this.#watches.delete(watch.id)) this.api.count -= 1;
     if (why.compactRevision !== undefined) this.#compactedIds.add(watch.id);
@@ -293,7 +283,7 @@ export class WatchStream {
   #resume(): void {
     const held = [...this.#held];
     this.#held.clear();
-    for (const watch of held) this.api.routed.add(watch);
+    for (const watch of held) this.api.feed.add(watch);
   }
 
   /**
@@ -301,8 +291,8 @@ export class WatchStream {
    * answer asks again.
    */
   #reportProgress(watchId: bigint, watches: readonly Watch[]): void {
-    const { spread } = this.api.routed;
-    if (!watches.some((watch) => spread.has(watch))) {
+    const { spread } = this.api.feed;
+    if (spread === undefined || !watches.some((watch) => spread.has(watch))) {
       const revision = this.api.feed.progressOf(watches);
       this.#sendProgress(watchId, watches, revision);
       return;

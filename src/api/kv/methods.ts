@@ -1,7 +1,6 @@
 import { KVServiceService as definition, type PutRequest } from '../../../gen/synod/kv/v1/kv.js';
 import { invalidArgument } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import { toCallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { encodeWrite } from '../../state/codec/encoded-write.js';
 import { readOperationFrame } from '../../state/codec/pipeline-wire.js';
@@ -15,11 +14,10 @@ import {
 } from '../../state/codec/wire.js';
 import { clientId, type Request, type Result, type WriteOperation } from '../../state/operation.js';
 import { operationProblem } from '../../state/validate.js';
-import type { AccessControl } from '../access/access-control.js';
-import { Caller, type CalledReplica } from '../caller.js';
-import { duplex, unary, type Method, type MethodContext, type Traits } from '../method.js';
-import { RoutedOperations } from '../shards/routed-operations.js';
-import type { Router } from '../shards/router.js';
+import type { Call } from '../call/call.js';
+import type { Traits } from '../call/context.js';
+import { textTask, type TaskRunner } from '../call/task.js';
+import { duplex, unary, type Method } from '../method.js';
 import { pipelineMethod } from './pipeline-wire.js';
 import { PipelineServer, type OperationObserver } from './pipeline.js';
 
@@ -34,18 +32,14 @@ const unexpected = (result: Result): never => {
 const noBytes = Buffer.alloc(0);
 
 /** Executes a request of `KVService`, which arrives in a unary call or in a Pipeline frame. Rejects with `CallError`. */
-export function execute(caller: Caller, request: KeyValueRequest): Promise<Result> {
-  try {
-    if (request.kind === 'write') return caller.write(request.write, request.session);
-    if (request.kind !== 'operation') return caller.changeSession(request);
-    const { operation, session } = request;
-    if (operation.kind === 'get') return caller.get(operation);
-    const problem = operationProblem(operation);
-    if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
-    return caller.write(encodeWrite(operation), session);
-  } catch (error) {
-    return Promise.reject(toCallError(error));
-  }
+export function execute(tasks: TaskRunner, request: KeyValueRequest, call: Call): Promise<Result> {
+  const detour = tasks.groups?.detours.text;
+  if (request.kind !== 'operation') return tasks.run(textTask(request), call, detour);
+  const { operation, session } = request;
+  if (operation.kind === 'get') return tasks.run(textTask(operation), call, detour);
+  const problem = operationProblem(operation);
+  if (problem !== undefined) return Promise.reject(invalidArgument('BAD_REQUEST', problem));
+  return tasks.run(textTask({ kind: 'write', write: encodeWrite(operation), session }), call, detour);
 }
 
 const writeOf = (kind: WriteOperation['kind'], { key, value, session }: PutRequest): Request => ({
@@ -56,21 +50,10 @@ const writeOf = (kind: WriteOperation['kind'], { key, value, session }: PutReque
 
 /** The methods of `synod.kv.v1.KVService`. */
 export function keyValueMethods(
-  replica: CalledReplica & Pick<ServiceBackend, 'leaderAddress' | 'membersHash'>,
-  access: AccessControl | undefined,
+  replica: Pick<ServiceBackend, 'leaderAddress' | 'membersHash'>,
+  tasks: TaskRunner,
   observer?: OperationObserver,
-  router?: Router,
 ): Method[] {
-  const call = (
-    request: KeyValueRequest,
-    context: MethodContext,
-    caller = Caller.of(replica, access, context, 'one'),
-  ): Promise<Result> => {
-    const result = execute(caller, request);
-    return router
-      ? result.catch((error: unknown) => new RoutedOperations(router, caller, context).follow(error, request))
-      : result;
-  };
   /** Put, Append and PutHash have requests with the same fields. */
   const write = (
     kind: WriteOperation['kind'],
@@ -83,8 +66,8 @@ export function keyValueMethods(
     unary(
       { path, requestDeserialize, readKnown: (bytes) => readWriteRequest(kind, bytes), responseSerialize },
       traits,
-      (request: PutRequest | WriteRequest, context) =>
-        call('write' in request ? request : writeOf(kind, request), context),
+      (request: PutRequest | WriteRequest, call) =>
+        execute(tasks, 'write' in request ? request : writeOf(kind, request), call),
     );
   return [
     unary(
@@ -94,27 +77,30 @@ export function keyValueMethods(
           result.kind === 'get' ? encodeGetResponse(result) : unexpected(result),
       },
       traits,
-      ({ key }, context) =>
-        call({ kind: 'operation', operation: { kind: 'get', key }, session: undefined }, context),
+      ({ key }, call) =>
+        execute(tasks, { kind: 'operation', operation: { kind: 'get', key }, session: undefined }, call),
     ),
     write('put', definition.put, () => noBytes),
     write('append', definition.append, () => noBytes),
     write('put-hash', definition.putHash, (result) =>
       result.kind === 'put-hash' ? definition.putHash.responseSerialize(result) : unexpected(result),
     ),
-    unary(definition.openSession, traits, async (_request, context) => {
-      const result = await call({ kind: 'open-session' }, context);
+    unary(definition.openSession, traits, async (_request, call) => {
+      const result = await execute(tasks, { kind: 'open-session' }, call);
       return result.kind === 'session-opened' ? { clientId: result.clientId } : unexpected(result);
     }),
-    unary(definition.closeSession, traits, async (request, context) => {
-      await call({ kind: 'close-session', clientId: parseField(() => clientId(request.clientId)) }, context);
+    unary(definition.closeSession, traits, async (request, call) => {
+      await execute(
+        tasks,
+        { kind: 'close-session', clientId: parseField(() => clientId(request.clientId)) },
+        call,
+      );
       return {};
     }),
-    duplex({ ...pipelineMethod, readKnown: readOperationFrame }, traits, (send, context) => {
-      const caller = Caller.of(replica, access, context, 'many');
+    duplex({ ...pipelineMethod, readKnown: readOperationFrame }, traits, (send, call) => {
       const stream = new PipelineServer({
         ...{ send, observer },
-        execute: (request) => call(request, context, caller),
+        execute: (request) => execute(tasks, request, call),
         leader: () => replica.leaderAddress,
         members: () => replica.membersHash,
       });

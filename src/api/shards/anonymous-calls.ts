@@ -5,9 +5,8 @@
  */
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
-import type { AccessControl } from '../access/access-control.js';
-import { guarded } from '../access/guard.js';
-import type { Method, MethodContext } from '../method.js';
+import type { MethodContext } from '../call/context.js';
+import { callUnary } from '../call/pipeline.js';
 import { notSent } from './group-stream.js';
 import type { ExecuteQuery, Query } from './queries.js';
 
@@ -16,18 +15,11 @@ const refusal = (): CallError => notSent('the other group has enabled authentica
 /** The certificate of the real connection is that of a replica, and must not name a user. */
 const noConnection = {};
 
-/** Returns a unary method for such calls. */
-export function forAnonymous(method: Method, access: AccessControl): Method {
-  const checked = guarded(method, access);
-  if (checked.kind !== 'unary') return checked;
-  return {
-    ...checked,
-    handle: (request, context) =>
-      checked.handle(request, { ...context, connection: noConnection }).catch((error: unknown) => {
-        throw error instanceof CallError && error.reason === 'INVALID_CREDENTIALS' ? refusal() : error;
-      }),
-  };
-}
+/** Executes such a call of a unary method that checks its clients. */
+export const callAnonymously: typeof callUnary = (endpoint, request, context) =>
+  callUnary(endpoint, request, { ...context, connection: noConnection }).catch((error: unknown) => {
+    throw error instanceof CallError && error.reason === 'INVALID_CREDENTIALS' ? refusal() : error;
+  });
 
 /** Executes a query for such a call. Only these two kinds are made for clients and touch their data. */
 export async function executeAnonymously(

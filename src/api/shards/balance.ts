@@ -2,12 +2,12 @@ import { Report, type Load } from '../../../gen/synod/group/v1/group.js';
 import type { BalanceResponse } from '../../../gen/synod/shard/v1/shard.js';
 import type { Assignment, MapChange, Plan } from '../../../gen/synod/shard/v1/state.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
-import { rootGroup } from '../../state/shards/map.js';
 import { spreads } from '../../state/shards/map-changes.js';
 import { mapOf } from '../../state/shards/map-versions.js';
+import { rootGroup } from '../../state/shards/map.js';
 import { Planner } from '../../state/shards/planner.js';
+import { GroupUnavailable } from '../call/errors.js';
 import { isOutage } from './group-stream.js';
-import { GroupUnavailable } from './placement.js';
 import type { GroupQueries } from './queries.js';
 
 /** The map is still unchanged when a request asks for the loads, so their loss leaves no outcome in doubt. */

@@ -12,8 +12,10 @@ import type { SendReply } from '../../rpc/handlers.js';
 import { fromRpcStatus, toRpcStatus } from '../../rpc/status.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import { duplex, type Method, type MethodContext } from '../method.js';
-import { Elsewhere, GroupUnavailable, NotHere } from './placement.js';
+import type { MethodContext } from '../call/context.js';
+import { GroupUnavailable } from '../call/errors.js';
+import { duplex, type Method } from '../method.js';
+import { Elsewhere, NotHere } from './placement.js';
 
 /** A frame is sent when it reaches this size. Only a single request makes it much larger. */
 export const frameBytes = 1024 * 1024;

@@ -17,8 +17,10 @@ import { enrolmentProblem, noResult, notUpgraded } from '../../state/shards/comm
 import { reclaimProblem, unknownOrigin } from '../../state/shards/reclaim.js';
 import { keyRangeOf } from '../../state/shards/spans.js';
 import type { AccessControl } from '../access/access-control.js';
-import type { Method, MethodContext } from '../method.js';
-import { executeAnonymously, forAnonymous } from './anonymous-calls.js';
+import type { MethodContext } from '../call/context.js';
+import { callUnary, endpointOf } from '../call/pipeline.js';
+import type { Method } from '../method.js';
+import { callAnonymously, executeAnonymously } from './anonymous-calls.js';
 import { checkSender, type ExecuteCall } from './exchange-service.js';
 import { notSent } from './group-stream.js';
 import type { ExecuteQuery } from './queries.js';
@@ -113,12 +115,12 @@ export function groupCalls(
   methods: readonly Method[],
   access: AccessControl | undefined,
 ): ExecuteCall {
-  const byPath = new Map(methods.map((method) => [method.path, method]));
+  const byPath = new Map(methods.map((method) => [method.path, endpointOf(method, undefined)]));
   // With an access file, the sender checks every client.
   const forUnchecked =
     access === undefined || group.hasAccessFile
       ? undefined
-      : new Map(methods.map((method) => [method.path, forAnonymous(method, access)]));
+      : new Map(methods.map((method) => [method.path, endpointOf(method, access)]));
   return async (call, frame, { connection, signal }) => {
     const { path, request, requestId } = call;
     const isAnonymous = call.isAnonymous === true && forUnchecked !== undefined;
@@ -136,6 +138,6 @@ export function groupCalls(
     checkSender(group.local, frame);
     const method = (isAnonymous ? forUnchecked : byPath).get(path);
     if (method?.kind !== 'unary') throw invalidArgument('BAD_REQUEST', 'this method cannot be passed on');
-    return (await method.handle(request, context))();
+    return (isAnonymous ? callAnonymously : callUnary)(method, request, context);
   };
 }

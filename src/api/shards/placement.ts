@@ -1,18 +1,9 @@
 import type { Place, Sharding } from '../../../gen/synod/shard/v1/state.js';
 import { CallError, type CallReason } from '../../rpc/call-error.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
-import type { SessionOperation } from '../../state/operation.js';
-import {
-  highest,
-  holdingsIn,
-  isReadable,
-  isWritable,
-  ownerOf,
-  placesOf,
-} from '../../state/shards/holdings.js';
-import { rootGroup } from '../../state/shards/map.js';
+import { highest, isReadable, ownerOf, placesOf } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import { footprintOf } from '../../state/shards/ownership.js';
+import { rootGroup } from '../../state/shards/map.js';
 import { partsIn, prefixSpan, quotedKey, spanOf, type Span } from '../../state/shards/spans.js';
 import { keyOfOtherUnit } from '../../state/shards/units.js';
 
@@ -48,13 +39,6 @@ export class Elsewhere extends CallError {
   }
 }
 
-/** A request was not executed because of another group, so another replica of this one would not help. */
-export class GroupUnavailable extends CallError {
-  constructor(problem: string) {
-    super({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${problem}` });
-  }
-}
-
 /** Applies wherever the keys are now, so that no move breaks a program. @throws CallError */
 export function checkOneUnit(sharding: Sharding | undefined, ranges: readonly KeyRange[]): void {
   const other = sharding && keyOfOtherUnit(mapOf(sharding).rules, ranges.map(spanOf));
@@ -65,21 +49,14 @@ export function checkOneUnit(sharding: Sharding | undefined, ranges: readonly Ke
     );
 }
 
-function elsewhere(sharding: Sharding, ranges: readonly KeyRange[], isRead: boolean): CallError {
+/** The refusal of ranges that this group does not serve. */
+export function refusalFor(sharding: Sharding, ranges: readonly KeyRange[], isRead: boolean): CallError {
   const first = notHereFor(sharding, ranges[0]?.key, isRead);
   const places = isRead ? ranges.flatMap((range) => placesOf(sharding, spanOf(range))) : [];
   return places.some(({ group }) => group !== first.owner) ? new Elsewhere(places) : first;
 }
 
-/** Returns the oldest revision that has moved with the keys. @throws CallError unless this group serves all of them */
-export function checkReadable(sharding: Sharding | undefined, ranges: readonly KeyRange[]): number {
-  if (sharding === undefined) return 0;
-  const holdings = holdingsIn(sharding, ranges);
-  if (!holdings.every(isReadable)) throw elsewhere(sharding, ranges, true);
-  return highest(holdings, 'oldest');
-}
-
-/** As `checkReadable`. @throws Elsewhere */
+/** Returns the oldest revision that has moved with the keys. @throws Elsewhere unless this group serves all of them */
 export function checkServed(sharding: Sharding | undefined, span: Span, serves = isReadable): number {
   if (sharding === undefined) return 0;
   const holdings = partsIn(sharding.holdings, span);
@@ -89,19 +66,3 @@ export function checkServed(sharding: Sharding | undefined, span: Span, serves =
 
 /** Kubernetes reads a key to learn how recent its cache of the keys below it must be, so the revision covers those too (S18). */
 export const spanBelow = (key: string): Span => prefixSpan(key.endsWith('/') ? key : `${key}/`);
-
-/** Saves the log entry of a write that would be rejected there. Returns its first key. @throws CallError */
-export function checkWritable(
-  sharding: Sharding,
-  operation: SessionOperation,
-  reveals: readonly KeyRange[],
-): string | undefined {
-  if (operation.kind !== 'transaction') {
-    if (sharding.group !== rootGroup) throw new NotHere(rootGroup);
-    return undefined;
-  }
-  const { ranges } = footprintOf(operation.transaction);
-  checkOneUnit(sharding, [...ranges, ...reveals]);
-  if (!holdingsIn(sharding, ranges).every(isWritable)) throw elsewhere(sharding, ranges, false);
-  return ranges[0]?.key;
-}

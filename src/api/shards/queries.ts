@@ -11,8 +11,9 @@ import { placesOf } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { pauseAfterMs } from '../../state/shards/search.js';
 import type { Span } from '../../state/shards/spans.js';
+import { GroupUnavailable } from '../call/errors.js';
 import { isOutage } from './group-stream.js';
-import { Elsewhere, GroupUnavailable } from './placement.js';
+import { Elsewhere } from './placement.js';
 import { searchLimitMs, type Router } from './router.js';
 
 export type Query = Exclude<

@@ -1,13 +1,14 @@
-import { LeaseKeepAliveResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { Report, SpanResponse, type Level } from '../../../gen/synod/group/v1/group.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { Coordinator } from '../../replica/shards/coordinator.js';
 import { LoadMeter } from '../../replica/shards/load-meter.js';
+import { Cancellation } from '../../runtime/cancellation.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { Planner } from '../../state/shards/planner.js';
-import { Caller } from '../caller.js';
+import { internalCall } from '../call/call.js';
 import { toEtcdError } from '../etcd/errors.js';
-import type { EtcdApi } from '../etcd/methods.js';
+import type { EtcdServices } from '../etcd/methods.js';
 import { notSent } from './group-stream.js';
 import { needsLeader, noResponse, type ExecuteQuery, type GroupQueries } from './queries.js';
 import { SpanRequests } from './span-requests.js';
@@ -17,10 +18,10 @@ import { Standing } from './standing.js';
 export function queryExecutor(
   replica: ServiceBackend,
   queries: GroupQueries,
-  { keyValues, watches, leases }: EtcdApi,
+  { tasks, keyValues, watches, leases }: EtcdServices,
 ): ExecuteQuery {
   const { local } = queries;
-  const spans = new SpanRequests(replica, local, keyValues, watches.feed);
+  const spans = new SpanRequests(tasks, local, keyValues, watches.feed);
   local.eachSecond.add(() => {
     const value = local.sampler.take();
     if (value.requests > 0)
@@ -38,6 +39,13 @@ export function queryExecutor(
     if (compacted > (local.sharding?.compacted ?? 0))
       await local.apply({ kind: { $case: 'compact', value: compacted } });
     return { revision: local.revision, loads: wantsLoads ? meter.loads() : [], silentGroups: [] };
+  }
+
+  function renew(id: LeaseId): Promise<Uint8Array> {
+    const ended = new Cancellation();
+    return new Promise<Uint8Array>((send, end) =>
+      leases.keepAlive(send, { ...internalCall(), signal: ended, end }).onMessage(id),
+    ).finally(() => ended.abort());
   }
 
   function reportOfAll(): Report {
@@ -63,9 +71,7 @@ export function queryExecutor(
           revision: (await replica.frontend.read(false, { signal })).revision,
         }).finish();
       case 'renewal':
-        return LeaseKeepAliveResponse.encode(
-          await leases.keepAlive({ ID: BigInt(query.value) }, Caller.internal(replica)),
-        ).finish();
+        return renew(query.value);
       case 'level':
         return Report.encode(await level(query.value)).finish();
       case 'sample':

@@ -2,52 +2,67 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import { servesSince } from '../../state/shards/holdings.js';
 import { spanOf } from '../../state/shards/spans.js';
-import type { Watcher, WatchFeed } from '../etcd/watch-feed.js';
+import { WatchFeed, type Watcher, type WatchSource, type WatchStart } from '../etcd/watch-feed.js';
 import { highestRevision, type GroupQueries } from './queries.js';
 import { SpreadWatch } from './spread-watch.js';
-
-export interface WatchStart {
-  readonly revision: number;
-  readonly compactRevision: number;
-}
 
 const retryMs = 200;
 
 /** Feeds watchers from the local history while this group serves their keys, and from then on from their owners. */
-export class RoutedFeed {
+export class RoutedFeed extends WatchFeed implements WatchSource {
   readonly spread = new Map<Watcher, SpreadWatch>();
+  #holdings: object | undefined;
 
   constructor(
-    private readonly feed: WatchFeed,
-    private readonly queries: GroupQueries | undefined,
-  ) {}
+    private readonly queries: GroupQueries,
+    ...base: ConstructorParameters<typeof WatchFeed>
+  ) {
+    super(...base);
+  }
 
   /** The longest time for which an event has waited for another group. */
   get heldMs(): number {
-    const nowMs = this.queries?.local.clock.now() ?? 0;
+    const nowMs = this.queries.local.clock.now();
     return [...this.spread.values()].reduce(
       (found, { heldSinceMs = nowMs }) => Math.max(found, nowMs - heldSinceMs),
       0,
     );
   }
 
-  add(watcher: Watcher): void {
+  override add(watcher: Watcher): void {
     const spread = this.spread.get(watcher);
-    if (spread === undefined) this.feed.add(watcher);
-    else spread.resume();
+    if (spread !== undefined) spread.resume();
+    else if (servesSince(this.queries.local.sharding, watcher.range, watcher.next)) super.add(watcher);
+    else this.#giveUp(watcher);
   }
 
-  delete(watcher: Watcher): void {
-    this.feed.delete(watcher);
+  override delete(watcher: Watcher): void {
+    super.delete(watcher);
     this.spread.get(watcher)?.close();
     this.spread.delete(watcher);
   }
 
-  readonly onMoved = (watcher: Watcher): void => {
-    if (this.queries === undefined) return;
-    this.spread.set(watcher, new SpreadWatch(this.queries, watcher));
-    this.add(watcher);
-  };
+  /** No watcher may get beyond the revision at which its keys left (S17). */
+  protected override beforeRead(): void {
+    const { sharding } = this.queries.local;
+    if (sharding?.holdings === this.#holdings) return;
+    this.#holdings = sharding?.holdings;
+    for (const watcher of this.watchers()) {
+      const next = this.positionOf(watcher);
+      if (servesSince(sharding, watcher.range, next)) continue;
+      watcher.next = next;
+      this.#giveUp(watcher);
+    }
+  }
+
+  #giveUp(watcher: Watcher): void {
+    super.delete(watcher);
+    if (watcher.onMoved !== undefined) watcher.onMoved();
+    else {
+      this.spread.set(watcher, new SpreadWatch(this.queries, watcher));
+      this.add(watcher);
+    }
+  }
 
   /**
    * Closes the revision before the start of a watch in all of its groups (S19), however long that takes.
@@ -56,34 +71,11 @@ export class RoutedFeed {
    */
   prepare(range: KeyRange, startRevision: number, signal: CancelSignal): Promise<WatchStart> | undefined {
     const { queries } = this;
-    if (queries?.local.hasLanes !== true) return undefined;
+    if (!queries.local.hasLanes) return undefined;
     const { sharding, revision } = queries.local;
     if (startRevision <= revision + 1 && servesSince(sharding, range, startRevision || revision + 1))
       return undefined;
     return closeStart(queries, range, startRevision, signal);
-  }
-
-  /** Resolves when a key in one of the ranges may have changed after a revision, or when the signal aborts. */
-  nextChange(ranges: readonly KeyRange[], revision: number, signal: CancelSignal): Promise<void> {
-    if (signal.aborted) return Promise.resolve();
-    return new Promise((resolve) => {
-      const wake = (): true => {
-        for (const watcher of watchers) this.delete(watcher);
-        signal.removeEventListener('abort', wake);
-        resolve();
-        return true;
-      };
-      const watchers = ranges.map((range): Watcher => ({
-        range,
-        next: revision + 1,
-        accepts: () => true,
-        receive: wake,
-        onCompacted: wake,
-        onMoved: this.onMoved,
-      }));
-      for (const watcher of watchers) this.add(watcher);
-      signal.addEventListener('abort', wake);
-    });
   }
 }
 

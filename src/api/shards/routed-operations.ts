@@ -1,13 +1,13 @@
 import { KVServiceService as service, PutRequest } from '../../../gen/synod/kv/v1/kv.js';
-import { directKey, requestedCluster } from '../../rpc/metadata.js';
+import { directKey } from '../../rpc/metadata.js';
 import { bufferOf, toBinaryString } from '../../runtime/bytes.js';
-import { encodeWrite, keyOf } from '../../state/codec/encoded-write.js';
-import type { KeyValueRequest, WriteRequest } from '../../state/codec/wire.js';
+import { keyOf } from '../../state/codec/encoded-write.js';
+import type { WriteRequest } from '../../state/codec/wire.js';
 import { clientId, type GetOperation, type Result, type SessionRequest } from '../../state/operation.js';
 import { ownerOf } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
-import type { Caller } from '../caller.js';
-import type { MethodContext } from '../method.js';
+import type { Call } from '../call/call.js';
+import { textTask, type TaskRunner, type TextRequest } from '../call/task.js';
 import { NotHere } from './placement.js';
 import type { Router } from './router.js';
 
@@ -21,20 +21,16 @@ const writePaths = {
 export class RoutedOperations {
   constructor(
     private readonly router: Router,
-    private readonly caller: Caller,
-    private readonly context: MethodContext,
+    private readonly tasks: TaskRunner,
+    private readonly call: Call,
   ) {}
 
   /** @throws CallError */
-  follow(failure: unknown, request: KeyValueRequest): Promise<Result> {
-    const { isPassedOn, metadata } = this.context;
+  follow(failure: unknown, request: TextRequest): Promise<Result> {
+    const { isPassedOn, metadata } = this.call;
     if (!(failure instanceof NotHere) || isPassedOn || metadata.get(directKey) !== undefined) throw failure;
     if (request.kind === 'write') return this.#write(failure, request);
-    if (request.kind !== 'operation') return this.#changeSession(request);
-    const { operation, session } = request;
-    return operation.kind === 'get'
-      ? this.#get(failure, operation)
-      : this.#write(failure, { kind: 'write', write: encodeWrite(operation), session });
+    return request.kind === 'get' ? this.#get(failure, request) : this.#changeSession(request);
   }
 
   #get(failure: NotHere, operation: GetOperation): Promise<Result> {
@@ -44,8 +40,8 @@ export class RoutedOperations {
     });
     return this.router.follow(
       failure,
-      { here: () => this.caller.get(operation), there },
-      this.context.signal,
+      { here: () => this.tasks.run(textTask(operation), this.call), there },
+      this.call.signal,
     );
   }
 
@@ -61,28 +57,29 @@ export class RoutedOperations {
 
   /** A write leaves the group of its session only after that has recorded the refusal. Its sequence then becomes a request id (S12). */
   async #write(failure: NotHere, request: WriteRequest): Promise<Result> {
-    const { router, caller, context } = this;
+    const { router, tasks, call } = this;
     const { write, session } = request;
     const { sharding, number } = router.local;
     const { hasAuth } = router.links;
-    const home = requestedCluster(context.metadata) === undefined ? rootGroup : number;
+    const home = call.clusterId === undefined ? rootGroup : number;
     if (session !== undefined && home !== number) {
       try {
-        return await this.#writeAt(home, request, caller.requestId);
+        return await this.#writeAt(home, request, call.requestId);
       } catch (error) {
         if (!(error instanceof NotHere)) throw error;
       }
     }
     const requestId =
-      caller.requestId ?? (session && `session ${home} ${session.clientId} ${session.sequence}`);
+      call.requestId ?? (session && `session ${home} ${session.clientId} ${session.sequence}`);
     const attempts = {
-      here: (): Promise<Result> => caller.write(write, undefined, requestId),
+      here: (): Promise<Result> =>
+        tasks.run(textTask({ ...request, session: undefined }), { ...call, requestId }),
       there: (group: number): Promise<Result> =>
         this.#writeAt(group, { ...request, session: undefined }, requestId),
     };
     const first =
       session && sharding ? new NotHere(ownerOf(sharding, toBinaryString(keyOf(write)))) : failure;
-    return router.follow(first, attempts, context.signal, hasAuth);
+    return router.follow(first, attempts, call.signal, hasAuth);
   }
 
   async #writeAt(

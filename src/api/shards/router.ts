@@ -5,12 +5,13 @@ import { CallError } from '../../rpc/call-error.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Login } from '../../state/administration.js';
 import { loginToWire } from '../../state/codec/administration-wire.js';
-import { rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
+import { rootGroup } from '../../state/shards/map.js';
 import { pauseAfterMs } from '../../state/shards/search.js';
+import { GroupUnavailable } from '../call/errors.js';
 import type { Stub } from '../table.js';
 import { GroupLinks, type ConnectToGroup } from './links.js';
-import { GroupUnavailable, NotHere } from './placement.js';
+import { NotHere } from './placement.js';
 
 export const searchLimitMs = 2000;
 const broadcastLimitMs = 1000;

@@ -1,4 +1,4 @@
-import { LeaseKeepAliveResponse, LeaseService as service } from '../../../gen/etcdserverpb/rpc.js';
+import { LeaseService as service } from '../../../gen/etcdserverpb/rpc.js';
 import type { LeaseStep, Place, ShardCommand } from '../../../gen/synod/shard/v1/state.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { toBinaryString } from '../../runtime/bytes.js';
@@ -6,14 +6,15 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Lease, Leases } from '../../state/mvcc/leases.js';
 import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
-import type { Result } from '../../state/operation.js';
+import { StoreRefused } from '../../state/read-view.js';
 import { fenceOf, nameOf, shareOf } from '../../state/shards/leases.js';
-import { rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
+import { rootGroup } from '../../state/shards/map.js';
 import { acceptsKey, footprintOf } from '../../state/shards/ownership.js';
 import { partAt, pauseAfterMs } from '../../state/shards/search.js';
+import { GroupUnavailable } from '../call/errors.js';
 import { isOutage } from './group-stream.js';
-import { GroupUnavailable, notHereFor } from './placement.js';
+import { notHereFor } from './placement.js';
 import type { GroupQueries } from './queries.js';
 
 const command = (value: LeaseStep): ShardCommand => ({ kind: { $case: 'lease', value } });
@@ -39,19 +40,22 @@ export class SharedLeases {
   }
 
   /** Runs a transaction after this group has adopted its leases. Only group 1 knows that a lease does not exist. */
-  async withLeases(
+  async withLeases<Response>(
     transaction: Transaction,
-    write: () => Promise<Result>,
+    write: () => Promise<Response>,
     signal: CancelSignal,
-  ): Promise<Result> {
+  ): Promise<Response> {
     const { leased } = footprintOf(transaction);
     for (let attempt = 0; attempt < writeAttempts; attempt += 1) {
       let refusal: AdoptionRefusal | undefined;
       for (const { id, key } of leased) refusal = (await this.#adopt(id, key, signal)) ?? refusal;
       // The branch that is taken may need none of the refused leases.
-      const result = await write();
-      if (result.kind !== 'stored' || result.outcome !== 'lease-not-found') return result;
-      if (refusal !== undefined) return { kind: 'stored', outcome: refusal };
+      try {
+        return await write();
+      } catch (error) {
+        if (!(error instanceof StoreRefused) || error.refusal !== 'lease-not-found') throw error;
+        if (refusal !== undefined) throw new StoreRefused(refusal);
+      }
     }
     throw new GroupUnavailable('too many leases are ending');
   }
@@ -77,13 +81,6 @@ export class SharedLeases {
       signal,
     );
     return found.flatMap(({ keys }) => keys);
-  }
-
-  async renewAtRoot(id: LeaseId, signal: CancelSignal): Promise<LeaseKeepAliveResponse> {
-    const { queries } = this;
-    return LeaseKeepAliveResponse.decode(
-      await queries.router.atRoot(() => queries.ask(rootGroup, { $case: 'renewal', value: id }), signal),
-    );
   }
 
   /** Waits for some seconds while a lease is ending. Returns whether its keys are gone. */

@@ -7,7 +7,6 @@ import {
 import type { LeaseName } from '../../../gen/synod/shard/v1/state.js';
 import type { MessageInParts } from '../../grpc-server/call.js';
 import { invalidArgument } from '../../replica/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { parseField } from '../../rpc/decoding.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -19,7 +18,9 @@ import { isWritable, servesSince } from '../../state/shards/holdings.js';
 import { movedChanges, type Changes } from '../../state/shards/moved-changes.js';
 import { movedVersion } from '../../state/shards/pieces.js';
 import { includes, keyRangeOf, partsIn, type Span } from '../../state/shards/spans.js';
-import { Caller } from '../caller.js';
+import { lengthenHistory } from '../call/availability.js';
+import { internalCall } from '../call/call.js';
+import type { TaskRunner } from '../call/task.js';
 import type { KeyValueApi } from '../etcd/kv.js';
 import { encodeRange } from '../etcd/range-encoding.js';
 import { rangeOf } from '../etcd/range.js';
@@ -37,7 +38,7 @@ type Polled = Changes & { readonly compactRevision?: number };
 /** Executes this group's part of a request over several groups. */
 export class SpanRequests {
   constructor(
-    private readonly replica: ServiceBackend,
+    private readonly tasks: TaskRunner,
     private readonly local: LocalGroup,
     private readonly keyValues: KeyValueApi,
     private readonly feed: WatchFeed,
@@ -52,16 +53,12 @@ export class SpanRequests {
       throw invalidArgument('BAD_REQUEST', 'the request has no keys');
     checkServed(this.local.sharding, span);
     if (kind.$case === 'keysOfLease' || (kind.$case === 'probe' && kind.value))
-      await this.replica.frontend.read(false, { signal });
-    // Later requests read the past, and only a transaction lengthens the history.
-    if (this.replica.view().hasShortHistory)
-      await Caller.internal(this.replica).run({
-        kind: 'transaction',
-        transaction: { compares: [], success: [], failure: [] },
-      });
+      await this.tasks.replica.frontend.read(false, { signal });
+    // Later requests read the past.
+    await lengthenHistory(this.tasks, internalCall());
     // A replica that serves the keys after this has all of their changes through the revision, so it needs no barrier (S7).
     await this.local.close(revision);
-    const view = this.replica.view();
+    const view = this.tasks.replica.view();
     const oldest = checkServed(this.local.sharding, span);
     view.checkOwnership = (): number => oldest;
     const respond = (fields: Partial<SpanResponse>): Uint8Array =>

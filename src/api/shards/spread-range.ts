@@ -10,10 +10,11 @@ import type { Version } from '../../state/mvcc/version.js';
 import { StoreRefused } from '../../state/read-view.js';
 import type { RequestMemory } from '../../state/request-memory.js';
 import { spanOf, type Span } from '../../state/shards/spans.js';
+import { GroupUnavailable } from '../call/errors.js';
 import { rangeTags } from '../etcd/range-encoding.js';
 import { isPlainPage, rangeOf, Selection, type Selected } from '../etcd/range.js';
 import { requestedRevision } from '../etcd/transaction-wire.js';
-import { GroupUnavailable, spanBelow } from './placement.js';
+import { spanBelow } from './placement.js';
 import { highestRevision, versionFromWire, type GroupQueries } from './queries.js';
 
 interface Part {

@@ -74,7 +74,9 @@ export class CallCounters {
 
   /** The transport does not know which of the methods with one request have a stream of responses. */
   noteKinds(methods: readonly Method[]): void {
-    const streaming = methods.filter(({ kind }) => kind === 'response-stream').map(({ path }) => path);
+    const streaming = methods
+      .filter(({ handler }) => handler.kind === 'response-stream')
+      .map(({ path }) => path);
     for (const counters of this.#methods)
       if (streaming.includes(`/${counters.service}/${counters.method}`)) counters.type = 'server_stream';
   }

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { status } from '@grpc/grpc-js';
 import {
   ROOT_CONTEXT,
@@ -11,9 +12,9 @@ import {
   type Tracer,
 } from '@opentelemetry/api';
 import { SamplingDecision, TraceIdRatioBasedSampler } from '@opentelemetry/sdk-trace';
-import { setTimeout as sleep } from 'node:timers/promises';
+import type { MethodContext } from '../../api/call/context.js';
+import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 import type { CallObserver, RequestMetadata } from '../../grpc-server/call.js';
-import type { MethodContext } from '../../api/method.js';
 import type { Frontend, Origin } from '../../replica/service-backend.js';
 import { toCallError } from '../../rpc/call-error.js';
 import type { CallContext } from '../../rpc/handlers.js';
@@ -21,7 +22,6 @@ import { requestedCluster } from '../../rpc/metadata.js';
 import { parseTraceparent, traceparentKey, type TraceParent } from '../../rpc/traceparent.js';
 import type { Logger } from '../../runtime/logger.js';
 import { version } from '../defaults.js';
-import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 import { operationNames } from './call-counters.js';
 import { TracedSignal, type CommandTimes, type Interval } from './log-times.js';
 import { exportingProvider } from './trace-export.js';

@@ -90,7 +90,7 @@ export async function serveClientServices(
   const tracing = await monitoring.startTracing(peerAddress);
   server.observeCalls(monitoring.observerFor);
   const schemes = { clients: schemeOf(tls.clients), peers: schemeOf(tls.peers) };
-  const { methods, peerMethods, watches } = storeMethods({
+  const { methods, peerMethods, watches, feed } = storeMethods({
     connectToGroup: pageSetting.connectToGroup,
     ...{ replica, access, operations: calls.addPipeline(pipelineMethod.path) },
     etcd:
@@ -127,8 +127,7 @@ export async function serveClientServices(
     server,
     replica,
     page,
-    () =>
-      monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count, feed: watches?.routed }),
+    () => monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count, feed }),
     isGatewayOff ? undefined : gateway,
   );
   pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);

@@ -1,5 +1,6 @@
 import type { AccessControl } from '../../api/access/access-control.js';
-import type { Encode, Method, MethodContext } from '../../api/method.js';
+import { encodeReply, type Encode, type MethodContext } from '../../api/call/context.js';
+import type { Method } from '../../api/method.js';
 import { MethodTable } from '../../api/table.js';
 import {
   mountReplyStream,
@@ -9,7 +10,6 @@ import {
   type HandlerHooks,
 } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
-import type { MessageInParts } from '../../grpc-server/call.js';
 
 export interface MountOptions extends Omit<HandlerHooks, 'receiveLimitBytes'> {
   /** Undefined if every client may call every method. */
@@ -18,7 +18,7 @@ export interface MountOptions extends Omit<HandlerHooks, 'receiveLimitBytes'> {
   readonly interceptFor?: ((call: CallContext['call']) => MethodContext['intercept']) | undefined;
 }
 
-const encoded = <Bytes>(encode: Encode<Bytes>): Bytes => encode();
+const encoded = (encode: Encode): Uint8Array => encode();
 
 /** Serves methods over gRPC, and returns their table. */
 export function mount(server: Server, methods: readonly Method[], options: MountOptions): MethodTable {
@@ -34,11 +34,11 @@ export function mount(server: Server, methods: readonly Method[], options: Mount
     const { path, receiveLimitBytes, namesLeader } = method;
     const hooks = { ...reports, receiveLimitBytes, leader: namesLeader === true ? leader : undefined };
     if (method.kind === 'unary')
-      mountUnary<Encode<Uint8Array | MessageInParts>>(
+      mountUnary(
         server,
         path,
-        encoded,
-        (request, call) => method.handle(request, contextOf(call)),
+        encodeReply,
+        (request, call, respond, fail) => method.handle(request, contextOf(call), respond, fail),
         hooks,
       );
     else if (method.kind === 'response-stream')

@@ -5,7 +5,8 @@
  *
  * Its calls begin in the process of the replica, so they also reach one that has just started or is cut off.
  */
-import type { Method, MethodContext } from '../../api/method.js';
+import type { MethodContext } from '../../api/call/context.js';
+import { callUnary, type Endpoint } from '../../api/call/pipeline.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { metadataOf } from '../../rpc/metadata.js';
@@ -129,7 +130,7 @@ export class Stranger {
   }
 
   /** @param isForbidden whether any response is a violation, and not only one with a secret */
-  #call({ host, process }: Target, method: Method, limitMs: number, isForbidden = false): void {
+  #call({ host, process }: Target, method: Endpoint, limitMs: number, isForbidden = false): void {
     const { path } = method;
     const signal = new Cancellation();
     if (limitMs !== Infinity) process.clock.timer(limitMs, () => signal.abort());
@@ -155,14 +156,14 @@ export class Stranger {
 
 /** Sends one request to a method of any kind. Rejects with the error that ends the call. */
 async function exchange(
-  method: Method,
+  method: Endpoint,
   request: Buffer,
   context: MethodContext,
   onResponse: (bytes: Uint8Array) => void,
 ): Promise<void> {
   switch (method.kind) {
     case 'unary': {
-      const response = (await method.handle(request, context))();
+      const response = await callUnary(method, request, context);
       onResponse(response instanceof Uint8Array ? response : Buffer.concat([...response.parts]));
       return;
     }

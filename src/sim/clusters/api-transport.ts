@@ -1,7 +1,7 @@
-import type { MethodContext } from '../../api/method.js';
+import type { MethodContext } from '../../api/call/context.js';
 import type { Stub } from '../../api/table.js';
-import type { Call, CallOptions, DuplexEvents, OpenDuplex } from '../../rpc/call.js';
 import { CallError, toCallError } from '../../rpc/call-error.js';
+import type { Call, CallOptions, DuplexEvents, OpenDuplex } from '../../rpc/call.js';
 import type { StreamHandler } from '../../rpc/handlers.js';
 import { clusterKey, metadataOf, requestIdKey } from '../../rpc/metadata.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';

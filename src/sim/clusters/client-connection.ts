@@ -1,5 +1,5 @@
 import { KVServiceService as keyValues } from '../../../gen/synod/kv/v1/kv.js';
-import type { MethodContext } from '../../api/method.js';
+import type { MethodContext } from '../../api/call/context.js';
 import type { MethodTable } from '../../api/table.js';
 import type { ReplicaConnection } from '../../client/endpoint-selector.js';
 import { pipelineMethod } from '../../client/pipeline-service.js';

@@ -1,5 +1,5 @@
 import { KVService as keyValues } from '../../../gen/etcdserverpb/rpc.js';
-import type { MethodContext } from '../../api/method.js';
+import type { MethodContext } from '../../api/call/context.js';
 import type { MethodTable } from '../../api/table.js';
 import { storeOver } from '../../client/store-service.js';
 import { queryToWire, transactionToWire } from '../../client/store-wire.js';

@@ -1,13 +1,12 @@
 import { expect } from 'chai';
 import { RangeRequest_SortTarget as SortTarget, RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
-import type { Caller } from '../../../src/api/caller.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import { PageCounts } from '../../../src/api/etcd/page-counts.js';
-import { TimeSlices } from '../../../src/runtime/time-slices.js';
-import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seededRandom } from '../../../src/runtime/random.js';
+import { TimeSlices } from '../../../src/runtime/time-slices.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
+import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../../state/driven-state.js';
@@ -32,9 +31,10 @@ describe('paging through a range', () => {
       { view, identity: { clusterId: 'test', replica: replicaId(1), round: 1 } },
       instantClock,
     );
-    const caller = { read: () => Promise.resolve(view()) } as unknown as Caller;
     const countOf = async (key: string, end: string, revision: bigint) => {
-      const { parts } = await api.range(range(key, end, { limit: 50n, revision }), caller);
+      const { parts } = await api
+        .range(range(key, end, { limit: 50n, revision }))
+        .respond(view(), view().revision);
       return Number(RangeResponse.decode(Buffer.concat([...parts])).count);
     };
     for (let first = 1000; first < 2500; first += 50) {
@@ -51,10 +51,9 @@ describe('paging through a range', () => {
     for (let first = 1010; first < 3100; first += 150)
       expect(await countOf(`${first - 1}\0`, '4', 1951n)).to.equal(Math.max(0, 2950 - first));
     expect(rowsRead, 'if two of three pages go to other replicas').to.be.below(2 * 2000);
-    const { parts } = await api.range(
-      range('1000', '1002', { keysOnly: true, sortTarget: SortTarget.VALUE }),
-      caller,
-    );
+    const { parts } = await api
+      .range(range('1000', '1002', { keysOnly: true, sortTarget: SortTarget.VALUE }))
+      .respond(view(), view().revision);
     const { kvs } = RangeResponse.decode(Buffer.concat([...parts]));
     expect(
       kvs.map(({ value }) => value.length),

@@ -7,13 +7,14 @@ import {
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
-import type { Caller } from '../../../src/api/caller.js';
+import type { Task } from '../../../src/api/call/task.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import type { EncodedReply } from '../../../src/api/etcd/range-encoding.js';
 import { errorMessage } from '../../../src/runtime/errors.js';
 import { defaultRequestLimits } from '../../../src/state/limits.js';
 import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { run } from '../../state/mvcc/at-once.js';
+import type { Outcome } from '../../../src/state/mvcc/transaction.js';
 import { nested, put, puts, range, reads, remove, removes, txn } from './etcd-client.js';
 import { WatchedStore } from './watched-store.js';
 
@@ -30,16 +31,16 @@ describe('the KV service', () => {
   let store: WatchedStore;
   let api: KeyValueApi;
 
-  const caller = {
-    limits: defaultRequestLimits,
-    read: () => Promise.resolve(store.view()),
-    run: (operation: StoreOperation) => Promise.resolve(run(store.versions, operation)),
-  } as unknown as Caller;
+  async function complete<Response>(task: Task<Response>): Promise<Response> {
+    if (task.kind === 'read') return task.respond(store.view(), store.versions.revision);
+    if (task.kind !== 'change') throw new Error(`unexpected task ${task.kind}`);
+    return task.respond(run(store.versions, task.operation as StoreOperation) as Outcome);
+  }
 
   /** Returns the keys that the last operation has read. */
   async function lastRead(request: TxnRequest): Promise<string[]> {
     const { response } = TxnResponse.decode(
-      Buffer.concat(partsOf(await api.txn(request, caller))),
+      Buffer.concat(partsOf(await complete(api.txn(request, defaultRequestLimits.operations)))),
     ).responses.at(-1)!;
     return show(response?.$case === 'responseRange' ? response.value.kvs : undefined);
   }
@@ -48,15 +49,18 @@ describe('the KV service', () => {
     store = new WatchedStore();
     api = new KeyValueApi(store, store.clock);
     store.run({ kind: 'grant-lease', id: '7', ttlSeconds: 60 });
-    await api.put(put('a', '2', { lease: 7n }), caller);
-    await api.put(put('b', '1'), caller);
+    await complete(api.put(put('a', '2', { lease: 7n })));
+    await complete(api.put(put('b', '1')));
   });
 
   for (const [name, call] of Object.entries({
-    'a range in a transaction': () => api.txn(txn([], [reads('k', 'l')]), caller),
-    'a range in a nested transaction': () => api.txn(txn([], [nested([], [reads('k', 'l')])]), caller),
-    'a deletion in a transaction': () => api.txn(txn([], [removes('k', 'l', true)]), caller),
-    'a deletion': () => api.deleteRange(remove('k', 'l', true), caller),
+    'a range in a transaction': () =>
+      complete(api.txn(txn([], [reads('k', 'l')]), defaultRequestLimits.operations)),
+    'a range in a nested transaction': () =>
+      complete(api.txn(txn([], [nested([], [reads('k', 'l')])]), defaultRequestLimits.operations)),
+    'a deletion in a transaction': () =>
+      complete(api.txn(txn([], [removes('k', 'l', true)]), defaultRequestLimits.operations)),
+    'a deletion': () => complete(api.deleteRange(remove('k', 'l', true))),
   })) {
     it(`encodes the keys of ${name} in parts`, async () => {
       store.put(...Array.from({ length: 1000 }, (_, index) => [`k${index}`, 'v'.repeat(1000)] as const));
@@ -72,7 +76,7 @@ describe('the KV service', () => {
       [SortTarget.MOD, ['a= version 1 lease 0', 'b= version 1 lease 0']],
     ] as const) {
       const options = { keysOnly: true, sortTarget };
-      const { parts } = await api.range(range('a', 'z', options), caller);
+      const { parts } = await complete(api.range(range('a', 'z', options)));
       expect(show(RangeResponse.decode(Buffer.concat([...parts])).kvs)).to.deep.equal(expected);
       expect(await lastRead(txn([], [reads('a', 'z', options)]))).to.deep.equal(expected);
     }
@@ -80,7 +84,7 @@ describe('the KV service', () => {
 
   it('streams a range that has a sort target but no sort order', async () => {
     const kvs: KeyValue[] = [];
-    for await (const message of api.rangeStream(range('a', 'z', { sortTarget: SortTarget.VALUE }), caller))
+    for await (const message of api.rangeStream(range('a', 'z', { sortTarget: SortTarget.VALUE }), complete))
       kvs.push(...RangeStreamResponse.decode(message).rangeResponse!.kvs);
     expect(show(kvs)).to.deep.equal(['b=1 version 1 lease 0', 'a=2 version 1 lease 7']);
   });

@@ -275,7 +275,7 @@ describe('a wait for the next change', () => {
     const cancel = new AbortController();
     const woken: string[] = [];
     const wait = (key: string, signal = new AbortController().signal) =>
-      void store.routed
+      void store.feed
         .nextChange([{ key, end: undefined }], store.versions.revision, signal)
         .then(() => woken.push(key));
     const settled = async () => {

@@ -32,10 +32,6 @@ export class WatchedStore {
     return new ReadView(this, this.clock);
   }
 
-  get routed() {
-    return this.#api.routed;
-  }
-
   get feed() {
     return this.#api.feed;
   }
@@ -102,16 +98,18 @@ export class WatchingClient {
   denial: ((range: KeyRange) => Error | undefined) | undefined;
 
   constructor(api: WatchApi) {
-    this.#stream = api.open((reply, onSent) => this.#untaken.push({ reply, onSent }), {
-      run: () => Promise.reject(new Error('not expected')),
-      checkWatching(range) {
-        this.checkRead([range]);
-      },
-      checkRead: ([range]) => {
-        const error = this.denial?.(range!);
-        if (error !== undefined) throw error;
-      },
-    });
+    this.#stream = api.open(
+      (reply, onSent) => this.#untaken.push({ reply, onSent }),
+      () => ({
+        checkWatching(range) {
+          this.checkRead([range]);
+        },
+        checkRead: ([range]) => {
+          const error = this.denial?.(range!);
+          if (error !== undefined) throw error;
+        },
+      }),
+    );
   }
 
   get waiting(): number {

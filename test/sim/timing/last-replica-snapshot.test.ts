@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { MaintenanceService } from '../../../gen/etcdserverpb/rpc.js';
 import { storeMethods } from '../../../src/api/store-methods.js';
+import { MethodTable } from '../../../src/api/table.js';
 import { EtcdDatabase } from '../../../src/etcd-data/database.js';
 import { statusOf } from '../../../src/etcd-data/status.js';
 import { LogError } from '../../../src/replicated-log/errors.js';
@@ -21,7 +22,7 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       const etcd = { clock: cluster.clock, random: seededRandom(seed), schemes };
       const { methods } = storeMethods({ replica: cluster.replica(1), access: undefined, etcd });
       const { path, responseDeserialize } = MaintenanceService.snapshot;
-      const method = methods.find((one) => one.path === path);
+      const method = [...new MethodTable(methods, undefined).methods].find((one) => one.path === path);
       if (method?.kind !== 'response-stream') throw new Error('Snapshot is missing');
       const context = { metadata: metadataOf({}), connection: {}, signal: new Cancellation() };
       const parts: Buffer[] = [];

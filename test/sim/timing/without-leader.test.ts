@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { KVService, LeaseService, WatchService } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
+import { callUnary } from '../../../src/api/call/pipeline.js';
 import type { MethodTable } from '../../../src/api/table.js';
 import { clusterKey, requestIdKey } from '../../../src/rpc/metadata.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
@@ -140,7 +141,7 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
       const context = { ...contextOf(hasleader), end: () => undefined };
       const call = async () => {
         if (method.kind === 'duplex') method.open(() => undefined, context);
-        else if (method.kind === 'unary') await method.handle(Buffer.alloc(0), context);
+        else if (method.kind === 'unary') await callUnary(method, Buffer.alloc(0), context);
         else await method.handle(Buffer.alloc(0), context)[Symbol.asyncIterator]().next();
       };
       expect(await cluster.run(timed(call())), method.path).to.deep.equal({ outcome: noLeader, ms: 0 });

@@ -1,6 +1,8 @@
 import { expect } from 'chai';
 import { Phase, Step } from '../../../gen/synod/shard/v1/state.js';
-import { Caller, type CalledReplica } from '../../../src/api/caller.js';
+import { internalCall, type CalledReplica } from '../../../src/api/call/call.js';
+import { taskRunner } from '../../../src/api/call/pipeline.js';
+import { stateTask } from '../../../src/api/call/task.js';
 import { NotHere } from '../../../src/api/shards/placement.js';
 import { hashText } from '../../../src/state/hashed-text.js';
 import { oneKey } from '../../../src/state/mvcc/key-range.js';
@@ -13,6 +15,7 @@ import { notHere } from '../../../src/state/shards/ownership.js';
 import { identityOf } from '../../../src/state/writes/write-identity.js';
 import { deleteCommand, named } from '../../support/commands.js';
 import { FakeClock } from '../../support/fake-clock.js';
+import { rejection } from '../../support/rejection.js';
 import {
   copyAll,
   handOver,
@@ -164,12 +167,15 @@ describe('a move between two groups', () => {
       moveAll(one, two, first);
       return Promise.resolve(viewOf(one));
     };
-    const caller = Caller.internal({
+    const tasks = taskRunner({
       view: () => viewOf(one),
+      get administration() {
+        return one.state.administration;
+      },
       frontend: { read },
     } as unknown as CalledReplica);
-    const view = await caller.read([oneKey('a1')], false);
-    expect(() => view.get('a1')).to.throw(NotHere, 'group 2');
+    const task = { ...stateTask((view) => view.get('a1')), ranges: [oneKey('a1')] };
+    expect((await rejection(tasks.run(task, internalCall()), NotHere)).message).to.include('group 2');
   });
 
   it('leaves a state that restores as a cluster without shards', () => {

@@ -1,0 +1,80 @@
+import type { Frontend, Origin, ServiceBackend } from '../../replica/service-backend.js';
+import { metadataOf, requestedCluster, requestIdKey } from '../../rpc/metadata.js';
+import { Cancellation } from '../../runtime/cancellation.js';
+import type { AccessControl } from '../access/access-control.js';
+import type { Rights } from '../access/rights.js';
+import type { MethodContext, Traits } from './context.js';
+
+export type CalledReplica = Pick<
+  ServiceBackend,
+  'frontend' | 'view' | 'administration' | 'requestLimits' | 'group'
+>;
+
+/** One call or stream on its way through the stages. It is also the origin of the requests that it makes to the replica. */
+export interface Call extends MethodContext, Origin {
+  readonly method: Traits & { readonly path: string };
+  /** The encoded request; empty for a bidirectional stream. */
+  readonly message: Buffer;
+  /** Names the only write of a unary call, so that a retry does not run it again. */
+  readonly requestId: string | undefined;
+  /** Whether the client would rather use another replica than one without a leader. */
+  readonly requiresLeader: boolean;
+  /** Undefined if this replica does not check the client. */
+  readonly access: AccessControl | undefined;
+  /** Use `rightsOf`, because Auth can be enabled and disabled during a call. */
+  knownRights: Rights | undefined;
+}
+
+export const noMessage: Buffer = Buffer.alloc(0);
+
+/** Reads the metadata that the stages need. */
+export function callOf(
+  method: Call['method'],
+  access: AccessControl | undefined,
+  context: MethodContext,
+  message: Buffer,
+  isStream: boolean,
+): Call {
+  const { metadata, connection, isPassedOn } = context;
+  const clusterId = requestedCluster(metadata);
+  const requestId = metadata.get(requestIdKey);
+  const requiresLeader = metadata.get('hasleader') === 'true';
+  // A clerk names its cluster. Like a client with `hasleader` or a request id, it tries another replica by itself.
+  const isPatient = method.isPatient === true && clusterId === undefined;
+  const failsOver = isPassedOn === true || requiresLeader || requestId !== undefined;
+  return {
+    method,
+    message,
+    metadata,
+    connection,
+    signal: context.signal,
+    intercept: context.intercept,
+    isPassedOn,
+    client: connection,
+    clusterId,
+    requestId: isStream ? undefined : requestId,
+    requiresLeader,
+    // An open stream always waits, because `LeaderMonitor` decides when it ends.
+    waitsForLeader: isPatient && (isStream || !failsOver),
+    waitsForOutcome: isPatient && requestId === undefined,
+    access,
+    knownRights: undefined,
+  };
+}
+
+/** A call of the replica itself, which needs no rights. */
+export function internalCall(): Call {
+  const context = { metadata: metadataOf({}), connection: {}, signal: new Cancellation() };
+  return callOf({ path: '', permission: 'none' }, undefined, context, noMessage, false);
+}
+
+/** Returns undefined while every client may do everything. */
+export const rightsOf = (call: Call): Rights | undefined =>
+  call.access?.isOn === true ? (call.knownRights ??= call.access.rightsOf(call)) : undefined;
+
+export const frontendFor = (call: Call, { frontend }: Pick<CalledReplica, 'frontend'>): Frontend =>
+  call.intercept?.(frontend) ?? frontend;
+
+/** Resolves when the replica has applied everything that was acknowledged before. It needs no rights to keys. */
+export const barrier = (call: Call, replica: Pick<CalledReplica, 'frontend'>): Promise<unknown> =>
+  frontendFor(call, replica).read(false, call);

@@ -1,0 +1,76 @@
+import type { FlowControl, MessageInParts, RequestMetadata } from '../../grpc-server/call.js';
+import type { Frontend } from '../../replica/service-backend.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { LeaderMonitor } from './leader-monitor.js';
+
+/** What a method knows of its call, whichever transport has received it. */
+export interface MethodContext {
+  readonly metadata: RequestMetadata;
+  /** Identifies the client, for its certificate and so that clients take turns under load. */
+  readonly connection: object;
+  /** Aborts when the client cancels or disconnects, or the deadline expires. */
+  readonly signal: CancelSignal;
+  /** A replica of another group has received the call, and has checked the rights unless `isAnonymous`. */
+  readonly isPassedOn?: boolean | undefined;
+  /** That replica has not applied `AuthEnable`, so it has checked nothing. */
+  readonly isAnonymous?: boolean;
+  /** Wraps the requests that the call makes to the replica, for tracing. */
+  readonly intercept?: ((frontend: Frontend) => Frontend) | undefined;
+}
+
+export interface StreamContext extends MethodContext {
+  /** Ends the stream after the responses that were already sent. */
+  readonly end: (error?: unknown) => void;
+  /** Undefined if the transport has no flow control. */
+  readonly flow?: FlowControl;
+}
+
+/** Encodes a response. The transport calls it when the client can receive the bytes, so a slow client holds no copy of its values. */
+export type Encode = () => Uint8Array;
+
+/** The response of a unary method. */
+export type Reply = Uint8Array | MessageInParts | Encode;
+
+/** A response up to this length is sent in one piece, which is faster. */
+const shortResponseBytes = 16 * 1024;
+
+export function encodeReply(reply: Reply): Uint8Array | MessageInParts {
+  if (reply instanceof Uint8Array) return reply;
+  if (typeof reply === 'function') return reply();
+  return reply.length > shortResponseBytes ? reply : Buffer.concat([...reply.parts], reply.length);
+}
+
+/**
+ * What a client needs if access control is enabled:
+ * - `none`: not even credentials
+ * - `user`: the credentials of any user
+ * - `admin`: the role `root`
+ * - `keys`: credentials, and rights to the keys of each request, which its task declares
+ */
+export type Permission = 'none' | 'user' | 'admin' | 'keys';
+
+/**
+ * When a call is checked again, because the state that admitted it can be behind (R23):
+ * - `by-task`: each read is checked after its barrier, and each write has a fence. The default for `keys`
+ * - `before-response`: for a method that changes nothing, and can work without a majority. The default for `user`
+ * - `after-barrier`: the handler runs after a barrier of its own. The default for `admin`
+ */
+export type Recheck = 'by-task' | 'before-response' | 'after-barrier';
+
+/** What several methods have in common. */
+export interface Traits {
+  readonly permission: Permission;
+  readonly recheck?: Recheck;
+  /** Whether the barrier of `after-barrier` waits for an election. Default: the call is rejected as not executed. */
+  readonly waitsForLeader?: boolean;
+  /** Whether the requests of a call wait for an election and for their outcome, as etcd's clients expect. */
+  readonly isPatient?: boolean;
+  /** Without it, the metadata `hasleader` is ignored. */
+  readonly leader?: LeaderMonitor;
+  /** Default: the limit of the server. */
+  readonly receiveLimitBytes?: number;
+  /** Whether each unary response names the leader, if that is another replica. */
+  readonly namesLeader?: boolean;
+  /** Translates the error that ends a call. */
+  readonly toError?: (error: unknown) => unknown;
+}

@@ -1,0 +1,23 @@
+import { CallError } from '../../rpc/call-error.js';
+
+/** An error that reaches the client as it is, whichever API it has called. */
+export class FinalError extends CallError {}
+
+/** A request was not executed because of another group, so another replica of this one would not help. */
+export class GroupUnavailable extends CallError {
+  constructor(problem: string) {
+    super({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${problem}` });
+  }
+}
+
+export const noLeaderText = 'etcdserver: no leader';
+
+export const noLeader = (): CallError =>
+  new FinalError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: noLeaderText });
+
+export const closedForImport = (): CallError =>
+  new CallError({
+    code: 'UNAVAILABLE',
+    reason: 'NOT_AVAILABLE',
+    message: 'the cluster is closed to clients until `synod migrate` completes',
+  });

@@ -1,0 +1,90 @@
+import type { Proposal } from '../../replica/service-backend.js';
+import { CallError } from '../../rpc/call-error.js';
+import type { EncodedStoreOperation, EncodedWrite } from '../../state/codec/encoded-write.js';
+import { encodeIssuer } from '../../state/codec/issuer.js';
+import type { Session } from '../../state/operation.js';
+import { StoreRefused, type ReadView } from '../../state/read-view.js';
+import { routeAfterBarrier, routeAfterError } from '../shards/route.js';
+import { frontendFor } from './call.js';
+import { closedForImport } from './errors.js';
+import { checkAgain, confirmRights } from './permissions.js';
+import { onlyKeyOf, type Attempt } from './task.js';
+
+/**
+ * The last stage makes one request to the replica, and gives its result to the task. Permissions and ownership can change while that
+ * request waits. The log rejects a write then (R23, S4), and a read is checked again in the turn in which its view takes its revision.
+ */
+
+export function handle<Response>(attempt: Attempt<Response>): Promise<Response> {
+  const { task, call } = attempt;
+  const { replica } = attempt.tasks;
+  const frontend = frontendFor(call, replica);
+  const onError = (error: unknown): Promise<Response> => recover(attempt, error);
+  switch (task.kind) {
+    case 'change':
+      return frontend.propose(proposalOf(attempt, task.write, undefined), call).then((result) => {
+        if (result.kind !== 'stored') throw new Error(`an operation returned ${result.kind}`);
+        if (typeof result.outcome === 'string') throw new StoreRefused(result.outcome);
+        return task.respond(result.outcome);
+      }, onError);
+    case 'read': {
+      const key = onlyKeyOf(task);
+      const loading = key === undefined ? undefined : replica.view().prefetch(key);
+      const read = (): Promise<ReadView> => frontend.read(task.isSerializable, call);
+      return (loading?.then(read) ?? read()).then((view) => {
+        checkAgain(attempt);
+        return routeAfterBarrier(attempt, task, view) ?? task.respond(view, view.revision);
+      }, onError);
+    }
+    case 'renew':
+      return frontend
+        .propose({ kind: 'renew-lease', id: task.id, fence: attempt.fence }, call)
+        .then(task.respond, onError);
+    case 'text': {
+      const { request } = task;
+      if (request.kind === 'write')
+        return frontend
+          .propose(proposalOf(attempt, request.write, request.session), call)
+          .then(task.respond, onError);
+      if (request.kind === 'get')
+        return frontend.get(request, call).then((result) => {
+          checkAgain(attempt);
+          return task.respond(result);
+        }, onError);
+      return confirmRights(call, replica, (rights) => rights.checkAnyWrite())
+        .then(() => frontend.propose(request, call))
+        .then(task.respond);
+    }
+  }
+}
+
+function recover<Response>(attempt: Attempt<Response>, error: unknown): Promise<Response> {
+  const { tasks, task, call } = attempt;
+  const isRead = task.kind === 'read' || (task.kind === 'text' && task.request.kind === 'get');
+  // The read may continue in another group, which relies on this check.
+  if (isRead) checkAgain(attempt);
+  if (!(error instanceof CallError)) throw error;
+  if (error.reason === 'RIGHTS_CHANGED' && !call.signal.aborted) return tasks.run(task, call, attempt.detour);
+  return routeAfterError(attempt, error, isRead);
+}
+
+/** The encoded issuer of each user's last write. */
+const issuers = new WeakMap<object, { readonly fence: number; readonly bytes: Uint8Array }>();
+
+function proposalOf<Response>(
+  { tasks, call, fence, user }: Attempt<Response>,
+  write: EncodedWrite | EncodedStoreOperation,
+  session: Session | undefined,
+): Proposal {
+  // Even the client that runs the import may only read.
+  if (tasks.replica.administration.isImporting) throw closedForImport();
+  const { requestId } = call;
+  const name = user?.stored?.name ?? '';
+  if (fence === 0 && name === '') return { kind: 'write', write, session, requestId };
+  let issuer = issuers.get(user ?? tasks);
+  if (issuer?.fence !== fence) {
+    issuer = { fence, bytes: encodeIssuer({ fence, user: name }) };
+    issuers.set(user ?? tasks, issuer);
+  }
+  return { kind: 'write', write: { ...write, issuer: issuer.bytes }, session, requestId };
+}

@@ -1,0 +1,118 @@
+import { importKey } from '../../rpc/metadata.js';
+import { leasesOf, type Administration } from '../../state/administration.js';
+import { everyKey } from '../../state/mvcc/key-range.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
+import type { User } from '../access/policy.js';
+import type { KeysOfLease, Rights } from '../access/rights.js';
+import { barrier, rightsOf, type Call, type CalledReplica } from './call.js';
+import { closedForImport } from './errors.js';
+import type { Attempt, Task, TaskStep } from './task.js';
+
+/**
+ * Checks the keys and leases of a task against the local state, which can be behind (R23). A denial is therefore final only after a
+ * barrier. A permission holds only for the fence of that state: the attempt records it, a write takes it into the log, and a read is
+ * checked again if it has risen. An import closes the store to clients by the same fence.
+ */
+
+export function checkPermissions(next: TaskStep): TaskStep {
+  return (attempt) => {
+    const { task, tasks, call } = attempt;
+    const isUnfenced = task.kind === 'renew' && !tasks.replica.view().fencesRenewals;
+    const leases = tasks.groups?.exist === true ? leasesToList(task, call) : undefined;
+    return leases === undefined && !isUnfenced
+      ? whenPermitted(attempt, next)
+      : prepareLeases(attempt, leases, isUnfenced).then(() => whenPermitted(attempt, next));
+  };
+}
+
+/** Calls `next` in the turn of a successful check. A later stage that has waited continues through here. */
+export function whenPermitted<Response>(attempt: Attempt<Response>, next: TaskStep): Promise<Response> {
+  try {
+    permit(attempt);
+  } catch (error) {
+    const { call, tasks } = attempt;
+    if (!dependsOnLog(call) && !isClosedTo(call, tasks.replica.administration)) throw error;
+    return barrier(call, tasks.replica).then(() => {
+      permit(attempt);
+      return next(attempt);
+    });
+  }
+  return next(attempt);
+}
+
+/** A permission can be withdrawn by a command that the attempt has waited for. @throws CallError */
+export function checkAgain<Response>(attempt: Attempt<Response>): void {
+  if (attempt.tasks.replica.administration.fence !== attempt.fence) permit(attempt);
+}
+
+/** Checks a command that has no fence against a current state. @throws CallError */
+export async function confirmRights(
+  call: Call,
+  replica: CalledReplica,
+  check: (rights: Rights) => unknown,
+): Promise<void> {
+  if (dependsOnLog(call)) await barrier(call, replica);
+  const rights = rightsOf(call);
+  if (rights !== undefined) check(rights);
+}
+
+/** A client must not take the part of the keys that is imported so far for all of them. */
+export const isClosedTo = (call: Call, { isImporting, importRun }: Administration): boolean =>
+  isImporting && call.metadata.get(importKey) !== importRun;
+
+const dependsOnLog = (call: Call): boolean => call.access?.dependsOnLog(call) === true;
+
+function permit<Response>(attempt: Attempt<Response>): void {
+  const { administration } = attempt.tasks.replica;
+  if (isClosedTo(attempt.call, administration)) throw closedForImport();
+  const rights = rightsOf(attempt.call);
+  attempt.user = rights && checkTask(rights, attempt);
+  attempt.fence = administration.fence;
+}
+
+function checkTask<Response>(rights: Rights, { task, tasks, keysOfLease }: Attempt<Response>): User {
+  switch (task.kind) {
+    case 'read':
+      return rights.checkRead(task.ranges);
+    case 'change':
+      return rights.checkOperation(task.operation, task.reveals, keysOfLease ?? localKeys(tasks.replica));
+    case 'renew':
+      return rights.checkLease(task.id, keysOfLease ?? localKeys(tasks.replica));
+    case 'text':
+      if (task.request.kind === 'get') return rights.checkGet(task.request.key);
+      return task.request.kind === 'write' ? rights.checkWrite(task.request.write) : rights.checkAnyWrite();
+  }
+}
+
+function localKeys(replica: CalledReplica): KeysOfLease {
+  return (id) => {
+    const view = replica.view();
+    return view.isAvailable ? view.leases.keys(id) : [];
+  };
+}
+
+/** Returns undefined if the task has no lease, or the client may write any key. */
+function leasesToList(task: Task<unknown>, call: Call): LeaseId[] | undefined {
+  const rights = rightsOf(call);
+  if (rights === undefined) return undefined;
+  let ids = task.kind === 'renew' ? [task.id] : [];
+  if (task.kind === 'change' && task.operation.kind !== 'change-auth') ids = leasesOf(task.operation);
+  return ids.length === 0 || rights.user().write.covers(everyKey) ? undefined : ids;
+}
+
+/** Fetches the keys that leases have in all groups, and confirms a renewal in a state version that gives it no fence. */
+async function prepareLeases<Response>(
+  attempt: Attempt<Response>,
+  ids: readonly LeaseId[] | undefined,
+  isUnfenced: boolean,
+): Promise<void> {
+  const { call } = attempt;
+  const { replica, groups } = attempt.tasks;
+  if (ids !== undefined && groups !== undefined) {
+    await barrier(call, replica);
+    const keys = new Map<LeaseId, string[]>();
+    for (const id of new Set(ids)) keys.set(id, await groups.leases.keysOf(id, call.signal));
+    attempt.keysOfLease = (id) => keys.get(id) ?? [];
+  }
+  if (isUnfenced) await confirmRights(call, replica, (rights) => checkTask(rights, attempt));
+}

@@ -1,0 +1,108 @@
+import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { CallError } from '../../rpc/call-error.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
+import { rootGroup } from '../../state/shards/map.js';
+import { footprintOf } from '../../state/shards/ownership.js';
+import { rightsOf, type Call } from '../call/call.js';
+import type { Reply } from '../call/context.js';
+import type { OtherGroups, Task } from '../call/task.js';
+import { Headers } from '../etcd/header.js';
+import { encodeRange, type RangeReply } from '../etcd/range-encoding.js';
+import { rangeOf } from '../etcd/range.js';
+import { Elsewhere, NotHere } from './placement.js';
+import type { GroupQueries } from './queries.js';
+import { RoutedOperations } from './routed-operations.js';
+import { SharedLeases } from './shared-leases.js';
+import { SpreadRange } from './spread-range.js';
+
+/** Takes the tasks that this group does not serve to the groups that do. */
+export class LinkedGroups implements OtherGroups {
+  readonly leases: SharedLeases;
+  readonly #headers: Headers;
+
+  readonly detours: OtherGroups['detours'] = {
+    call: (refusal, { tasks, task, call }) => {
+      const gather = async (error: CallError): Promise<Reply> => {
+        if (!(error instanceof Elsewhere) || task.kind !== 'read' || !task.isRange) throw error;
+        return encodeRange(await this.#gather(call), new TimeSlices(this.queries.local.clock));
+      };
+      return refusal instanceof NotHere
+        ? this.passOn(refusal, call, () => tasks.run(task, call, gather))
+        : gather(refusal);
+    },
+    // A stream cannot be passed on, even if one group has all of its keys.
+    range: (_refusal, { call }) => this.#gather(call),
+    text: (refusal, { tasks, task, call }) => {
+      if (task.kind !== 'text') throw refusal;
+      return new RoutedOperations(this.queries.router, tasks, call).follow(refusal, task.request);
+    },
+    renewal: (refusal, { task, call }) => {
+      if (task.kind !== 'renew') throw refusal;
+      const { queries } = this;
+      return queries.router.atRoot(
+        () => queries.ask(rootGroup, { $case: 'renewal', value: task.id }),
+        call.signal,
+      );
+    },
+  };
+
+  constructor(
+    private readonly replica: ServiceBackend,
+    private readonly queries: GroupQueries,
+  ) {
+    this.leases = new SharedLeases(queries);
+    this.#headers = new Headers(replica);
+  }
+
+  get exist(): boolean {
+    return this.queries.local.hasLanes;
+  }
+
+  /** Sends the bytes of a request to its group. Only the replica that the client has called follows keys that move. */
+  readonly passOn = (refusal: unknown, call: Call, retry: () => Promise<Reply>): Promise<Reply> => {
+    if (call.isPassedOn === true) throw refusal;
+    const { router } = this.queries;
+    const { method, message: request, requestId } = call;
+    const here = (): Promise<Reply> => {
+      if (call.requiresLeader) method.leader?.check();
+      return retry();
+    };
+    const there = (group: number): Promise<Reply> =>
+      router.links.call(group, { path: method.path, request, requestId });
+    return router.follow(refusal, { here, there }, call.signal);
+  };
+
+  closeNamed(task: Task<unknown>, signal: CancelSignal): Promise<void> | undefined {
+    const revision = this.#namedRevision(task);
+    return revision > this.queries.local.revision ? this.queries.closeNamed(revision, signal) : undefined;
+  }
+
+  publishCompaction(): Promise<void> {
+    return this.queries.router.publishCompaction();
+  }
+
+  #namedRevision(task: Task<unknown>): number {
+    // `SpreadRange` closes the revision of a range.
+    if (task.kind === 'read') return task.isRange ? 0 : task.revision;
+    if (task.kind !== 'change') return 0;
+    const { operation } = task;
+    if (operation.kind === 'transaction') return footprintOf(operation.transaction).newestRevision;
+    return operation.kind === 'compact' && this.queries.local.number === rootGroup ? operation.revision : 0;
+  }
+
+  /** Reads the range of a call from all of its groups. */
+  async #gather(call: Call): Promise<RangeReply> {
+    const request = RangeRequest.decode(call.message);
+    const selected = await new SpreadRange(
+      this.queries,
+      request,
+      this.replica.view().copyMemory(),
+      call.signal,
+    ).read();
+    // Permissions can have changed while the other groups were asked.
+    rightsOf(call)?.checkRead([rangeOf(request)]);
+    return { ...selected, header: this.#headers.encodedAt(selected.revision) };
+  }
+}
