@@ -1,7 +1,7 @@
 import { constants, openSync, writeSync } from 'node:fs';
 import { pino } from 'pino';
 import { EventLimit } from '../runtime/event-limit.js';
-import type { LogFields, Logger } from '../runtime/logger.js';
+import { ignore, type LogFields, type Logger } from '../runtime/logger.js';
 import { printable, shortened } from '../runtime/printable.js';
 import { lineWidth, wrap } from './layout.js';
 
@@ -57,7 +57,7 @@ export function pinoLogger(level: LogLevel, base: LogFields, writeNow?: WriteNow
   return {
     debug: logger.isLevelEnabled('debug')
       ? (event, message, fields) => logger.debug({ event, ...fields }, message)
-      : () => undefined,
+      : ignore,
     info: log('info'),
     warn: log('warn'),
     error: log('error'),

@@ -88,6 +88,8 @@ export interface EngineOptions<Link, Recovered> {
   /** Called when this replica needs slots that `peer` has compacted; the log of `peer` starts at `firstSlot`. */
   readonly onSnapshotRequired: (peer: ReplicaId, firstSlot: Slot) => void;
   readonly trace: Trace;
+  /** False if `trace` discards all events, so that the engine need not describe them. */
+  readonly isTraced?: boolean;
   readonly observer?: LogObserver | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;

@@ -33,13 +33,17 @@ export const omnipaxosEngine: EngineFactory<OmnipaxosLink, RecoveredOmnipaxos, O
 };
 
 function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): OmnipaxosEngine {
-  const { clock, trace, fatal, recovered, loadedThrough } = options;
+  const { clock, fatal, recovered, loadedThrough } = options;
+  const trace = options.isTraced === false ? undefined : options.trace;
+  const checkBatch = batchCheck(options.stateMachine);
   const peer = new OmnipaxosPeer({
     registry: options.registry,
     links: options.links,
     journal: omnipaxosJournal(options.journal),
     voteGuard: options.voteGuard,
-    checkValue: batchCheck(options.stateMachine),
+    checkValue: (value): void => {
+      if (!log.isOwnBatch(value)) checkBatch(value);
+    },
     ...(recovered === undefined ? {} : { recovered }),
     clock,
     random: options.random,

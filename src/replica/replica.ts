@@ -13,6 +13,7 @@ import { majorityOfVoters, type Membership } from '../replicated-log/membership.
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
 import { shareable } from '../runtime/abort.js';
+import { ignore } from '../runtime/logger.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
 import { divergedError, recoverReplica } from './directory/recovery.js';
@@ -41,7 +42,10 @@ import type { TransferChunk } from './snapshots/transfer.js';
 import { replicaStatus, type ReplicaStatus } from './status.js';
 
 /** Engine options that refer to the replica itself. */
-type EngineHooks = Pick<EngineOptions<never, never>, 'voteGuard' | 'onSnapshotRequired' | 'trace' | 'fatal'>;
+type EngineHooks = Pick<
+  EngineOptions<never, never>,
+  'voteGuard' | 'onSnapshotRequired' | 'trace' | 'isTraced' | 'fatal'
+>;
 
 interface ReplicaParts<Opened extends Engine> {
   readonly settings: ReplicaSettings;
@@ -148,6 +152,7 @@ export class Replica<Opened extends Engine = Engine> {
       voteGuard: this.#voteGuard,
       onSnapshotRequired: (peer, firstSlot) => this.#snapshots.onSnapshotRequired(peer, firstSlot),
       trace: this.#trace,
+      isTraced: this.#settings.trace !== undefined || this.#settings.logger.debug !== ignore,
       fatal: this.fail,
     });
     this.handover = new Handover(registry.me, this.engine, clock);

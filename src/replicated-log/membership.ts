@@ -156,8 +156,9 @@ export function latestEpoch({ epochs }: Pick<Membership, 'epochs'>): Epoch {
 
 /** The epoch that decides `slot` (R17). */
 export function epochOfSlot(membership: Pick<Membership, 'epochs'>, slot: Slot): Epoch {
-  const { epochs } = membership;
-  return epochs.findLast(({ firstSlot }) => firstSlot <= slot) ?? epochs[0] ?? latestEpoch(membership);
+  let found: Epoch | undefined;
+  for (const epoch of membership.epochs) if (found === undefined || epoch.firstSlot <= slot) found = epoch;
+  return found ?? latestEpoch(membership);
 }
 
 /** The replicas whose disks are needed: the voters of every epoch that is not over (R18). */

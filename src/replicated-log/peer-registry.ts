@@ -349,10 +349,12 @@ export class PeerRegistry {
     if (!record.refusesCalls) record.refusal = '';
     // A wrong boot counter in the record would suspend a healthy peer, so only its answer to a Hello raises it (R6).
     const isClaim = this.#handshake === 'required' && header.bootCounter > record.log.bootCounter;
-    const field = isClaim ? 'claimedLog' : 'log';
     // After a long silence the log may be far ahead. The next answer to a Hello shows its position.
-    if (!isFarAhead(record.log, header))
-      record[field] = mergeLogPosition(record[field], header.bootCounter, header.durableLsn);
+    if (!isFarAhead(record.log, header)) {
+      const { bootCounter, durableLsn } = header;
+      if (isClaim) record.claimedLog = mergeLogPosition(record.claimedLog, bootCounter, durableLsn);
+      else record.log = mergeLogPosition(record.log, bootCounter, durableLsn);
+    }
     if (header.done.length === 0) return;
     // A watermark far above the own one has no effect yet. Later messages repeat it.
     const highest =
@@ -492,9 +494,8 @@ export class PeerRegistry {
         from,
       );
     }
-    const { lastAnswerMs, log } = record;
-    const isLogKnown = lastAnswerMs !== undefined && this.#clock.now() - lastAnswerMs <= answerValidMs;
-    if (isLogKnown && isFarAhead(log, header)) {
+    const { lastAnswerMs = -Infinity, log } = record;
+    if (isFarAhead(log, header) && this.#clock.now() - lastAnswerMs <= answerValidMs) {
       const { bootCounter, durableLsn } = header;
       throw this.refuse(
         'garbled',

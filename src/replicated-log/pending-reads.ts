@@ -1,67 +1,79 @@
+/**
+ * Keeps the reads that wait for the read barrier. Reads that arrive before a round starts form a batch, and pass together. A batch is
+ * closed when its round starts, because that round confirms nothing for a later read (R7). Each read can still be cancelled alone.
+ */
 import type { CancelSignal } from '../runtime/cancellation.js';
-import { InFlightMap } from '../runtime/in-flight-map.js';
 import { LogError, type LogFailure } from './errors.js';
 
-export interface PendingRead {
-  /** Resolves the read, or rejects it with `failure`. */
-  readonly settle: (failure?: LogFailure) => void;
+interface PendingRead {
+  readonly signal: CancelSignal;
+  readonly cancel: () => void;
+  readonly resolve: () => void;
+  readonly reject: (error: LogError) => void;
+  batch: ReadBatch;
 }
 
-/** Reads that wait for the read barrier. Each is queued, or belongs to a round that confirms a read index. */
+/** The reads of one round. Those that have ended or were queued again are not in it any more. */
+export type ReadBatch = Set<PendingRead>;
+
 export class PendingReads {
-  #queued = new Set<PendingRead>();
-  /** Queued reads and those of all rounds. */
-  readonly #pending = new InFlightMap<PendingRead, true>();
+  #queued: ReadBatch = new Set();
+  #started: ReadBatch[] = [];
 
   hasQueued(): boolean {
     return this.#queued.size > 0;
   }
 
   /**
-   * Queues a read, and resolves when the read is settled.
-   * @throws LogError: `cancelled` if `signal` aborts, or the failure that the read is settled with
+   * Queues a read, and resolves when its batch passes.
+   * @throws LogError: `cancelled` if `signal` aborts, or the failure given to `failAll`
    */
   add(signal: CancelSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) throw new LogError({ kind: 'cancelled' });
-      const cancel = () => read.settle({ kind: 'cancelled' });
-      const read: PendingRead = {
-        settle: (failure) => {
-          this.#pending.delete(read);
-          this.#queued.delete(read);
-          signal.removeEventListener('abort', cancel);
-          if (failure === undefined) resolve();
-          else reject(new LogError(failure));
-        },
-      };
+      const cancel = (): void => fail(read, { kind: 'cancelled' });
+      const read: PendingRead = { signal, cancel, resolve, reject, batch: this.#queued };
       signal.addEventListener('abort', cancel);
-      this.#pending.set(read, true);
       this.#queued.add(read);
     });
   }
 
-  /** Moves the queued reads into a new round. Later reads must wait for the next one (R7). */
-  takeQueued(): ReadonlySet<PendingRead> {
+  /** Closes the batch of the queued reads for a new round. */
+  takeQueued(): ReadBatch {
     const reads = this.#queued;
     this.#queued = new Set();
+    this.#started = this.#started.filter(({ size }) => size > 0);
+    this.#started.push(reads);
     return reads;
   }
 
-  /** Queues the reads of a failed round again, except settled ones. */
-  requeue(reads: Iterable<PendingRead>): void {
-    for (const read of reads) if (this.#pending.has(read)) this.#queued.add(read);
+  pass(batch: ReadBatch): void {
+    for (const { signal, cancel, resolve } of batch) {
+      signal.removeEventListener('abort', cancel);
+      resolve();
+    }
+    batch.clear();
+  }
+
+  /** Queues the reads of a failed round again. */
+  requeue(batch: ReadBatch): void {
+    const reads = [...batch];
+    batch.clear();
+    for (const read of reads) read.batch = this.#queued.add(read);
   }
 
   /** Queues the reads of all rounds again. */
   requeueAll(): void {
-    this.requeue(this.#pending.keys());
-  }
-
-  stillPending(reads: Iterable<PendingRead>): PendingRead[] {
-    return [...reads].filter((read) => this.#pending.has(read));
+    for (const batch of this.#started) this.requeue(batch);
   }
 
   failAll(failure: LogFailure): void {
-    for (const read of [...this.#pending.keys()]) read.settle(failure);
+    for (const batch of [...this.#started, this.#queued]) for (const read of batch) fail(read, failure);
   }
+}
+
+function fail(read: PendingRead, failure: LogFailure): void {
+  read.batch.delete(read);
+  read.signal.removeEventListener('abort', read.cancel);
+  read.reject(new LogError(failure));
 }

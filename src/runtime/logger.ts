@@ -76,6 +76,7 @@ export interface Logger {
   error(event: LogEvent, message: string, fields?: LogFields): void;
 }
 
-const ignore = () => undefined;
+/** The method of a level that is off. A caller that finds it in a logger need not describe its events. */
+export const ignore = (): void => undefined;
 
 export const silentLogger: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };

@@ -25,7 +25,7 @@ export const fastPathMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/read-barrier.js',
-        find: 'includesMajority(core.epoch, new Set([registry.me, from]))',
+        find: 'includesMajority(core.epoch, [registry.me, from])',
         replace: 'true',
       },
     ],

@@ -17,8 +17,8 @@ export const membershipMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replicated-log/membership.js',
-        find: 'return epochs.findLast(({ firstSlot }) => firstSlot <= slot) ??',
-        replace: 'return epochs.at(-1) ??',
+        find: 'found === undefined || epoch.firstSlot <= slot',
+        replace: 'true',
       },
     ],
   },
@@ -71,7 +71,7 @@ export const membershipMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/sequence-paxos.js',
-        find: "if ('ballot' in message && this.#isOfOtherEpoch(step, from, message))",
+        find: "if ('ballot' in message && this.#isOfOtherEpoch(from, message))",
         replace: 'if (false)',
       },
     ],
@@ -184,9 +184,9 @@ export const membershipMutants: readonly Mutant[] = [
     setting: [shortDistance],
     edits: [
       {
-        file: 'engines/omnipaxos/core.js',
-        find: 'return this.#options.epochs.at(this.log.acceptedEnd)?.number === this.#epoch.number;',
-        replace: 'return true;',
+        file: 'engines/omnipaxos/peer.js',
+        find: '!core.isInEpoch(core.log.acceptedEnd + count - 1)',
+        replace: 'false',
       },
     ],
   },

@@ -35,9 +35,9 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/follower.js',
-        find: `step.record(...log.append(ballot, values));
+        find: `step.record(log.append(ballot, values));
         step.sendAfterSync(`,
-        replace: `step.record(...log.append(ballot, values));
+        replace: `step.record(log.append(ballot, values));
         step.send(`,
       },
     ],
@@ -49,12 +49,12 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/peer.js',
-        find: 'const { records, lazyRecords, afterSync } = step;',
-        replace: `const { records, lazyRecords } = step;
-        const early = step.afterSync.filter(({ kind }) => kind === 'local-accepted');
-        const afterSync = step.afterSync.filter((outgoing) => !early.includes(outgoing));
+        find: 'const release = () => {',
+        replace: `const early = afterSync.filter(({ kind }) => kind === 'local-accepted');
+        afterSync = afterSync.filter((outgoing) => !early.includes(outgoing));
         for (const outgoing of early)
-            void Promise.resolve().then(() => this.#dispatch(outgoing));`,
+            void Promise.resolve().then(() => this.#run(() => this.#release(outgoing)));
+        const release = () => {`,
       },
     ],
   },
@@ -67,8 +67,8 @@ export const omnipaxosMutants: readonly Mutant[] = [
         file: 'engines/omnipaxos/peer.js',
         find: 'if (records.length > 0 || afterSync.length > 0) {',
         replace: `if (records.length === 0)
-            for (const outgoing of afterSync)
-                this.#dispatch(outgoing);
+            for (const outgoing of afterSync.splice(0))
+                this.#release(outgoing);
         if (records.length > 0) {`,
       },
     ],
@@ -100,6 +100,7 @@ export const omnipaxosMutants: readonly Mutant[] = [
         find: 'if (!this.#isQuorumConnected || !status.eligible)',
         replace: 'if (!status.eligible)',
       },
+      { file: 'engines/omnipaxos/election.js', find: '&& this.hasMajorityResponded', replace: '' },
     ],
   },
   {
@@ -109,12 +110,12 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/sequence-paxos.js',
-        find: `if (this.#hasOtherBallot(step, from, message.ballot) || this.#phase.kind !== 'promised')
+        find: `if (this.#hasOtherBallot(from, message.ballot) || this.phase.kind !== 'promised')
             return;
-        this.#phase = onAcceptSync(`,
-        replace: `if (this.#phase.kind !== 'promised' && this.#phase.kind !== 'following')
+        this.phase = onAcceptSync(`,
+        replace: `if (this.phase.kind !== 'promised' && this.phase.kind !== 'following')
             return;
-        this.#phase = onAcceptSync(`,
+        this.phase = onAcceptSync(`,
       },
       {
         file: 'engines/omnipaxos/follower.js',
@@ -123,7 +124,7 @@ export const omnipaxosMutants: readonly Mutant[] = [
       },
       {
         file: 'engines/omnipaxos/accepted-log.js',
-        find: 'const kept = Math.max(from, isSameLog ? this.acceptedEnd : this.#decidedEnd);',
+        find: 'const kept = Math.max(from, isSameLog ? this.acceptedEnd : this.decidedEnd);',
         replace: 'const kept = from;',
       },
     ],
@@ -160,8 +161,8 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/leader.js',
-        find: 'const decidedEnd = sorted[majorityOfVoters(epoch) - 1] ?? 0;',
-        replace: 'const decidedEnd = sorted[majorityOfVoters(epoch) - 2] ?? 0;',
+        find: '.length >= majorityOfVoters(epoch)',
+        replace: '.length >= majorityOfVoters(epoch) - 1',
       },
     ],
   },
@@ -252,10 +253,10 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/sequence-paxos.js',
-        find: `if (!cannotPromise && this.#hasOtherBallot(step, from, ballot))
+        find: `if (!cannotPromise && this.#hasOtherBallot(from, ballot))
             return;
-        step.send(from, { kind: 'confirmed', ballot, number });`,
-        replace: "step.send(from, { kind: 'confirmed', ballot, number });",
+        this.#step.send(from, { kind: 'confirmed', ballot, number });`,
+        replace: "this.#step.send(from, { kind: 'confirmed', ballot, number });",
       },
     ],
   },
@@ -280,7 +281,7 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/read-barrier.js',
-        find: 'this.#requests.set(from, number);\n        this.#begin();',
+        find: 'this.#requests.set(from, number);\n        this.#beginSoon();',
         replace:
           "this.#options.peer.send(from, { kind: 'read-index', number, end: this.#options.peer.decidedEnd });",
       },
@@ -300,7 +301,7 @@ export const omnipaxosMutants: readonly Mutant[] = [
       // Otherwise the decided index arrives just before the answer.
       {
         file: 'engines/omnipaxos/read-barrier.js',
-        find: 'if (requests.size > 0)\n            peer.sendDecided(requests.keys());',
+        find: 'peer.sendDecided([follower]);',
         replace: '',
       },
     ],
@@ -326,12 +327,12 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/sequence-paxos.js',
-        find: 'this.#phase = requestPrepare(step, leader, this.#log);\n        }\n    }\n    #handlePrepare(',
+        find: 'this.phase = requestPrepare(this.#step, leader, this.#log);\n        }\n    }\n    #handlePrepare(',
         replace: '}\n    }\n    #handlePrepare(',
       },
       {
         file: 'engines/omnipaxos/core.js',
-        find: "step.send(peer, { kind: 'prepare-request', promised: this.log.promised });",
+        find: "this.#step.send(peer, { kind: 'prepare-request', promised: this.log.promised });",
         replace: ';',
       },
     ],
@@ -342,5 +343,120 @@ export const omnipaxosMutants: readonly Mutant[] = [
     engine,
     detectedBy: 'sim/timing/overloaded-machine',
     edits: [{ file: 'engines/omnipaxos/round-length.js', find: 'if (!peer.hasResponded)', replace: '' }],
+  },
+  {
+    name: 'omni-held-entries-not-sent',
+    rule: 'OmniPaxos: a follower outside the majority receives entries within 5 ms',
+    engine,
+    detectedBy: 'engines/omnipaxos/fanout',
+    edits: [{ file: 'engines/omnipaxos/fanout.js', find: 'sendAll(id);', replace: ';' }],
+  },
+  {
+    name: 'omni-held-entries-truncated',
+    rule: 'OmniPaxos: a leader sends the entries that it has held back before it truncates them',
+    engine,
+    detectedBy: 'engines/omnipaxos/fanout',
+    edits: [
+      {
+        file: 'engines/omnipaxos/sequence-paxos.js',
+        find: 'Math.min(floor, this.#log.decidedEnd)',
+        replace: '0',
+      },
+    ],
+  },
+  {
+    name: 'omni-slow-majority-chosen-again',
+    rule: 'OmniPaxos: rounds go to all followers after the chosen ones were slow',
+    engine,
+    detectedBy: 'engines/omnipaxos/fanout',
+    edits: [
+      { file: 'engines/omnipaxos/fanout.js', find: 'this.#roundsToAll = this.#backoffRounds;', replace: '' },
+    ],
+  },
+  {
+    name: 'omni-round-for-each-batch',
+    rule: 'OmniPaxos: batches that arrive during a round share the next one',
+    engine,
+    detectedBy: 'engines/omnipaxos/fanout',
+    edits: [{ file: 'engines/omnipaxos/omnipaxos-log.js', find: '!isRoundOpen &&', replace: '' }],
+  },
+  {
+    name: 'omni-decision-lost-at-close',
+    rule: 'OmniPaxos: a replica that closes writes its decided index',
+    engine,
+    detectedBy: 'engines/omnipaxos/peer',
+    edits: [
+      {
+        file: 'engines/omnipaxos/peer.js',
+        find: 'this.#closed = true; this.#recordDecided();',
+        replace: 'this.#closed = true;',
+      },
+    ],
+  },
+  {
+    name: 'omni-round-for-first-read',
+    rule: 'OmniPaxos: the reads of one turn share a round',
+    engine,
+    detectedBy: 'engines/omnipaxos/read-barrier',
+    edits: [
+      {
+        file: 'engines/omnipaxos/read-barrier.js',
+        find: 'this.#options.clock.timer(0, () => this.#begin());',
+        replace: 'this.#begin();',
+      },
+    ],
+  },
+  {
+    name: 'omni-watermarks-not-repeated',
+    rule: 'OmniPaxos: a peer that has ignored a watermark receives it again',
+    engine,
+    detectedBy: 'engines/omnipaxos/connections',
+    edits: [
+      {
+        file: 'engines/omnipaxos/connections.js',
+        find: 'session.heartbeats % heartbeatsPerRepetition !== 0',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'omni-claim-with-excused-peer',
+    rule: 'OmniPaxos: only peers that have responded count towards a claim',
+    engine,
+    detectedBy: 'engines/omnipaxos/heartbeats',
+    edits: [{ file: 'engines/omnipaxos/election.js', find: '&& this.hasMajorityResponded', replace: '' }],
+  },
+  {
+    name: 'omni-excused-peer-not-asked',
+    rule: 'OmniPaxos: a follower that loses its leader asks the others at once',
+    engine,
+    detectedBy: 'engines/omnipaxos/heartbeats',
+    edits: [
+      {
+        file: 'engines/omnipaxos/core.js',
+        find: 'this.#requestHeartbeats(this.#election.excused);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'omni-excused-for-ever',
+    rule: 'OmniPaxos: a report excuses a follower for one round',
+    engine,
+    detectedBy: 'engines/omnipaxos/heartbeats',
+    edits: [{ file: 'engines/omnipaxos/heartbeats.js', find: 'this.#reported.clear();', replace: '' }],
+  },
+  {
+    name: 'omni-excused-after-loss',
+    rule: 'OmniPaxos: a follower that lacks a message is asked, so that it notices',
+    engine,
+    detectedBy: 'engines/omnipaxos/heartbeats',
+    edits: [
+      {
+        file: 'engines/omnipaxos/heartbeats.js',
+        find: 'sent.counter === request.sent.counter',
+        replace: 'true',
+      },
+    ],
   },
 ];

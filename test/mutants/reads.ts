@@ -26,10 +26,8 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replicated-log/pending-reads.js',
-        find: `const reads = this.#queued;
-        this.#queued = new Set();
-        return reads;`,
-        replace: 'return this.#queued;',
+        find: 'this.#queued = new Set();',
+        replace: '',
       },
     ],
   },

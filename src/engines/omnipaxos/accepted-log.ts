@@ -37,11 +37,11 @@ export class LogEntries {
     return this.#values[slot - this.#floor];
   }
 
-  /** The values from `first` on, as many as fit `limitBytes`, but at least one if there is any. */
-  page(first: Slot, limitBytes: number): Uint8Array[] {
+  /** The values from `first` to `end`, as many as fit `limitBytes`, but at least one if there is any. */
+  page(first: Slot, limitBytes: number, end: Slot = this.end): Uint8Array[] {
     const page: Uint8Array[] = [];
     let bytes = 0;
-    for (let slot = first; slot < this.end; slot += 1) {
+    for (let slot = first; slot < end; slot += 1) {
       const value = this.at(slot);
       if (value === undefined) throw new RangeError(`slot ${slot} is below the floor ${this.#floor}`);
       bytes += value.length;
@@ -52,8 +52,10 @@ export class LogEntries {
   }
 
   append(values: readonly Uint8Array[]): void {
-    for (const value of values) this.#values.push(value);
-    this.#bytes += bytesOf(values);
+    for (const value of values) {
+      this.#values.push(value);
+      this.#bytes += value.length;
+    }
   }
 
   /** Drops the entries from `from` to the end. */
@@ -103,52 +105,36 @@ export const emptyLog: LogState = {
  */
 export class AcceptedLog {
   readonly entries: LogEntries;
-  #promised: Ballot | undefined;
-  #accepted: Ballot | undefined;
-  #decidedEnd: Slot;
-  #isIntact: boolean;
+  promised: Ballot | undefined;
+  accepted: Ballot | undefined;
+  /** The first slot without an entry. */
+  acceptedEnd: Slot;
+  decidedEnd: Slot;
+  isIntact: boolean;
+  #recordedDecidedEnd: Slot;
 
   constructor(state: LogState) {
     this.entries = new LogEntries(state.floor, state.values);
-    this.#promised = state.promised;
-    this.#accepted = state.accepted;
-    this.#decidedEnd = state.decidedEnd;
-    this.#isIntact = state.isIntact;
-  }
-
-  get promised(): Ballot | undefined {
-    return this.#promised;
-  }
-
-  get accepted(): Ballot | undefined {
-    return this.#accepted;
-  }
-
-  /** The first slot without an entry. */
-  get acceptedEnd(): Slot {
-    return this.entries.end;
-  }
-
-  get decidedEnd(): Slot {
-    return this.#decidedEnd;
+    this.promised = state.promised;
+    this.accepted = state.accepted;
+    this.decidedEnd = state.decidedEnd;
+    this.isIntact = state.isIntact;
+    this.acceptedEnd = this.entries.end;
+    this.#recordedDecidedEnd = state.decidedEnd;
   }
 
   get floor(): Slot {
     return this.entries.floor;
   }
 
-  get isIntact(): boolean {
-    return this.#isIntact;
-  }
-
   /** The first promise of an epoch makes the end of the one before durable: a restart must not go back to it (R20). */
   promise(ballot: Ballot): OmnipaxosRecord[] {
-    checkPromise(this.#promised, ballot);
+    checkPromise(this.promised, ballot);
     const isNewEpoch =
-      epochOfBallot(ballot) > (this.#promised === undefined ? 0 : epochOfBallot(this.#promised));
-    this.#promised = ballot;
+      epochOfBallot(ballot) > (this.promised === undefined ? 0 : epochOfBallot(this.promised));
+    this.promised = ballot;
     const records: OmnipaxosRecord[] = [{ kind: 'promise', ballot }];
-    return isNewEpoch ? [...records, { kind: 'decided', decidedEnd: this.#decidedEnd }] : records;
+    return isNewEpoch ? [...records, { kind: 'decided', decidedEnd: this.decidedEnd }] : records;
   }
 
   /**
@@ -156,48 +142,58 @@ export class AcceptedLog {
    * The records must be written atomically.
    */
   replace(ballot: Ballot, from: Slot, values: readonly Uint8Array[]): OmnipaxosRecord[] {
-    checkAccepted(this.#promised, this.#accepted, ballot);
+    checkAccepted(this.promised, this.accepted, ballot);
     // Decided entries are the same in both logs, and logs accepted under one ballot are prefixes of one log.
-    const isSameLog = this.#isIntact && compareBallots(ballot, this.#accepted) === 0;
-    const kept = Math.max(from, isSameLog ? this.acceptedEnd : this.#decidedEnd);
-    checkReplacement(this.#decidedEnd, this.acceptedEnd, kept);
+    const isSameLog = this.isIntact && compareBallots(ballot, this.accepted) === 0;
+    const kept = Math.max(from, isSameLog ? this.acceptedEnd : this.decidedEnd);
+    checkReplacement(this.decidedEnd, this.acceptedEnd, kept);
     this.entries.truncate(kept);
-    this.#accepted = ballot;
-    this.#isIntact = true;
-    return [{ kind: 'truncate', from: kept, ballot }, ...this.#append(ballot, values.slice(kept - from))];
+    this.acceptedEnd = kept;
+    this.accepted = ballot;
+    this.isIntact = true;
+    return [{ kind: 'truncate', from: kept, ballot }, ...this.append(ballot, values.slice(kept - from))];
   }
 
   append(ballot: Ballot, values: readonly Uint8Array[]): OmnipaxosRecord[] {
-    checkAccepted(this.#promised, this.#accepted, ballot);
-    return this.#append(ballot, values);
-  }
-
-  #append(ballot: Ballot, values: readonly Uint8Array[]): OmnipaxosRecord[] {
+    checkAccepted(this.promised, this.accepted, ballot);
     const first = this.acceptedEnd;
     this.entries.append(values);
+    this.acceptedEnd += values.length;
     return values.map((value, index) => ({ kind: 'entry', slot: first + index, ballot, value }));
   }
 
   /** Marks the entries below `end` as decided, as far as the log reaches. */
-  decide(end: Slot): OmnipaxosRecord[] {
+  decide(end: Slot): void {
     const decidedEnd = Math.min(end, this.acceptedEnd);
-    if (decidedEnd <= this.#decidedEnd) return [];
-    checkDecided(this.#decidedEnd, decidedEnd, this.acceptedEnd);
-    this.#decidedEnd = decidedEnd;
+    if (decidedEnd <= this.decidedEnd) return;
+    checkDecided(this.decidedEnd, decidedEnd, this.acceptedEnd);
+    this.decidedEnd = decidedEnd;
+  }
+
+  /** Returns the record of the decided index, if that has risen since the last call. No message depends on this record. */
+  takeDecided(): OmnipaxosRecord[] {
+    const { decidedEnd } = this;
+    if (decidedEnd === this.#recordedDecidedEnd) return [];
+    this.#recordedDecidedEnd = decidedEnd;
     return [{ kind: 'decided', decidedEnd }];
   }
 
   /** Drops the entries below `floor`, which must be on disk already (R3). */
   discardBelow(floor: Slot): void {
     if (floor <= this.floor) return;
-    checkFloor(this.floor, floor, this.#decidedEnd);
+    checkFloor(this.floor, floor, this.decidedEnd);
     this.entries.discardBelow(floor);
   }
 
   /** Continues from a snapshot through `through`. The floor above it is on disk already (R12). */
   installSnapshot(through: Slot): void {
     const floor = through + 1;
-    this.#decidedEnd = Math.max(this.#decidedEnd, floor);
+    this.decidedEnd = Math.max(this.decidedEnd, floor);
     if (floor > this.floor) this.entries.discardBelow(floor);
+    this.acceptedEnd = this.entries.end;
   }
 }
+
+export type LogView = Readonly<
+  Pick<AcceptedLog, 'entries' | 'floor' | 'promised' | 'accepted' | 'acceptedEnd' | 'decidedEnd' | 'isIntact'>
+>;

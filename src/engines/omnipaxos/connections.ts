@@ -2,37 +2,43 @@ import { compareBallots } from '../../replicated-log/ballot.js';
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import { limits } from '../../replicated-log/limits.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { TruncationWatermark } from '../../replicated-log/truncation-watermarks.js';
 import type { Duplex, DuplexEvents } from '../../rpc/call.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
 import type { Message } from './messages.js';
 import type { Exchange, OmnipaxosLink } from './service.js';
 
-const bytesOf = (message: Message): number => {
-  if (message.kind === 'submit') return message.value.length;
-  return 'values' in message ? message.values.reduce((sum, value) => sum + value.length, 0) : 0;
-};
-
-const isHeartbeat = ({ kind }: Message): boolean => kind === 'heartbeat' || kind === 'heartbeat-request';
+function bytesOf(message: Message): number {
+  const { kind } = message;
+  if (kind === 'submit') return message.value.length;
+  let bytes = 0;
+  if (kind === 'accept-decide' || kind === 'accept-sync' || kind === 'promise')
+    for (const value of message.values) bytes += value.length;
+  return bytes;
+}
 
 /** An Accepted carries nothing that a later one under the same ballot does not. */
-const isSuperseded = (message: Message, next: Message | undefined): boolean =>
-  message.kind === 'accepted' &&
-  next?.kind === 'accepted' &&
+const isSuperseded = (message: Message | undefined, next: Message): boolean =>
+  message?.kind === 'accepted' &&
+  next.kind === 'accepted' &&
   compareBallots(message.ballot, next.ballot) === 0;
 
 /** Packs messages into as few frames as the size limit of a peer message allows, in order. */
-export function packFrames(messages: readonly Message[]): Message[][] {
-  const needed = messages.filter((message, index) => !isSuperseded(message, messages[index + 1]));
+export function packFrames(messages: readonly Message[]): (readonly Message[])[] {
+  if (messages.length === 1) return [messages];
   const frames: Message[][] = [];
+  let frame: Message[] = [];
   let frameBytes = Infinity;
-  for (const message of needed) {
+  for (const message of messages) {
     const bytes = bytesOf(message);
-    if (frameBytes + bytes > limits.peerMessageBytes / 2) {
-      frames.push([]);
+    if (isSuperseded(frame.at(-1), message)) frame.pop();
+    else if (frameBytes + bytes > limits.peerMessageBytes / 2) {
+      frame = [];
+      frames.push(frame);
       frameBytes = 0;
     }
-    frames.at(-1)?.push(message);
+    frame.push(message);
     frameBytes += bytes;
   }
   return frames;
@@ -48,7 +54,7 @@ export interface PeerConnectionsOptions {
   readonly onConnected: (peer: ReplicaId) => void;
   readonly onDisconnected: (peer: ReplicaId) => void;
   readonly onMessage: (peer: ReplicaId, message: Message) => void;
-  readonly trace: Trace;
+  readonly trace: Trace | undefined;
 }
 
 /** Delay before a stream is opened again. It is short, because any delay prolongs an outage. */
@@ -58,10 +64,18 @@ const reverseRetryMs = 250;
 /** A peer that reads too slowly is disconnected and synchronized again later. Each of three replicas can submit the largest command at once. */
 const pendingLimitBytes = 3 * limits.commandBytes;
 
+/** Unchanged watermarks are repeated after this many heartbeats, because a peer that is far behind ignores them. */
+const heartbeatsPerRepetition = 8;
+const settled = Promise.resolve();
+
 interface Session {
   readonly stream: Duplex<Exchange>;
   /** Messages of the current turn, sent at its end. */
-  outbox: Message[];
+  outbox: Message[] | undefined;
+  hasHeartbeat: boolean;
+  sentWatermarks: readonly TruncationWatermark[];
+  heartbeats: number;
+  readonly flush: () => void;
 }
 
 /**
@@ -159,8 +173,12 @@ export class PeerConnections {
   send(peer: ReplicaId, message: Message): void {
     const session = this.#sessions.get(peer);
     if (session === undefined) return;
-    if (session.outbox.length === 0) void Promise.resolve().then(() => this.#flush(peer, session));
-    session.outbox.push(message);
+    const { kind } = message;
+    if (kind === 'heartbeat' || kind === 'heartbeat-request') session.hasHeartbeat = true;
+    if (session.outbox === undefined) {
+      session.outbox = [message];
+      void settled.then(session.flush);
+    } else session.outbox.push(message);
   }
 
   /** Ends the session with a peer. The next one begins with a new stream. */
@@ -246,8 +264,16 @@ export class PeerConnections {
       before.stream.end();
       this.#endSession(peer, before.stream);
     }
-    this.#sessions.set(peer, { stream, outbox: [] });
-    trace('session-begun', { peer });
+    const session: Session = {
+      stream,
+      outbox: undefined,
+      hasHeartbeat: false,
+      sentWatermarks: [],
+      heartbeats: 0,
+      flush: () => this.#flush(peer, session),
+    };
+    this.#sessions.set(peer, session);
+    trace?.('session-begun', { peer });
     onConnected(peer);
   }
 
@@ -255,7 +281,7 @@ export class PeerConnections {
     if (this.#sessions.get(peer)?.stream !== stream) return;
     this.#sessions.delete(peer);
     if (this.#closed) return;
-    this.#options.trace('session-ended', { peer });
+    this.#options.trace?.('session-ended', { peer });
     this.#options.onDisconnected(peer);
   }
 
@@ -270,15 +296,25 @@ export class PeerConnections {
   #flush(peer: ReplicaId, session: Session): void {
     const { registry, trace } = this.#options;
     const messages = session.outbox;
-    session.outbox = [];
-    if (this.#sessions.get(peer) !== session) return;
+    session.outbox = undefined;
+    if (messages === undefined || this.#sessions.get(peer) !== session) return;
     if (session.stream.pendingBytes > pendingLimitBytes) {
-      trace('session-overflowed', { peer });
+      trace?.('session-overflowed', { peer });
       this.disconnect(peer);
       return;
     }
-    // Each new watermark costs the receiver a log record and a truncation, so only heartbeats carry them.
-    const done = messages.some(isHeartbeat) ? registry.watermarks.entries() : [];
+    const done = session.hasHeartbeat ? this.#takeWatermarks(session) : [];
     for (const frame of packFrames(messages)) session.stream.send(registry.envelope(peer, frame, done));
+  }
+
+  /** Each new watermark costs the receiver a log record and a truncation, so only heartbeats carry them. */
+  #takeWatermarks(session: Session): readonly TruncationWatermark[] {
+    const watermarks = this.#options.registry.watermarks.entries();
+    session.hasHeartbeat = false;
+    session.heartbeats += 1;
+    if (watermarks === session.sentWatermarks && session.heartbeats % heartbeatsPerRepetition !== 0)
+      return [];
+    session.sentWatermarks = watermarks;
+    return watermarks;
   }
 }

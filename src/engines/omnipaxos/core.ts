@@ -7,13 +7,14 @@ import {
   type Epoch,
   type Epochs,
 } from '../../replicated-log/membership.js';
-import type { LogState } from './accepted-log.js';
+import { AcceptedLog, type LogState, type LogView } from './accepted-log.js';
 import { Election } from './election.js';
+import { Heartbeats } from './heartbeats.js';
 import { checkQuorumConnected } from './invariants.js';
 import type { LocalAck, Message, OmnipaxosRecord } from './messages.js';
 import type { Phase } from './phase.js';
 import { SequencePaxos } from './sequence-paxos.js';
-import { StepBuilder, type OmnipaxosStep } from './step.js';
+import type { Step } from './step.js';
 
 export interface OmnipaxosCoreOptions {
   readonly me: ReplicaId;
@@ -21,6 +22,8 @@ export interface OmnipaxosCoreOptions {
   readonly peers: () => readonly ReplicaId[];
   readonly epochs: Epochs;
   readonly log: LogState;
+  /** Receives the effects of each input. */
+  readonly step: Step;
   /** Whether this replica may promise and vote (R6, R11). Until then it sends no messages. */
   readonly mayVote: () => boolean;
   /** Whether records can be written (R15). */
@@ -37,61 +40,49 @@ export type Leadership =
   | { readonly kind: 'following'; readonly leader: ReplicaId | undefined };
 
 /**
- * The deterministic core of an OmniPaxos replica: ballot leader election and Sequence Paxos. Every input returns a
- * step: records to persist, messages to send at once, and messages to send after the fsync. The core uses no clock,
+ * The deterministic core of an OmniPaxos replica: ballot leader election and Sequence Paxos. Every input fills the
+ * step with records to persist, messages to send at once, and messages to send after the fsync. The core uses no clock,
  * socket or disk; each heartbeat round ends with a `tick`.
  */
 export class OmnipaxosCore {
+  readonly log: LogView;
+  /** The epoch of the ballots in use: that of the first slot which is not decided, as far as the log is applied. */
+  epoch: Epoch;
+  /** Stays the same object until the role, the ballot or the leader changes. */
+  leadership: Leadership;
   readonly #options: OmnipaxosCoreOptions;
+  readonly #log: AcceptedLog;
+  readonly #step: Step;
   readonly #election: Election;
+  readonly #heartbeats: Heartbeats;
   readonly #sequencePaxos: SequencePaxos;
   readonly #connected = new Set<ReplicaId>();
-  #epoch: Epoch;
 
   constructor(options: OmnipaxosCoreOptions) {
-    const { me, epochs, log } = options;
+    const { me, peers, hasSpace, step } = options;
+    const epoch = options.epochs.current;
+    const log = new AcceptedLog(options.log);
+    const isConnected = (peer: ReplicaId): boolean => this.#connected.has(peer);
+    this.log = this.#log = log;
+    this.epoch = epoch;
     this.#options = options;
-    this.#epoch = epochs.current;
-    const election = new Election({ me, epoch: this.#epoch, promised: log.promised });
-    this.#election = election;
-    this.#sequencePaxos = new SequencePaxos({
-      ...options,
-      epoch: () => this.#epoch,
-      isConnected: (peer) => this.#connected.has(peer),
-      onPrepareReceived: (from, ballot) => {
-        election.onPrepareReceived(from, ballot);
-      },
-      onLeaderMessage: (from, ballot) => {
-        election.onLeaderMessage(from, ballot);
-      },
-      onFollowerReply: (from) => {
-        election.onFollowerReply(from);
-      },
-      onRefusal: (from, promised) => {
-        election.onRefusal(from, promised);
-      },
-      onClaimDurable: (ballot) => {
-        election.onClaimDurable(ballot);
-      },
-    });
+    this.#step = step;
+    this.#election = new Election({ me, epoch, promised: log.promised });
+    this.#sequencePaxos = new SequencePaxos(
+      { me, peers, epoch, log, step, hasSpace, isConnected },
+      this.#election,
+    );
+    this.#heartbeats = new Heartbeats(me, this, this.#election, step);
+    this.leadership = this.#currentLeadership();
   }
 
-  /** The epoch of the ballots in use: that of the first slot which is not decided, as far as the log is applied. */
-  get epoch(): Epoch {
-    return this.#epoch;
-  }
-
-  /** Whether this leader may append another entry: its ballot ends with its epoch (R20), and the epoch of the slot must be known (R17). */
-  get canAppend(): boolean {
-    return this.#options.epochs.at(this.log.acceptedEnd)?.number === this.#epoch.number;
+  /** Whether a slot is known to belong to the present epoch (R17). A leader fills no other slot, because its ballot ends there (R20). */
+  isInEpoch(slot: Slot): boolean {
+    return this.#options.epochs.at(slot)?.number === this.epoch.number;
   }
 
   get phase(): Phase {
     return this.#sequencePaxos.phase;
-  }
-
-  get log(): SequencePaxos['log'] {
-    return this.#sequencePaxos.log;
   }
 
   get election(): Pick<
@@ -101,7 +92,18 @@ export class OmnipaxosCore {
     return this.#election;
   }
 
-  get leadership(): Leadership {
+  /** The peers that were not asked for a heartbeat when this round began. */
+  get excusedPeers(): ReadonlySet<ReplicaId> {
+    return this.#election.excused;
+  }
+
+  /** Ends every input that can change the leadership. Those of a round under a stable leader cannot. */
+  #updateLeadership(): void {
+    const leadership = this.#currentLeadership();
+    if (!isSameLeadership(this.leadership, leadership)) this.leadership = leadership;
+  }
+
+  #currentLeadership(): Leadership {
     const { phase } = this;
     if (phase.kind !== 'leading' && phase.kind !== 'preparing') {
       return { kind: 'following', leader: this.#leaderForClients() };
@@ -128,10 +130,10 @@ export class OmnipaxosCore {
   #hasMajority(): boolean {
     const { respondingPeers } = this.#election;
     let supporters = 0;
-    for (const id of this.#epoch.voters)
+    for (const id of this.epoch.voters)
       if (id === this.#options.me || (respondingPeers.has(id) && !this.#sequencePaxos.hasPromisedHigher(id)))
         supporters += 1;
-    return supporters >= majorityOfVoters(this.#epoch);
+    return supporters >= majorityOfVoters(this.epoch);
   }
 
   /** Records that restore promise and accepted ballot; the log keeps the entries from the floor on (R5). */
@@ -140,10 +142,8 @@ export class OmnipaxosCore {
   }
 
   /** Sends the first heartbeat requests. */
-  start(): OmnipaxosStep {
-    return this.#step((step) => {
-      this.#requestHeartbeats(step);
-    });
+  start(): void {
+    this.#requestHeartbeats(this.#connected);
   }
 
   /**
@@ -160,101 +160,101 @@ export class OmnipaxosCore {
    * Begins the next epoch if the last slot of the current one is decided (R20). To be called when slots have been applied, which
    * shows the next voters. The former leader claims the first ballot if it is a voter, else the first voter does.
    */
-  enterEpoch(): OmnipaxosStep {
-    return this.#step((step) => {
-      const { me, epochs } = this.#options;
-      const epoch = epochs.at(this.log.decidedEnd);
-      if (epoch === undefined || epoch.number === this.#epoch.number) return;
-      const formerLeader = this.#election.leader?.replica;
-      this.#sequencePaxos.endEpoch(step, this.#connected);
-      this.#epoch = epoch;
-      this.#election.enterEpoch(epoch);
-      const { voters } = epoch;
-      const first = voters.find((id) => id === formerLeader) ?? voters[0];
-      // The Prepare of a new leader can arrive before the last decision of the former one, and is dropped then.
-      if (first !== undefined && first !== me && first !== formerLeader && this.#options.mayVote())
-        step.send(first, { kind: 'prepare-request', promised: this.log.promised });
-      if (first !== me || !this.#isEligible || !includesMajority(epoch, [me, ...this.#connected])) return;
-      this.#sequencePaxos.startPreparing(step, this.#election.claim({ promised: this.log.promised }));
-    });
+  enterEpoch(): void {
+    const { me, epochs } = this.#options;
+    const epoch = epochs.at(this.log.decidedEnd);
+    if (epoch === undefined || epoch.number === this.epoch.number) return;
+    const formerLeader = this.#election.leader?.replica;
+    this.#sequencePaxos.enterEpoch(epoch);
+    this.epoch = epoch;
+    this.#election.enterEpoch(epoch);
+    const { voters } = epoch;
+    const first = voters.find((id) => id === formerLeader) ?? voters[0];
+    // The Prepare of a new leader can arrive before the last decision of the former one, and is dropped then.
+    if (first !== undefined && first !== me && first !== formerLeader && this.#options.mayVote())
+      this.#step.send(first, { kind: 'prepare-request', promised: this.log.promised });
+    if (first === me && this.#isEligible && includesMajority(epoch, [me, ...this.#connected]))
+      this.#sequencePaxos.startPreparing(this.#election.claim({ promised: this.log.promised }));
+    this.#updateLeadership();
   }
 
   /** Claims a ballot although the leader is alive, because the leader has asked for it. */
-  takeOver(): OmnipaxosStep {
-    return this.#step((step) => {
-      const { promised } = this.log;
-      if (this.phase.kind === 'following' && this.#isEligible && this.#election.isQuorumConnected)
-        this.#sequencePaxos.startPreparing(step, this.#election.claim({ promised }));
-    });
+  takeOver(): void {
+    const { promised } = this.log;
+    if (this.phase.kind === 'following' && this.#isEligible && this.#election.isQuorumConnected)
+      this.#sequencePaxos.startPreparing(this.#election.claim({ promised }));
+    this.#updateLeadership();
   }
 
   /** Whether this replica could lead. */
   get #isEligible(): boolean {
     const { me, mayVote, hasSpace } = this.#options;
-    return this.#epoch.voters.includes(me) && mayVote() && hasSpace() && this.log.isIntact;
+    return this.epoch.voters.includes(me) && mayVote() && hasSpace() && this.log.isIntact;
   }
 
   /** Ends a heartbeat round. */
-  tick(): OmnipaxosStep {
-    return this.#step((step) => {
-      const leader = this.#likelyLeader();
-      const isReachable = leader !== undefined && this.#connected.has(leader);
-      this.#sequencePaxos.tick(step, isReachable ? leader : undefined);
-      const claim = this.#election.endRound({
-        promised: this.log.promised,
-        eligible: this.#isEligible,
-        isConnected: (peer) => this.#connected.has(peer),
-      });
-      if (claim !== undefined) {
-        const connected = [this.#options.me, ...this.#election.respondingPeers];
-        checkQuorumConnected(countVoters(this.#epoch, connected), majorityOfVoters(this.#epoch));
-        this.#sequencePaxos.startPreparing(step, claim);
-      }
-      this.#requestHeartbeats(step);
+  tick(): void {
+    const leader = this.#likelyLeader();
+    const isReachable = leader !== undefined && this.#connected.has(leader);
+    this.#sequencePaxos.tick(isReachable ? leader : undefined);
+    const { phase } = this;
+    const hasLeaderResponded =
+      phase.kind === 'following' && this.#election.hasHeartbeatOf(phase.ballot.replica);
+    const claim = this.#election.endRound({
+      promised: this.log.promised,
+      eligible: this.#isEligible,
+      isConnected: (peer) => this.#connected.has(peer),
     });
+    if (claim !== undefined) {
+      const connected = [this.#options.me, ...this.#election.respondingPeers];
+      checkQuorumConnected(countVoters(this.epoch, connected), majorityOfVoters(this.epoch));
+      this.#sequencePaxos.startPreparing(claim);
+    }
+    if (this.#options.mayVote()) this.#heartbeats.startRound(this.#connected, hasLeaderResponded);
+    this.#updateLeadership();
   }
 
   /** Handles the start of a session with a peer. */
-  connected(peer: ReplicaId): OmnipaxosStep {
+  connected(peer: ReplicaId): void {
     this.#connected.add(peer);
-    return this.#step((step) => {
-      this.#sequencePaxos.connectionChanged(step, peer);
-      // Requests a heartbeat at once, so that the peer counts as reachable in this round.
-      this.#requestHeartbeat(step, peer);
-    });
+    this.#sequencePaxos.connectionChanged(peer);
+    // Requests a heartbeat at once, so that the peer counts as reachable in this round.
+    this.#requestHeartbeats([peer]);
+    this.#updateLeadership();
   }
 
-  disconnected(peer: ReplicaId): OmnipaxosStep {
+  disconnected(peer: ReplicaId): void {
     this.#connected.delete(peer);
     this.#election.onDisconnected(peer);
-    return this.#step((step) => {
-      this.#sequencePaxos.connectionChanged(step, peer);
-      step.emit({ kind: 'disconnected', peer });
-    });
+    // If this was the leader, a claim at the end of this round needs their responses.
+    this.#requestHeartbeats(this.#election.excused);
+    this.#sequencePaxos.connectionChanged(peer);
+    this.#step.emit({ kind: 'disconnected', peer });
+    this.#updateLeadership();
   }
 
-  /** Appends values to the log. @throws RangeError unless this replica leads */
-  propose(values: readonly Uint8Array[]): OmnipaxosStep {
-    return this.#step((step) => {
-      this.#sequencePaxos.propose(step, values);
-    });
+  /** Appends values to the log, and sends them to `recipients`. @throws RangeError unless this replica leads */
+  propose(values: readonly Uint8Array[], recipients = this.#options.peers()): void {
+    this.#sequencePaxos.propose(values);
+    this.sendThrough(this.log.acceptedEnd, recipients);
   }
 
-  /** Sends the decided index to those of `peers` that have not received it yet. */
-  sendDecided(peers: Iterable<ReplicaId> = this.#connected): OmnipaxosStep {
-    return this.#step((step) => {
-      this.#sequencePaxos.sendDecided(step, peers);
-    });
+  /** Sends followers what they lack of the entries and decisions below `end`. */
+  sendThrough(end: Slot, peers = this.#options.peers()): void {
+    this.#sequencePaxos.sendThrough(end, peers);
+  }
+
+  /** Returns the record of the decided index, unless it has been written with entries. */
+  takeDecided(): OmnipaxosRecord[] {
+    return this.#log.takeDecided();
   }
 
   /**
    * Asks `peers` whether their promise is still this leader's ballot. Each confirmation is emitted as an event.
    * @throws RangeError unless this replica leads
    */
-  confirmLeadership(number: number, peers: Iterable<ReplicaId> = this.#connected): OmnipaxosStep {
-    return this.#step((step) => {
-      for (const peer of peers) this.#sequencePaxos.confirmLeadership(step, peer, number);
-    });
+  confirmLeadership(number: number, peers: Iterable<ReplicaId> = this.#connected): void {
+    for (const peer of peers) this.#sequencePaxos.confirmLeadership(peer, number);
   }
 
   /** Drops the entries below `floor`, which must be on disk already (R3). */
@@ -263,23 +263,21 @@ export class OmnipaxosCore {
   }
 
   /** Continues from a snapshot through `through`. The floor above it is on disk already (R12). */
-  installSnapshot(through: Slot): OmnipaxosStep {
-    return this.#step((step) => {
-      const before = this.phase;
-      this.#sequencePaxos.installSnapshot(step, through);
-      if (before.kind === 'leading' && this.phase !== before) this.#election.resign();
-      if (before.kind !== 'recovering' || !this.#options.mayVote()) return;
-      // The snapshot may lead into an epoch whose leader is unknown here. Only a leader answers.
-      for (const peer of this.#connected)
-        step.send(peer, { kind: 'prepare-request', promised: this.log.promised });
-    });
+  installSnapshot(through: Slot): void {
+    const before = this.phase;
+    this.#sequencePaxos.installSnapshot(through);
+    if (before.kind === 'leading' && this.phase !== before) this.#election.resign();
+    this.#updateLeadership();
+    if (before.kind !== 'recovering' || !this.#options.mayVote()) return;
+    // The snapshot may lead into an epoch whose leader is unknown here. Only a leader answers.
+    for (const peer of this.#connected)
+      this.#step.send(peer, { kind: 'prepare-request', promised: this.log.promised });
   }
 
   /** Counts the local promise or vote, whose record is on disk now. */
-  handleLocalAck(ack: LocalAck): OmnipaxosStep {
-    return this.#step((step) => {
-      this.#sequencePaxos.handleLocalAck(step, ack);
-    });
+  handleLocalAck(ack: LocalAck): void {
+    this.#sequencePaxos.handleLocalAck(ack);
+    if (ack.kind === 'local-promise') this.#updateLeadership();
   }
 
   isConnected(peer: ReplicaId): boolean {
@@ -287,37 +285,36 @@ export class OmnipaxosCore {
   }
 
   /** Handles a message of the current session. */
-  receive(from: ReplicaId, message: Message): OmnipaxosStep {
-    return this.#step((step) => {
-      if (!this.#options.mayVote()) return;
-      switch (message.kind) {
-        case 'heartbeat-request':
-          step.send(from, this.#election.replyTo(message));
-          this.#sequencePaxos.checkLastSent(step, from, message.sent);
-          break;
-        case 'heartbeat':
-          this.#election.onHeartbeat(from, message);
-          break;
-        case 'submit':
-        case 'submitted':
-        case 'read-index-request':
-        case 'read-index':
-          step.emit({ kind: 'client-message', peer: from, message });
-          break;
-        default:
-          this.#sequencePaxos.receive(step, from, message);
-      }
-    });
-  }
-
-  #requestHeartbeats(step: StepBuilder): void {
-    for (const peer of this.#connected) this.#requestHeartbeat(step, peer);
-  }
-
-  #requestHeartbeat(step: StepBuilder, peer: ReplicaId): void {
+  receive(from: ReplicaId, message: Message): void {
     if (!this.#options.mayVote()) return;
-    const sent = this.#sequencePaxos.lastSentTo(peer);
-    step.send(peer, { kind: 'heartbeat-request', round: this.#election.round, sent });
+    switch (message.kind) {
+      case 'heartbeat-request':
+        this.#heartbeats.respond(from, message);
+        this.#sequencePaxos.checkLastSent(from, message.sent);
+        break;
+      case 'heartbeat':
+        this.#election.onHeartbeat(from, message);
+        break;
+      case 'submit':
+      case 'submitted':
+      case 'read-index-request':
+      case 'read-index':
+        this.#step.emit({ kind: 'client-message', peer: from, message });
+        break;
+      case 'accept-decide':
+      case 'accepted':
+      case 'confirm':
+      case 'confirmed':
+        this.#sequencePaxos.receive(from, message);
+        break;
+      default:
+        this.#sequencePaxos.receive(from, message);
+        this.#updateLeadership();
+    }
+  }
+
+  #requestHeartbeats(peers: Iterable<ReplicaId>): void {
+    if (this.#options.mayVote()) for (const peer of peers) this.#heartbeats.ask(peer);
   }
 
   /**
@@ -336,10 +333,9 @@ export class OmnipaxosCore {
     const highest = candidates.reduce((left, right) => (compareBallots(left, right) >= 0 ? left : right));
     return highest?.replica === this.#options.me ? undefined : highest?.replica;
   }
+}
 
-  #step(body: (step: StepBuilder) => void): OmnipaxosStep {
-    const step = new StepBuilder();
-    body(step);
-    return step;
-  }
+export function isSameLeadership(before: Leadership, after: Leadership): boolean {
+  if (before.kind === 'following') return after.kind === before.kind && before.leader === after.leader;
+  return before.kind === after.kind && compareBallots(before.ballot, after.ballot) === 0;
 }

@@ -31,7 +31,8 @@ const higher = (left: Ballot | undefined, right: Ballot | undefined): Ballot | u
  * Departures from the paper, which docs/internals/omnipaxos.md explains: a claim takes effect at once; a leader that misses one
  * round while its connection stands gets a second one; a heartbeat may be one round late; replication messages between
  * leader and follower count as heartbeats; a deposed leader claims again if none of the followers that refused it has a
- * live leader. Ballots of other epochs are ignored (R20).
+ * live leader; a peer that is not asked in a round counts as connected, but not towards a claim. Ballots of
+ * other epochs are ignored (R20).
  */
 export class Election {
   readonly #options: ElectionOptions;
@@ -51,6 +52,7 @@ export class Election {
   readonly #prepares = new Map<ReplicaId, Ballot>();
   readonly #leaderMessages = new Map<ReplicaId, Ballot>();
   readonly #repliedFollowers = new Set<ReplicaId>();
+  readonly #excused = new Set<ReplicaId>();
   readonly #refusals = new Map<ReplicaId, Ballot>();
   #lateHeartbeats = 0;
 
@@ -83,7 +85,7 @@ export class Election {
     return this.#leader;
   }
 
-  /** The peers that responded in the last round. */
+  /** The peers that responded in the last round, or were excused from it. */
   get respondingPeers(): ReadonlySet<ReplicaId> {
     return this.#respondingPeers;
   }
@@ -105,6 +107,19 @@ export class Election {
 
   get round(): number {
     return this.#round;
+  }
+
+  /** The peers that owe no heartbeat in this round. */
+  get excused(): ReadonlySet<ReplicaId> {
+    return this.#excused;
+  }
+
+  excuse(peer: ReplicaId): void {
+    this.#excused.add(peer);
+  }
+
+  hasHeartbeatOf(peer: ReplicaId): boolean {
+    return this.#heartbeats.has(peer);
   }
 
   replyTo({ round }: HeartbeatRequest): Heartbeat {
@@ -162,6 +177,7 @@ export class Election {
     this.#prepares.delete(peer);
     this.#leaderMessages.delete(peer);
     this.#repliedFollowers.delete(peer);
+    this.#excused.delete(peer);
   }
 
   /** Whether a majority, including this replica, has responded in this round. */
@@ -178,41 +194,47 @@ export class Election {
   }
 
   #responding(): Set<ReplicaId> {
-    return new Set([...this.#heartbeats.keys(), ...this.#repliedFollowers]);
+    const responding = new Set(this.#repliedFollowers);
+    for (const peer of this.#heartbeats.keys()) responding.add(peer);
+    return responding;
   }
 
   /** Ends a round and starts the next. Returns the claimed ballot if this replica starts to lead. */
   endRound(status: LocalStatus): Ballot | undefined {
     this.#leader = higher(this.#leader, status.promised);
-    this.#respondingPeers = this.#responding();
+    const responding = this.#responding();
+    for (const peer of this.#excused) responding.add(peer);
+    this.#respondingPeers = responding;
     this.#isQuorumConnected = this.#areMajority(this.#respondingPeers);
     this.#isEligible = status.eligible;
-    const claim = this.#evaluateRound(status);
+    const claim = this.#evaluateRound(status) && this.hasMajorityResponded ? this.claim(status) : undefined;
     this.#heartbeats.clear();
     this.#prepares.clear();
     this.#leaderMessages.clear();
     this.#repliedFollowers.clear();
+    this.#excused.clear();
     this.#round += 1;
     return claim;
   }
 
-  #evaluateRound(status: LocalStatus): Ballot | undefined {
+  /** Returns whether a new leader is needed, and this replica can be it. */
+  #evaluateRound(status: LocalStatus): boolean {
     const highest = this.#highestCandidate();
     const isAbove = compareBallots(highest, this.#leader) > 0;
     if (isAbove) this.#follow(highest);
     this.#hasLiveLeader = this.#leader !== undefined && compareBallots(highest, this.#leader) === 0;
     if (this.#hasLiveLeader) this.#isInGracePeriod = false;
-    if (!this.#isQuorumConnected || !status.eligible) return undefined;
-    if (this.#hasLiveLeader) return this.#isSuccessorGone() ? this.claim(status) : undefined;
+    if (!this.#isQuorumConnected || !status.eligible) return false;
+    if (this.#hasLiveLeader) return this.#isSuccessorGone();
     if (this.#awaitsFirstClaim) {
       this.#awaitsFirstClaim = false;
-      return undefined;
+      return false;
     }
     if (this.#mayBeLate(status)) {
       this.#isInGracePeriod = true;
-      return undefined;
+      return false;
     }
-    return this.claim(status);
+    return true;
   }
 
   /** The highest ballot among the replicas that could lead, including the own claim before its promise is on disk. */
@@ -248,7 +270,7 @@ export class Election {
    * one of them can, this replica must not claim: otherwise the two ends of a chain would depose each other forever.
    */
   #isSuccessorGone(): boolean {
-    if (this.#leader?.replica !== this.#options.me) return false;
+    if (this.#refusals.size === 0 || this.#leader?.replica !== this.#options.me) return false;
     const heartbeats = [...this.#refusals.keys()].flatMap((peer) => this.#heartbeats.get(peer) ?? []);
     return heartbeats.length > 0 && heartbeats.every(({ led }) => !led);
   }

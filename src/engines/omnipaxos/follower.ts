@@ -10,14 +10,14 @@ import {
   type Phase,
   type Recovering,
 } from './phase.js';
-import type { StepBuilder } from './step.js';
+import type { Step } from './step.js';
 
-/** Dependencies of a follower in one step. */
+/** Dependencies of a follower. */
 export interface FollowerContext {
   readonly log: AcceptedLog;
-  readonly step: StepBuilder;
+  readonly step: Step;
   /** Whether records can be written (R15). */
-  readonly hasSpace: boolean;
+  readonly hasSpace: () => boolean;
 }
 
 /** Not synchronized with any leader; requests a Prepare at the next tick. */
@@ -29,7 +29,7 @@ export const recovering: Recovering = { kind: 'recovering', retryInTicks: 1 };
  */
 export function onPrepare({ log, step }: FollowerContext, from: ReplicaId, message: Prepare): AwaitingSync {
   const { ballot, sync } = message;
-  if (compareBallots(ballot, log.promised) > 0) step.record(...log.promise(ballot));
+  if (compareBallots(ballot, log.promised) > 0) step.record(log.promise(ballot));
   sendPromise({ log, step }, from, message);
   return { kind: 'promised', ballot, sync, pages: [], timeoutTicks: followerTimeoutTicks };
 }
@@ -87,10 +87,11 @@ export function onAcceptSync(
     step.send(from, { kind: 'page-received', ballot, sync, page });
     return { ...phase, pages, timeoutTicks: followerTimeoutTicks };
   }
-  if (!hasSpace) return recovering;
+  if (!hasSpace()) return recovering;
   const values = pages.flatMap((each) => each.values);
-  step.record(...log.replace(ballot, pages[0]?.first ?? message.first, values));
-  step.record(...log.decide(message.decidedEnd));
+  step.record(log.replace(ballot, pages[0]?.first ?? message.first, values));
+  log.decide(message.decidedEnd);
+  step.record(log.takeDecided());
   // A snapshot with the decisions of a later leader can reach beyond the log of this leader (R12).
   const acceptedEnd = log.entries.size > 0 ? log.acceptedEnd : message.first + message.values.length;
   step.sendAfterSync(from, { kind: 'accepted', ballot, acceptedEnd });
@@ -107,12 +108,13 @@ export function onAcceptDecide(
 ): Phase {
   if (sync !== phase.sync || counter <= phase.counter) return phase;
   const hasGap = counter > phase.counter + 1 || first !== log.acceptedEnd;
-  if (hasGap || (values.length > 0 && !hasSpace)) return requestPrepare(step, from, log);
+  if (hasGap || (values.length > 0 && !hasSpace())) return requestPrepare(step, from, log);
   if (values.length > 0) {
-    step.record(...log.append(ballot, values));
+    step.record(log.append(ballot, values));
     step.sendAfterSync(from, { kind: 'accepted', ballot, acceptedEnd: log.acceptedEnd });
   }
-  for (const record of log.decide(decidedEnd)) step.recordLazily(record);
+  log.decide(decidedEnd);
+  if (values.length > 0) step.record(log.takeDecided());
   return {
     kind: 'following',
     ballot: phase.ballot,
@@ -123,7 +125,7 @@ export function onAcceptDecide(
 }
 
 /** Requests a new Prepare after a message of the leader was lost. */
-export function requestPrepare(step: StepBuilder, leader: ReplicaId, log: AcceptedLog): Recovering {
+export function requestPrepare(step: Step, leader: ReplicaId, log: AcceptedLog): Recovering {
   step.send(leader, { kind: 'prepare-request', promised: log.promised });
   return { kind: 'recovering', retryInTicks: followerTimeoutTicks };
 }

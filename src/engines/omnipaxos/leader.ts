@@ -19,18 +19,18 @@ import {
   type AckTimeout,
   type Preparing,
 } from './phase.js';
-import type { StepBuilder } from './step.js';
+import type { Step } from './step.js';
 
-/** Dependencies of a leader in one step. */
+/** Dependencies of a leader. */
 export interface LeaderContext {
   readonly me: ReplicaId;
   /** All other members. Those without a vote follow the leader too. */
-  readonly peers: readonly ReplicaId[];
-  readonly epoch: Epoch;
+  readonly peers: () => readonly ReplicaId[];
+  epoch: Epoch;
   readonly log: AcceptedLog;
-  readonly step: StepBuilder;
+  readonly step: Step;
   /** Whether records can be written (R15). */
-  readonly hasSpace: boolean;
+  readonly hasSpace: () => boolean;
   readonly isConnected: (peer: ReplicaId) => boolean;
   /** The sequence number of the next Prepare to a follower. */
   readonly nextSync: (peer: ReplicaId) => number;
@@ -60,7 +60,7 @@ export function sendPrepare(
 }
 
 export function broadcastPrepare(context: LeaderContext, phase: LeaderPhase): void {
-  for (const peer of context.peers) sendPrepare(context, phase, peer);
+  for (const peer of context.peers()) sendPrepare(context, phase, peer);
 }
 
 /** Collects a page of a promise. Returns the next phase. */
@@ -110,7 +110,7 @@ export function tryLead(context: LeaderContext, phase: Preparing): LeaderPhase {
   const promises = promisedFollowers(phase);
   const intact = promises.filter(([, { promise }]) => promise.isIntact);
   const isMajority = includesMajority(epoch, [me, ...intact.map(([peer]) => peer)]);
-  if (!phase.isPromiseDurable || !isMajority || !hasSpace) return phase;
+  if (!phase.isPromiseDurable || !isMajority || !hasSpace()) return phase;
   const adopted = { accepted: log.accepted, end: log.acceptedEnd };
   let best: [ReplicaId, PromisedFollower] | undefined;
   for (const candidate of intact) {
@@ -146,13 +146,14 @@ function adopt(
 ): Leading {
   const { log, step, me } = context;
   const { ballot, followers } = phase;
-  step.record(...log.replace(ballot, first, values));
+  step.record(log.replace(ballot, first, values));
   const decidedEnds = promisedFollowers(phase).map(([, { promise }]) =>
     mayComeFromSnapshot(promise) ? 0 : promise.decidedEnd,
   );
   const decidedEnd = Math.max(log.decidedEnd, ...decidedEnds);
   checkDecided(log.decidedEnd, decidedEnd, log.acceptedEnd);
-  step.record(...log.decide(decidedEnd));
+  log.decide(decidedEnd);
+  step.record(log.takeDecided());
   step.ackAfterSync({ kind: 'local-accepted', ballot, acceptedEnd: log.acceptedEnd });
   const leading: Leading = {
     kind: 'leading',
@@ -243,45 +244,32 @@ export function onPageReceived(
   else sendPage(context, phase, from, follower);
 }
 
-/** Appends values and sends them to every synchronized follower. */
-export function append(context: LeaderContext, phase: Leading, values: readonly Uint8Array[]): void {
-  const { log, step } = context;
-  const { ballot } = phase;
-  const first = log.acceptedEnd;
-  step.record(...log.append(ballot, values));
-  step.ackAfterSync({ kind: 'local-accepted', ballot, acceptedEnd: log.acceptedEnd });
-  for (const [peer, follower] of phase.followers) {
-    if (follower.kind === 'synced') sendAcceptDecide(context, phase, peer, follower, first, values);
-  }
-}
-
-type SyncedFollower = Extract<Follower, { readonly kind: 'synced' }>;
-
-function sendAcceptDecide(
+/** Appends values to the own log. Followers receive them with `sendThrough`. */
+export function append(
   { log, step }: LeaderContext,
   { ballot }: Leading,
-  peer: ReplicaId,
-  follower: SyncedFollower,
-  first: Slot,
   values: readonly Uint8Array[],
 ): void {
-  // The timeout starts with the oldest unacknowledged entry.
-  if (follower.sentEnd === first && values.length > 0) follower.timeout = restarted(follower.timeout);
-  const { decidedEnd } = log;
-  follower.counter += 1;
-  follower.sentEnd = first + values.length;
-  follower.sentDecidedEnd = decidedEnd;
-  const { sync, counter } = follower;
-  step.send(peer, { kind: 'accept-decide', ballot, sync, counter, first, values, decidedEnd });
+  step.record(log.append(ballot, values));
+  step.record(log.takeDecided());
+  step.ackAfterSync({ kind: 'local-accepted', ballot, acceptedEnd: log.acceptedEnd });
 }
 
-/** Sends the decided index to those of `peers` that are synchronized and have not received it yet. */
-export function sendDecided(context: LeaderContext, phase: Leading, peers: Iterable<ReplicaId>): void {
-  const { log } = context;
-  for (const peer of peers) {
-    const follower = phase.followers.get(peer);
-    if (follower?.kind !== 'synced' || follower.sentDecidedEnd >= log.decidedEnd) continue;
-    sendAcceptDecide(context, phase, peer, follower, follower.sentEnd, []);
+/** Sends a synchronized follower what it lacks of the entries below `end`, and of the decisions among them. */
+export function sendThrough(context: LeaderContext, phase: Leading, peer: ReplicaId, end: Slot): void {
+  const { log, step } = context;
+  const { ballot } = phase;
+  const follower = phase.followers.get(peer);
+  if (follower?.kind !== 'synced') return;
+  while (follower.sentEnd < end || follower.sentDecidedEnd < Math.min(log.decidedEnd, end)) {
+    const { sync, sentEnd: first, timeout } = follower;
+    const values = log.entries.page(first, limits.decidedPageBytes, end);
+    if (values.length > 0) timeout.remainingTicks = timeout.totalTicks;
+    follower.counter += 1;
+    follower.sentEnd += values.length;
+    follower.sentDecidedEnd = Math.min(log.decidedEnd, follower.sentEnd);
+    const { counter, sentDecidedEnd: decidedEnd } = follower;
+    step.send(peer, { kind: 'accept-decide', ballot, sync, counter, first, values, decidedEnd });
   }
 }
 
@@ -290,7 +278,7 @@ export function sendDecided(context: LeaderContext, phase: Leading, peers: Itera
  * majority of the voters are decided.
  */
 export function onAccepted(
-  { log, epoch, step }: LeaderContext,
+  { log, epoch }: LeaderContext,
   phase: Leading,
   from: ReplicaId,
   { acceptedEnd }: Pick<Accepted, 'acceptedEnd'>,
@@ -300,9 +288,17 @@ export function onAccepted(
   acceptedEnds.set(from, Math.max(acceptedEnds.get(from) ?? 0, acceptedEnd));
   const follower = followers.get(from);
   if (follower?.kind === 'synced') follower.timeout = initialAckTimeout();
-  const sorted = epoch.voters.map((id) => acceptedEnds.get(id) ?? 0).sort((left, right) => right - left);
-  const decidedEnd = sorted[majorityOfVoters(epoch) - 1] ?? 0;
-  for (const record of log.decide(decidedEnd)) step.recordLazily(record);
+  if (acceptedEnd <= log.decidedEnd) return;
+  for (const voter of epoch.voters) {
+    const end = acceptedEnds.get(voter) ?? 0;
+    if (end > log.decidedEnd && votersThrough(epoch, phase, end).length >= majorityOfVoters(epoch))
+      log.decide(end);
+  }
+}
+
+/** The voters that have persisted the log below `end`. */
+export function votersThrough({ voters }: Epoch, { acceptedEnds }: Leading, end: Slot): ReplicaId[] {
+  return voters.filter((voter) => (acceptedEnds.get(voter) ?? 0) >= end);
 }
 
 /**

@@ -11,7 +11,7 @@ import { limits } from '../../replicated-log/limits.js';
 import { sameBytes } from '../../runtime/bytes.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { OmnipaxosCore } from './core.js';
-import type { AcceptDecide, AcceptSync, Message, Promised } from './messages.js';
+import type { AcceptDecide, Accepted, AcceptSync, Message, Promised } from './messages.js';
 
 export interface MessageChecksOptions {
   readonly me: ReplicaId;
@@ -25,34 +25,6 @@ type Entries = Pick<AcceptSync | AcceptDecide | Promised, 'first' | 'values'>;
 
 const endOf = ({ first, values }: Entries): Slot => first + values.length;
 
-/** The ballots in a message. */
-function ballotsOf(message: Message): readonly (Ballot | undefined)[] {
-  const ballots = 'ballot' in message ? [message.ballot] : [];
-  if ('accepted' in message) return [...ballots, message.accepted];
-  return 'promised' in message ? [...ballots, message.promised] : ballots;
-}
-
-/** The replica that leads under the ballot of a message; undefined if the message has none. */
-function leaderOf(message: Message, from: ReplicaId, me: ReplicaId): ReplicaId | undefined {
-  switch (message.kind) {
-    case 'heartbeat':
-    case 'prepare':
-    case 'accept-sync':
-    case 'accept-decide':
-    case 'compacted':
-    case 'confirm':
-    case 'submitted':
-      return from;
-    case 'promise':
-    case 'page-received':
-    case 'accepted':
-    case 'confirmed':
-      return me;
-    default:
-      return undefined;
-  }
-}
-
 /**
  * Describes why no healthy peer sends a message; undefined if one may. The core would store what it says, or violate an
  * invariant. Messages of earlier leaders and sessions are possible, and the core ignores them.
@@ -62,44 +34,88 @@ export function messageProblem(
   from: ReplicaId,
   message: Message,
 ): string | undefined {
-  return (
-    ballotProblem(options, from, message) ??
-    valueProblem(options, message) ??
-    logProblem(options, from, message)
-  );
+  const { me, core } = options;
+  switch (message.kind) {
+    case 'accept-decide':
+      return (
+        ballotProblem(options, message.ballot, from, from) ??
+        valueProblem(options, message.values) ??
+        decidedProblem(message.decidedEnd, endOf(message))
+      );
+    case 'accepted':
+      return ballotProblem(options, message.ballot, from, me) ?? voteProblem(core, message);
+    case 'submit':
+      return valueProblem(options, [message.value]);
+    case 'submitted':
+    case 'heartbeat':
+    case 'confirm':
+    case 'compacted':
+      return ballotProblem(options, message.ballot, from, from);
+    case 'confirmed':
+    case 'page-received':
+      return ballotProblem(options, message.ballot, from, me);
+    case 'heartbeat-request':
+    case 'read-index':
+      return undefined;
+    case 'read-index-request':
+    case 'prepare-request':
+    case 'not-accepted':
+      return ballotProblem(options, message.promised, from);
+    case 'prepare':
+      return (
+        ballotProblem(options, message.ballot, from, from) ??
+        ballotProblem(options, message.accepted, from) ??
+        decidedProblem(message.decidedEnd, message.acceptedEnd)
+      );
+    case 'promise':
+      return (
+        ballotProblem(options, message.ballot, from, me) ??
+        ballotProblem(options, message.accepted, from) ??
+        valueProblem(options, message.values) ??
+        promiseProblem(core, from, message)
+      );
+    case 'accept-sync':
+      return (
+        ballotProblem(options, message.ballot, from, from) ??
+        valueProblem(options, message.values) ??
+        syncProblem(core, message)
+      );
+  }
 }
 
+/** @param owner the replica that the ballot must belong to; default: any */
 function ballotProblem(
-  { me, mayHaveJoined, core }: MessageChecksOptions,
+  { mayHaveJoined, core }: MessageChecksOptions,
+  ballot: Ballot | undefined,
   from: ReplicaId,
-  message: Message,
+  owner?: ReplicaId,
 ): string | undefined {
-  const { log, election, epoch } = core;
+  if (ballot === undefined) return undefined;
+  // The promised ballot has passed these checks before.
+  if (compareBallots(ballot, core.log.promised) !== 0) {
+    if (!mayHaveJoined(ballot.replica)) return `replica ${ballot.replica} in a ballot is not a member`;
+    if (isFarAhead(core, ballot)) return `round ${ballot.round} is implausibly far ahead`;
+  }
+  return owner === undefined || ballot.replica === owner
+    ? undefined
+    : `replica ${from} uses the ballot ${formatBallot(ballot)}`;
+}
+
+function isFarAhead({ log, election, epoch }: MessageChecksOptions['core'], ballot: Ballot): boolean {
+  const ballotEpoch = epochOfBallot(ballot);
+  if (ballotEpoch > epoch.number) return ballotEpoch > epoch.number + limits.leadEpochs;
   const highestRound = Math.max(
     log.promised?.round ?? 0,
     election.leader?.round ?? 0,
     roundBeforeEpoch(epoch.number),
   );
-  const highestEpoch = epoch.number + limits.leadEpochs;
-  for (const ballot of ballotsOf(message)) {
-    if (ballot === undefined) continue;
-    if (!mayHaveJoined(ballot.replica)) return `replica ${ballot.replica} in a ballot is not a member`;
-    const ballotEpoch = epochOfBallot(ballot);
-    const isFar =
-      ballotEpoch > epoch.number
-        ? ballotEpoch > highestEpoch
-        : ballot.round > highestRound + limits.leadRounds;
-    if (isFar) return `round ${ballot.round} is implausibly far ahead`;
-  }
-  const leader = leaderOf(message, from, me);
-  const ballot = 'ballot' in message ? message.ballot : undefined;
-  return leader === undefined || ballot === undefined || ballot.replica === leader
-    ? undefined
-    : `replica ${from} uses the ballot ${formatBallot(ballot)}`;
+  return ballot.round > highestRound + limits.leadRounds;
 }
 
-function valueProblem({ checkValue }: MessageChecksOptions, message: Message): string | undefined {
-  const values = message.kind === 'submit' ? [message.value] : 'values' in message ? message.values : [];
+function valueProblem(
+  { checkValue }: MessageChecksOptions,
+  values: readonly Uint8Array[],
+): string | undefined {
   try {
     for (const value of values) checkValue(value);
     return undefined;
@@ -108,27 +124,12 @@ function valueProblem({ checkValue }: MessageChecksOptions, message: Message): s
   }
 }
 
-function logProblem({ core }: MessageChecksOptions, from: ReplicaId, message: Message): string | undefined {
-  const { log, phase } = core;
-  switch (message.kind) {
-    case 'prepare':
-      return decidedProblem(message.decidedEnd, message.acceptedEnd);
-    case 'promise':
-      return promiseProblem(core, from, message);
-    case 'accept-sync':
-      return syncProblem(core, message);
-    case 'accept-decide':
-      return decidedProblem(message.decidedEnd, endOf(message));
-    case 'accepted':
-      return phase.kind === 'leading' &&
-        compareBallots(message.ballot, phase.ballot) === 0 &&
-        message.acceptedEnd > log.acceptedEnd
-        ? `accepted slots below ${message.acceptedEnd} of a log that ends at ${log.acceptedEnd}`
-        : undefined;
-    default:
-      return undefined;
-  }
-}
+const voteProblem = ({ log, phase }: MessageChecksOptions['core'], message: Accepted): string | undefined =>
+  message.acceptedEnd > log.acceptedEnd &&
+  phase.kind === 'leading' &&
+  compareBallots(message.ballot, phase.ballot) === 0
+    ? `accepted slots below ${message.acceptedEnd} of a log that ends at ${log.acceptedEnd}`
+    : undefined;
 
 const decidedProblem = (decidedEnd: Slot, end: Slot): string | undefined =>
   decidedEnd > end ? `slots below ${decidedEnd} are decided in a log that ends at ${end}` : undefined;

@@ -3,7 +3,8 @@ import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 
 /**
  * Requests a heartbeat, once per round. A leader includes the number of its last message in this session, so that the
- * follower detects a loss even if nothing follows.
+ * follower detects a loss even if nothing follows. A follower includes the last number that it has received, if its
+ * leader responded in the round before.
  */
 export interface HeartbeatRequest {
   readonly kind: 'heartbeat-request';

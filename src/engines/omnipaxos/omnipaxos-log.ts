@@ -1,3 +1,11 @@
+/**
+ * The replicated log on top of OmniPaxos. Every replica packs its commands into batches and submits them to the leader, which may be
+ * the replica itself. Every replica applies the decided slots in order, and responds to the callers of its own batches.
+ *
+ * Messages and syncs cost more than the commands in them. Commands, batches and decisions are therefore only collected when they
+ * arrive, and `flush` handles them once, at the end of the turn of the event loop: it applies, submits a batch, and starts a round.
+ * The votes of that turn are on their way to the disk by then, so they do not wait for the state machine.
+ */
 import { ApplyLoop } from '../../replicated-log/apply-loop.js';
 import { formatBallot } from '../../replicated-log/ballot.js';
 import { BatchFactory } from '../../replicated-log/batch.js';
@@ -30,7 +38,7 @@ export interface OmnipaxosLogOptions<Result> {
    * diverge.
    */
   readonly onFatalError: (error: unknown) => void;
-  readonly trace?: Trace;
+  readonly trace?: Trace | undefined;
   readonly observer?: LogObserver | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;
@@ -53,10 +61,6 @@ const maxInflightBytes = 4 * 1024 * 1024;
 /** Leaders of earlier versions append only their own commands. */
 const acceptsSubmissions = (phase: Phase): boolean => phase.kind !== 'following' || phase.acceptsSubmissions;
 
-/**
- * The replicated log on top of OmniPaxos. Every replica packs queued commands into batches and submits them to the leader,
- * which may be the replica itself. Every replica applies decided slots in order, and answers the callers of its own batches.
- */
 export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   readonly #peer: OmnipaxosPeer;
   readonly #queue: ProposalQueue<Result>;
@@ -68,8 +72,8 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   readonly #submissions: Submissions;
   readonly #onFatalError: (error: unknown) => void;
   readonly #onPeerCompacted: (peer: ReplicaId, floor: Slot) => void;
-  readonly #trace: Trace;
-  #areProposalsScheduled = false;
+  readonly #trace: Trace | undefined;
+  #flushTimer: Timer | undefined;
   #lastBatchMs = -Infinity;
   #gatherTimer: Timer | undefined;
   /** Election timeouts since this replica last had a leader. */
@@ -79,7 +83,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   #closed = false;
 
   constructor(options: OmnipaxosLogOptions<Result>) {
-    const { peer, stateMachine, clock, recoveredThrough, onPeerCompacted, trace = () => undefined } = options;
+    const { peer, stateMachine, clock, recoveredThrough, onPeerCompacted, trace } = options;
     this.#queue = new ProposalQueue(options.observer);
     this.#peer = peer;
     this.#onFatalError = options.onFatalError;
@@ -96,33 +100,29 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
       awaitsReplay: peer.isRecovered || recoveredThrough !== undefined,
       decidedValue: (slot) => peer.decided(slot),
       onProgress: () => {
-        this.#submissions.retain((number) => this.#inflight.has(number));
+        if (this.#submissions.count > 0) this.#submissions.retain((number) => this.#inflight.has(number));
         peer.enterEpoch();
-        this.#reportDone();
         // Applied batches make room for the next ones.
-        if (this.#queue.commands > 0) this.#scheduleProposals();
+        if (this.#hasWaiting) this.#flushSoon();
       },
       onFailure: (error) => this.#onApplyFailure(error),
       sliceLimits: options.sliceLimits,
-      trace,
+      trace: trace ?? (() => undefined),
     });
-    this.#submissions = new Submissions(peer, clock, trace);
+    this.#submissions = new Submissions(peer, clock, trace, () => this.#flushSoon());
     this.#barrier = new ReadBarrier({
       peer,
+      clock,
       refusal: () => this.#readRefusal(),
       whenApplied: (slot) => this.#loop.whenApplied(slot),
       trace,
     });
-    peer.onDecided(() => {
-      this.#loop.advance();
-      this.#scheduleProposals();
-    });
-    peer.onDurablyDecided(() => this.#reportDone());
+    peer.onDecided(() => this.#onDecided());
     peer.onLeadershipChange(() => this.#leadershipChanged());
     peer.onTick(() => this.#tick());
     peer.onCoreEvent((event) => {
       if (event.kind === 'compacted') onPeerCompacted(event.peer, event.floor);
-      else if (event.kind === 'synchronized') this.#scheduleProposals();
+      else if (event.kind === 'synchronized') this.#flushSoon();
     });
   }
 
@@ -134,6 +134,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     const covered = this.applied;
     if (covered !== undefined && covered >= this.#peer.decidedEnd) await this.#peer.installSnapshot(covered);
     await this.#loop.replay();
+    this.#reportDone();
   }
 
   /** Whether this replica leads or follows a leader, and has not lost it for longer than requests wait. */
@@ -149,12 +150,17 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
       this.#queue,
       command,
       signal,
-      () => this.#trace('reply-settled', {}),
+      () => this.#trace?.('reply-settled', {}),
       outcomeWaitMs,
       stamp,
     );
-    this.#scheduleProposals();
+    this.#flushSoon();
     return result;
+  }
+
+  /** Whether a value is a batch that this replica has built and not applied yet. */
+  isOwnBatch(value: Uint8Array): boolean {
+    return this.#submissions.includes(value);
   }
 
   readBarrier(signal: CancelSignal): Promise<void> {
@@ -216,6 +222,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
 
   #end(): void {
     this.#closed = true;
+    this.#flushTimer?.cancel();
     this.#gatherTimer?.cancel();
     this.#loop.close();
     this.#barrier.close();
@@ -246,45 +253,64 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return { kind: 'not-leader', hint: leader && registry.clientAddresses.get(leader) };
   }
 
-  /** Proposes the queued commands at the end of this turn, so that commands of one turn share a batch. */
-  #scheduleProposals(): void {
-    if (this.#areProposalsScheduled || this.#closed) return;
-    this.#areProposalsScheduled = true;
-    void Promise.resolve().then(() => {
-      this.#areProposalsScheduled = false;
-      this.#proposeQueued();
-      // After the proposals, whose messages carry the decided index too.
-      this.#submissions.reportDecided();
-    });
+  get #hasWaiting(): boolean {
+    return this.#queue.commands > 0 || this.#submissions.hasGathered;
   }
 
-  #proposeQueued(): void {
-    while (!this.#closed && this.#queue.commands > 0 && this.#canPropose()) {
-      if (!this.#peer.hasSpace) {
-        this.#rejectQueued(noSpace);
-        return;
-      }
+  #onDecided(): void {
+    // Otherwise the messages of the next round carry the decision.
+    if (!this.#hasWaiting) this.#submissions.reportDecided();
+    // The next message may be a Prepare of the next epoch, which is dropped unless this one is applied (R20).
+    if (this.#peer.isEpochDecided) this.#loop.advance();
+    this.#flushSoon();
+  }
+
+  #flushSoon(): void {
+    if (!this.#closed) this.#flushTimer ??= this.#clock.timer(0, this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    this.#loop.advance();
+    const submissions = this.#submissions;
+    while (!this.#closed && (this.#canSubmit() || submissions.hasGathered) && this.#hasGatheredEnough()) {
       this.#lastBatchMs = this.#clock.now();
-      const proposals = this.#queue.takeBatch();
-      const batch = this.#batches.create(proposals.map(({ command }) => command));
-      this.#inflight.add(batch.number, proposals);
-      // Any later slot may hold the batch, so a snapshot that is installed meanwhile may cover it (R12).
-      this.#inflight.proposedAt(batch.number, this.#loop.nextSlot);
-      this.#trace('proposed', { number: batch.number, commands: batch.commands.length });
-      this.#submissions.add(batch.number, encodeBatch(batch));
+      if (this.#canSubmit()) this.#submitBatch();
+      if (submissions.hasGathered) submissions.startRound();
     }
+    this.#flushTimer = undefined;
+    submissions.reportDecided();
+  };
+
+  #submitBatch(): void {
+    if (!this.#peer.hasSpace) {
+      this.#rejectQueued(noSpace);
+      return;
+    }
+    const proposals = this.#queue.takeBatch();
+    const batch = this.#batches.create(proposals.map(({ command }) => command));
+    this.#inflight.add(batch.number, proposals);
+    // Any later slot may hold the batch, so a snapshot that is installed meanwhile may cover it (R12).
+    this.#inflight.proposedAt(batch.number, this.#loop.nextSlot);
+    this.#trace?.('proposed', { number: batch.number, commands: batch.commands.length });
+    this.#submissions.add(batch.number, encodeBatch(batch));
   }
 
-  /** Whether the next batch may leave now. Otherwise the decision of a slot, a new leader or a timer tries again. */
-  #canPropose(): boolean {
-    const { count, gatherMs } = this.#submissions;
-    if (this.#peer.core.submissionBallot === undefined || count >= maxInflightBatches) return false;
-    if (this.#submissions.bytes >= maxInflightBytes) return false;
-    const waitMs = count === 0 ? 0 : this.#lastBatchMs + gatherMs - this.#clock.now();
+  #canSubmit(): boolean {
+    if (this.#queue.commands === 0 || this.#peer.core.submissionBallot === undefined) return false;
+    const submissions = this.#submissions;
+    return submissions.count < maxInflightBatches && submissions.bytes < maxInflightBytes;
+  }
+
+  /** A batch waits briefly for the previous one of this replica, and at the leader for the previous round. */
+  #hasGatheredEnough(): boolean {
+    const { leadership, acceptedEnd, decidedEnd } = this.#peer;
+    const isRoundOpen = leadership.kind === 'leading' && decidedEnd < acceptedEnd;
+    if (!isRoundOpen && this.#submissions.count === 0) return true;
+    const waitMs = this.#lastBatchMs + this.#submissions.gatherMs - this.#clock.now();
     if (waitMs <= 0) return true;
     this.#gatherTimer ??= this.#clock.timer(waitMs, () => {
       this.#gatherTimer = undefined;
-      this.#scheduleProposals();
+      this.#flushSoon();
     });
     return false;
   }
@@ -295,6 +321,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   }
 
   #tick(): void {
+    this.#reportDone();
     if (this.#peer.core.hasLeader) this.#onLeaderAlive();
     else this.#leaderlessTicks += 1;
     const limitTicks = Math.max(leaderlessElectionTimeouts, this.#peer.patienceTimeouts);
@@ -309,7 +336,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   #leadershipChanged(): void {
     if (this.#closed) return;
     const refusal = this.#readRefusal();
-    if (refusal === undefined) this.#scheduleProposals();
+    if (refusal === undefined) this.#flushSoon();
     else {
       this.#rejectQueued(refusal);
       this.#failOverdue();

@@ -1,24 +1,25 @@
-import { compareBallots, type Ballot } from '../../replicated-log/ballot.js';
+import type { Ballot } from '../../replicated-log/ballot.js';
 import type { CheckValue } from '../../replicated-log/batch-check.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import { permissiveVoteGuard, type VoteGuard } from '../../replicated-log/vote-guard.js';
 import type { Duplex, DuplexEvents } from '../../rpc/call.js';
-import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Clock } from '../../runtime/clock.js';
 import { crashProcess } from '../../runtime/errors.js';
 import { Listeners, type Trace } from '../../runtime/events.js';
 import type { Random } from '../../runtime/random.js';
 import type { Journal } from '../../storage/journal.js';
 import { emptyLog } from './accepted-log.js';
 import { PeerConnections } from './connections.js';
-import { OmnipaxosCore, type Leadership } from './core.js';
+import { isSameLeadership, OmnipaxosCore, type Leadership } from './core.js';
+import { Fanout } from './fanout.js';
 import { messageProblem, type MessageChecksOptions } from './message-checks.js';
 import type { ClientMessage, Message, OmnipaxosRecord, Outgoing } from './messages.js';
 import { PendingVotes } from './pending-votes.js';
 import type { RecoveredOmnipaxos } from './recovery.js';
 import { RoundLength } from './round-length.js';
 import type { Exchange, OmnipaxosLink } from './service.js';
-import type { CoreEvent, OmnipaxosStep } from './step.js';
+import { Step, type CoreEvent } from './step.js';
 import { Ticker } from './ticker.js';
 import { traceOutgoing, traceReceived, writePointsOf } from './trace-points.js';
 
@@ -37,7 +38,7 @@ export interface OmnipaxosPeerOptions {
   readonly electionTimeoutMs: number;
   /** How long an opened stream may stay without an answer before it is closed. */
   readonly roundTimeoutMs?: number;
-  readonly trace?: Trace;
+  readonly trace?: Trace | undefined;
   /** Called after an invariant violation or a journal failure has closed the peer. Default: crash the process. */
   readonly onFatalError?: (error: unknown) => void;
 }
@@ -49,8 +50,7 @@ export type ProposalOutcome =
   /** The next slot belongs to the next epoch. Its first leader will append the value. */
   | { readonly kind: 'epoch-over'; readonly leader?: undefined };
 
-/** How long the decided index waits for entries to travel with, before followers receive it alone. */
-const decidedDelayMs = 5;
+const noLeader: Leadership = { kind: 'following', leader: undefined };
 
 /**
  * The OmniPaxos library: one log, replicated under an elected leader. Executes the steps of the core: persists records
@@ -62,15 +62,23 @@ export class OmnipaxosPeer {
   readonly electionTimeoutMs: number;
   /** Whether the peer started from recovered state. */
   readonly isRecovered: boolean;
+  /** The state of the core, for status reports. */
+  readonly core: Readonly<
+    Pick<
+      OmnipaxosCore,
+      'phase' | 'log' | 'epoch' | 'election' | 'hasLeader' | 'submissionBallot' | 'isConnected'
+    >
+  >;
   readonly #core: OmnipaxosCore;
+  readonly #step = new Step((to, message) => this.#send(to, message));
+  readonly #fanout: Fanout;
   readonly #checks: MessageChecksOptions;
   readonly #connections: PeerConnections;
   readonly #journal: Journal<OmnipaxosRecord>;
-  readonly #clock: Clock;
   readonly #ticker: Ticker;
   readonly #roundLength: RoundLength;
   readonly #pendingVotes: PendingVotes;
-  readonly #trace: Trace;
+  readonly #trace: Trace | undefined;
   readonly #onFatalError: (error: unknown) => void;
   readonly #unapplied: Map<Slot, Uint8Array>;
   readonly #onDecided = new Listeners<[]>();
@@ -81,36 +89,32 @@ export class OmnipaxosPeer {
   #leadership: Leadership;
   #reportedDecidedEnd: Slot;
   #durablyDecidedEnd: Slot;
-  #lastDecidedMs = 0;
-  #decidedTimer: Timer | undefined;
   #pendingFloor: Slot | undefined;
   #closed = false;
 
   constructor(options: OmnipaxosPeerOptions) {
-    const {
-      registry,
-      links,
-      journal,
-      recovered,
-      clock,
-      trace = () => undefined,
-      voteGuard = permissiveVoteGuard(),
-    } = options;
+    const { registry, links, journal, recovered, clock, trace, voteGuard = permissiveVoteGuard() } = options;
     this.registry = registry;
     this.electionTimeoutMs = options.electionTimeoutMs;
     this.isRecovered = recovered !== undefined;
     this.#journal = journal;
-    this.#clock = clock;
     this.#trace = trace;
     this.#onFatalError = options.onFatalError ?? crashProcess;
     this.#unapplied = new Map(recovered?.unapplied);
-    this.#core = new OmnipaxosCore({
+    this.core = this.#core = new OmnipaxosCore({
       me: registry.me,
       peers: () => registry.peers,
       epochs: registry.epochs,
       log: recovered?.log ?? emptyLog,
+      step: this.#step,
       mayVote: () => voteGuard.canVote && !this.#closed,
       hasSpace: () => journal.hasSpace,
+    });
+    this.#fanout = new Fanout({
+      me: registry.me,
+      core: this.#core,
+      clock,
+      sendAll: (follower) => this.#run(() => this.#core.sendThrough(this.acceptedEnd, [follower])),
     });
     this.#checks = {
       me: registry.me,
@@ -140,7 +144,7 @@ export class OmnipaxosPeer {
       tick: (stallMs) => this.#tick(stallMs),
     });
     registry.watermarks.onAdvance(() => this.#raiseFloor());
-    this.#reportDecided();
+    registry.decidedThrough = this.decidedEnd === 0 ? undefined : this.decidedEnd - 1;
   }
 
   /** Connects to the other members and takes part in elections. */
@@ -161,16 +165,37 @@ export class OmnipaxosPeer {
     if (leadership.kind !== 'leading') {
       return { kind: 'not-leader', leader: leadership.kind === 'following' ? leadership.leader : undefined };
     }
-    if (!this.#core.canAppend) return { kind: 'epoch-over' };
     const slot = this.acceptedEnd;
-    this.#run(() => this.#core.propose([value]));
-    return { kind: 'proposed', slot, ballot: leadership.ballot };
+    return this.startRound([value]) === 0
+      ? { kind: 'epoch-over' }
+      : { kind: 'proposed', slot, ballot: leadership.ballot };
+  }
+
+  /**
+   * Appends values with one sync and one message for each follower. Returns how many were appended: none unless this replica leads,
+   * and none beyond the end of its epoch.
+   * @param waiting the replicas that wait for these values, by default all. The others may receive them a few milliseconds later.
+   */
+  startRound(values: readonly Uint8Array[], waiting?: readonly ReplicaId[]): number {
+    const core = this.#core;
+    let count = this.leadership.kind === 'leading' ? values.length : 0;
+    while (count > 0 && !core.isInEpoch(core.log.acceptedEnd + count - 1)) count -= 1;
+    if (count === 0) return 0;
+    this.#run(() => {
+      core.propose(values.slice(0, count), waiting && this.#fanout.choose(waiting));
+      this.#fanout.watchBacklogs();
+    });
+    return count;
+  }
+
+  /** Whether the decisions have reached the end of the epoch, or a slot whose epoch is not known yet. */
+  get isEpochDecided(): boolean {
+    return !this.#core.isInEpoch(this.decidedEnd);
   }
 
   /** Begins the next epoch if the current one is over. To be called when slots have been applied. */
   enterEpoch(): void {
-    const next = this.registry.epochs.at(this.decidedEnd);
-    if (next?.number !== this.#core.epoch.number) this.#run(() => this.#core.enterEpoch());
+    if (this.isEpochDecided) this.#run(() => this.#core.enterEpoch());
   }
 
   takeOver(): void {
@@ -187,13 +212,16 @@ export class OmnipaxosPeer {
     this.#connections.send(to, message);
   }
 
-  /** Sends the decided index to those of `peers` that have not received it yet, by default to all. */
+  /** Sends `peers`, by default all, the decisions that they have not received yet. */
   sendDecided(peers?: Iterable<ReplicaId>): void {
-    this.#run(() => this.#core.sendDecided(peers));
+    this.#run(() => {
+      this.#core.sendThrough(this.decidedEnd, peers && [...peers]);
+      this.#fanout.watchBacklogs();
+    });
   }
 
   get leadership(): Leadership {
-    return this.#closed ? { kind: 'following', leader: undefined } : this.#core.leadership;
+    return this.#closed ? noLeader : this.#core.leadership;
   }
 
   /** End of the log that this leader adopted. Everything acknowledged under earlier ballots is below (R7). */
@@ -229,14 +257,6 @@ export class OmnipaxosPeer {
 
   get hasSpace(): boolean {
     return this.#journal.hasSpace;
-  }
-
-  /** The state of the core, for status reports. */
-  get core(): Pick<
-    OmnipaxosCore,
-    'phase' | 'log' | 'epoch' | 'election' | 'hasLeader' | 'submissionBallot' | 'isConnected'
-  > {
-    return this.#core;
   }
 
   /** Number of late heartbeats, and the longest delay of a timer in this process. */
@@ -323,8 +343,9 @@ export class OmnipaxosPeer {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.#recordDecided();
     this.#ticker.close();
-    this.#decidedTimer?.cancel();
+    this.#fanout.close();
     this.#connections.close();
     this.#reportLeadership();
   }
@@ -335,6 +356,8 @@ export class OmnipaxosPeer {
   }
 
   #disconnected(peer: ReplicaId): void {
+    // The core asks the excused peers now, as it asks one that connects.
+    for (const excused of this.#core.excusedPeers) this.#roundLength.onConnected(excused);
     this.#roundLength.onDisconnected(peer);
     this.#run(() => this.#core.disconnected(peer));
   }
@@ -344,7 +367,7 @@ export class OmnipaxosPeer {
     const problem = messageProblem(this.#checks, peer, message);
     if (problem !== undefined) throw this.registry.refuse('garbled', `${message.kind}: ${problem}`, peer);
     if (message.kind === 'heartbeat') this.#roundLength.onHeartbeat(peer, message.round);
-    traceReceived(this.#trace, message);
+    if (this.#trace !== undefined) traceReceived(this.#trace, message);
     this.#run(() => this.#core.receive(peer, message));
     if (message.kind !== 'heartbeat-request') return;
     const repeated = this.#pendingVotes.repetitionFor(peer, this.#core.phase);
@@ -354,33 +377,38 @@ export class OmnipaxosPeer {
   /** Counts an election timeout. @param stallMs how late it is */
   #tick(stallMs: number): void {
     this.registry.patience.observeDelay(stallMs);
-    if (this.#roundLength.tick(this.#core.isLeaderGone)) this.#run(() => this.#core.tick());
+    if (this.#roundLength.tick(this.#core.isLeaderGone)) {
+      this.#run(() => this.#core.tick());
+      for (const peer of this.#core.excusedPeers) this.#roundLength.onExcused(peer);
+    }
+    this.#recordDecided();
     this.#onTick.emit();
   }
 
-  /** Runs one step and executes its effects in the order that invariant R2 requires. */
-  #run(input: () => OmnipaxosStep): void {
+  /** Passes an input to the core, and executes its effects in the order that invariant R2 requires. */
+  #run(input: () => void): void {
     if (this.#closed) return;
     try {
-      this.#perform(input());
+      input();
+      const step = this.#step;
+      const { records, afterSync, events } = step;
+      if (records.length > 0 || afterSync.length > 0) {
+        step.records = [];
+        step.afterSync = [];
+        this.#releaseAfter(this.#journal.append(records), records, afterSync);
+      }
+      if (events.length > 0) {
+        step.events = [];
+        for (const event of events) {
+          if (event.kind === 'contradiction') this.#refuse(event.peer, event.problem);
+          else this.#onCoreEvent.emit(event);
+        }
+      }
+      if (this.#core.log.decidedEnd !== this.#reportedDecidedEnd) this.#reportDecided();
+      if (this.#core.leadership !== this.#leadership) this.#reportLeadership();
     } catch (error) {
       this.#fail(error);
     }
-  }
-
-  #perform(step: OmnipaxosStep): void {
-    for (const outgoing of step.atOnce) this.#dispatch(outgoing);
-    const { records, lazyRecords, afterSync } = step;
-    if (records.length > 0 || afterSync.length > 0) {
-      this.#dispatchAfter(records, this.#journal.append(records), afterSync);
-    }
-    if (lazyRecords.length > 0) this.#dispatchAfter(lazyRecords, this.#journal.appendLazily(lazyRecords), []);
-    for (const event of step.events) {
-      if (event.kind === 'contradiction') this.#refuse(event.peer, event.problem);
-      else this.#onCoreEvent.emit(event);
-    }
-    this.#reportDecided();
-    this.#reportLeadership();
   }
 
   #refuse(peer: ReplicaId, problem: string): void {
@@ -388,66 +416,66 @@ export class OmnipaxosPeer {
     this.#connections.disconnect(peer);
   }
 
-  #dispatch(outgoing: Outgoing): void {
-    if (this.#closed) return;
-    traceOutgoing(this.#trace, outgoing);
-    if (outgoing.kind === 'send') this.#connections.send(outgoing.to, outgoing.message);
-    else this.#run(() => this.#core.handleLocalAck(outgoing));
+  #send(to: ReplicaId, message: Message): void {
+    if (this.#trace !== undefined) traceOutgoing(this.#trace, { kind: 'send', to, message });
+    this.#connections.send(to, message);
   }
 
-  /** Releases the messages that depend on `records` once those are on disk. */
-  #dispatchAfter(
-    records: readonly OmnipaxosRecord[],
+  /** Releases the promises and votes that depend on `records` once those are on disk. */
+  #releaseAfter(
     write: Promise<void>,
+    records: readonly OmnipaxosRecord[],
     afterSync: readonly Outgoing[],
   ): void {
-    const { decidedEnd } = this;
-    const points = writePointsOf(records, this.#core.phase);
-    if (points !== undefined) this.#trace(points.appended, {});
+    const points = this.#trace && writePointsOf(records, this.#core.phase);
+    if (points !== undefined) this.#trace?.(points.appended, {});
     for (const outgoing of afterSync) this.#pendingVotes.onHeld(outgoing);
-    write
-      .then(() => {
-        if (points !== undefined) this.#trace(points.synced, {});
-        for (const outgoing of afterSync) {
-          this.#pendingVotes.onReleased(outgoing);
-          this.#dispatch(outgoing);
-        }
-        if (!records.some(({ kind }) => kind === 'decided') || decidedEnd <= this.#durablyDecidedEnd) return;
-        this.#durablyDecidedEnd = decidedEnd;
-        this.#trace('decided-synced', { through: decidedEnd - 1 });
+    const release = (): void => {
+      if (points !== undefined) this.#trace?.(points.synced, {});
+      const last = records.at(-1);
+      if (last?.kind === 'decided' && last.decidedEnd > this.#durablyDecidedEnd) {
+        this.#durablyDecidedEnd = last.decidedEnd;
+        this.#trace?.('decided-synced', { through: last.decidedEnd - 1 });
         this.#onDurablyDecided.emit();
-      })
-      .catch((error: unknown) => this.#fail(error));
+      }
+      for (const outgoing of afterSync) this.#release(outgoing);
+    };
+    write.then(() => this.#run(release), this.#fail);
+  }
+
+  #release(outgoing: Outgoing): void {
+    if (this.#closed) return;
+    if (this.#trace !== undefined) traceOutgoing(this.#trace, outgoing);
+    if (outgoing.kind === 'send') {
+      this.#pendingVotes.onReleased(outgoing);
+      this.#connections.send(outgoing.to, outgoing.message);
+    } else this.#core.handleLocalAck(outgoing);
+  }
+
+  /** The decided index is written with the next entries. This writes it if none have followed. */
+  #recordDecided(): void {
+    const records = this.#core.takeDecided();
+    if (records.length > 0) this.#releaseAfter(this.#journal.appendLazily(records), records, []);
   }
 
   #reportDecided(): void {
     const { decidedEnd } = this;
-    this.registry.decidedThrough = decidedEnd === 0 ? undefined : decidedEnd - 1;
-    if (decidedEnd === this.#reportedDecidedEnd) return;
+    this.registry.decidedThrough = decidedEnd - 1;
     this.#reportedDecidedEnd = decidedEnd;
-    this.#trace('decided', { through: decidedEnd - 1 });
-    this.#lastDecidedMs = this.#clock.now();
-    this.#decidedTimer ??= this.#clock.timer(decidedDelayMs, () => this.#sendDecidedIfIdle());
+    this.#trace?.('decided', { through: decidedEnd - 1 });
+    if (!this.#closed) this.#fanout.onDecided();
     this.#onDecided.emit();
-  }
-
-  /** Entries that follow a decision carry it, so nothing is sent while they keep coming. */
-  #sendDecidedIfIdle(): void {
-    const waitMs = this.#lastDecidedMs + decidedDelayMs - this.#clock.now();
-    this.#decidedTimer = waitMs > 0 ? this.#clock.timer(waitMs, () => this.#sendDecidedIfIdle()) : undefined;
-    if (waitMs <= 0) this.sendDecided();
   }
 
   #reportLeadership(): void {
     const { leadership } = this;
-    const before = this.#leadership;
+    if (isSameLeadership(this.#leadership, leadership)) return;
     this.#leadership = leadership;
-    if (isSameLeadership(before, leadership)) return;
-    this.#trace('leadership', { ...leadership });
+    this.#trace?.('leadership', { ...leadership });
     this.#onLeadershipChange.emit();
   }
 
-  /** Raises the floor to the lowest Done value of all members with lazyRecords written records. */
+  /** Raises the floor to the lowest Done value of all members. */
   #raiseFloor(): void {
     const floor = Math.min(this.registry.watermarks.min(), this.decidedEnd);
     if (this.#closed || floor <= this.floor || this.#pendingFloor !== undefined) return;
@@ -456,15 +484,16 @@ export class OmnipaxosPeer {
       .appendLazily([{ kind: 'floor', floor }])
       .then(() => {
         this.#pendingFloor = undefined;
-        this.#trace('floor-synced', { floor });
+        this.#trace?.('floor-synced', { floor });
         this.#core.discardBelow(floor);
-        this.#trace('forgotten', { floor });
+        this.#trace?.('forgotten', { floor });
         this.#raiseFloor();
       })
-      .catch((error: unknown) => this.#fail(error));
+      .catch(this.#fail);
   }
 
   async #recordFloor(floor: Slot, point: string): Promise<void> {
+    this.#recordDecided();
     const records: OmnipaxosRecord[] = [{ kind: 'floor', floor }];
     try {
       await (this.hasSpace ? this.#journal.append(records) : this.#journal.appendLazily(records));
@@ -472,17 +501,12 @@ export class OmnipaxosPeer {
       this.#fail(error);
       throw error;
     }
-    this.#trace(point, { floor });
+    this.#trace?.(point, { floor });
   }
 
-  #fail(error: unknown): void {
+  readonly #fail = (error: unknown): void => {
     if (this.#closed) return;
     this.close();
     this.#onFatalError(error);
-  }
+  };
 }
-
-const isSameLeadership = (before: Leadership, after: Leadership): boolean => {
-  if (before.kind === 'following') return after.kind === before.kind && before.leader === after.leader;
-  return before.kind === after.kind && compareBallots(before.ballot, after.ballot) === 0;
-};

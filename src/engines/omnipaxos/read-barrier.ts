@@ -1,41 +1,3 @@
-import { compareBallots } from '../../replicated-log/ballot.js';
-import { firstNumber } from '../../replicated-log/batch.js';
-import { LogError, type LogFailure } from '../../replicated-log/errors.js';
-import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
-import { includesMajority } from '../../replicated-log/membership.js';
-import { PendingReads, type PendingRead } from '../../replicated-log/pending-reads.js';
-import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { Trace } from '../../runtime/events.js';
-import type { ReadIndexRequest } from './messages.js';
-import type { OmnipaxosPeer } from './peer.js';
-
-export interface ReadBarrierOptions {
-  readonly peer: OmnipaxosPeer;
-  readonly whenApplied: (slot: Slot) => Promise<void>;
-  /** Why a read fails now; undefined if it may wait for a leader. */
-  readonly refusal: () => LogFailure | undefined;
-  readonly trace: Trace;
-}
-
-/** A round that determines the read index of some reads. */
-type Round = {
-  readonly number: number;
-  readonly epoch: number;
-  readonly reads: ReadonlySet<PendingRead>;
-} & (
-  | {
-      /** This replica leads and collects confirmations. */
-      readonly kind: 'confirming';
-      /** Requests of followers, by number. */
-      readonly requests: ReadonlyMap<ReplicaId, number>;
-      /** Everything acknowledged before the round started is below this slot. */
-      readonly end: Slot;
-      readonly confirmed: Set<ReplicaId>;
-    }
-  /** This replica has asked its leader. */
-  | { readonly kind: 'asking' }
-);
-
 /**
  * The read barrier (R7), similar to ReadIndex in Raft. The leader records the decided index, at least the end of the log
  * that it adopted. Once a majority confirms that its promise is still this leader's ballot, no other leader can have decided
@@ -45,11 +7,46 @@ type Round = {
  * One round runs at a time. A read or a request that arrives after the first message of a round was sent joins the next
  * round. A request needs no round if its sender and the leader are a majority, because it carries the sender's promise.
  */
+import { compareBallots } from '../../replicated-log/ballot.js';
+import { firstNumber } from '../../replicated-log/batch.js';
+import { LogError, type LogFailure } from '../../replicated-log/errors.js';
+import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import { includesMajority } from '../../replicated-log/membership.js';
+import { PendingReads, type ReadBatch } from '../../replicated-log/pending-reads.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { Trace } from '../../runtime/events.js';
+import type { ReadIndexRequest } from './messages.js';
+import type { OmnipaxosPeer } from './peer.js';
+
+export interface ReadBarrierOptions {
+  readonly peer: OmnipaxosPeer;
+  readonly clock: Clock;
+  readonly whenApplied: (slot: Slot) => Promise<void>;
+  /** Why a read fails now; undefined if it may wait for a leader. */
+  readonly refusal: () => LogFailure | undefined;
+  readonly trace: Trace | undefined;
+}
+
+/** A round that determines the read index of some reads. */
+interface Round {
+  /** A leader collects confirmations, and a follower asks its leader. */
+  readonly kind: 'confirming' | 'asking';
+  readonly number: number;
+  readonly epoch: number;
+  readonly reads: ReadBatch;
+  /** At the leader: the requests of followers, with their numbers. */
+  readonly requests: readonly (readonly [ReplicaId, number])[];
+  /** At the leader: everything acknowledged before the round started is below this slot. */
+  readonly end: Slot;
+  readonly confirmed: ReplicaId[];
+}
+
 export class ReadBarrier {
   readonly #options: ReadBarrierOptions;
   readonly #reads = new PendingReads();
   /** Requests of followers that wait for the next round. */
-  #requests = new Map<ReplicaId, number>();
+  readonly #requests = new Map<ReplicaId, number>();
   #round: Round | undefined;
   #lastNumber: number;
   /**
@@ -57,6 +54,7 @@ export class ReadBarrier {
    * until one of them is disconnected: a message costs more processor time than everything else that a read needs.
    */
   #confirmers: readonly ReplicaId[] | undefined;
+  #isBeginDue = false;
   #closed = false;
 
   constructor(options: ReadBarrierOptions) {
@@ -77,7 +75,7 @@ export class ReadBarrier {
     peer.onLeadershipChange(() => this.restart());
     peer.onTick(() => {
       this.#askAll();
-      this.#begin();
+      this.#beginSoon();
     });
   }
 
@@ -90,7 +88,7 @@ export class ReadBarrier {
     const refusal = this.#options.refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
     const passed = this.#reads.add(signal);
-    this.#begin();
+    this.#beginSoon();
     return passed;
   }
 
@@ -103,7 +101,7 @@ export class ReadBarrier {
     this.#requests.clear();
     const refusal = this.#options.refusal();
     if (refusal !== undefined) this.#reads.failAll(refusal);
-    this.#begin();
+    this.#beginSoon();
   }
 
   close(): void {
@@ -112,23 +110,32 @@ export class ReadBarrier {
     this.#reads.failAll({ kind: 'closed' });
   }
 
-  /** Starts a round unless one is running, or nothing waits for it. */
+  /** Starts a round at the end of this turn, so that all reads of the turn share it, unless one is running or nothing waits. */
+  #beginSoon(): void {
+    if (this.#isBeginDue || this.#round !== undefined) return;
+    if (!this.#reads.hasQueued() && this.#requests.size === 0) return;
+    this.#isBeginDue = true;
+    this.#options.clock.timer(0, () => this.#begin());
+  }
+
   #begin(): void {
     const { peer, trace } = this.#options;
     const { core, registry } = peer;
-    if (this.#round !== undefined || core.submissionBallot === undefined) return;
-    if (!this.#reads.hasQueued() && this.#requests.size === 0) return;
+    const ballot = core.submissionBallot;
+    this.#isBeginDue = false;
+    if (this.#closed || ballot === undefined) return;
     this.#lastNumber += 1;
-    const common = { number: this.#lastNumber, epoch: core.epoch.number, reads: this.#reads.takeQueued() };
-    if (core.submissionBallot.replica === registry.me) {
-      const end = this.#readIndex;
-      const requests = this.#requests;
-      this.#requests = new Map();
-      this.#round = { ...common, kind: 'confirming', requests, end, confirmed: new Set() };
-    } else {
-      this.#round = { ...common, kind: 'asking' };
-    }
-    trace('barrier-asked', {});
+    this.#round = {
+      kind: ballot.replica === registry.me ? 'confirming' : 'asking',
+      number: this.#lastNumber,
+      epoch: core.epoch.number,
+      reads: this.#reads.takeQueued(),
+      requests: this.#requests.size === 0 ? [] : [...this.#requests],
+      end: this.#readIndex,
+      confirmed: [],
+    };
+    if (this.#requests.size > 0) this.#requests.clear();
+    trace?.('barrier-asked', {});
     this.#send();
     this.#confirmed(registry.me, this.#lastNumber);
   }
@@ -157,31 +164,31 @@ export class ReadBarrier {
     const { leadership, core, registry } = this.#options.peer;
     if (leadership.kind !== 'leading') return;
     const confirms = compareBallots(promised, leadership.ballot) === 0;
-    if (confirms && includesMajority(core.epoch, new Set([registry.me, from]))) {
+    if (confirms && includesMajority(core.epoch, [registry.me, from])) {
       // Other reads may have arrived after the request was sent, so it confirms nothing for them.
-      this.#respond(new Map([[from, number]]), this.#readIndex);
+      this.#respond(from, number, this.#readIndex);
       return;
     }
     this.#requests.set(from, number);
-    this.#begin();
+    this.#beginSoon();
   }
 
   #confirmed(from: ReplicaId, number: number): void {
     const { peer } = this.#options;
     const round = this.#round;
     if (round?.kind !== 'confirming' || round.number !== number) return;
-    round.confirmed.add(from);
+    if (!round.confirmed.includes(from)) round.confirmed.push(from);
     if (!includesMajority(peer.core.epoch, round.confirmed)) return;
-    this.#confirmers ??= [...round.confirmed].filter((id) => id !== peer.registry.me);
-    this.#respond(round.requests, round.end);
+    this.#confirmers ??= round.confirmed.filter((id) => id !== peer.registry.me);
+    for (const [follower, asked] of round.requests) this.#respond(follower, asked, round.end);
     this.#finish(round, round.end);
   }
 
-  #respond(requests: ReadonlyMap<ReplicaId, number>, end: Slot): void {
+  #respond(follower: ReplicaId, number: number, end: Slot): void {
     const { peer } = this.#options;
-    // The followers apply the log up to the index without further delay.
-    if (requests.size > 0) peer.sendDecided(requests.keys());
-    for (const [follower, asked] of requests) peer.send(follower, { kind: 'read-index', number: asked, end });
+    // The follower applies the log up to the index without further delay.
+    peer.sendDecided([follower]);
+    peer.send(follower, { kind: 'read-index', number, end });
   }
 
   #received(number: number, end: Slot): void {
@@ -192,21 +199,20 @@ export class ReadBarrier {
   #finish(round: Round, end: Slot): void {
     this.#round = undefined;
     void this.#release(round, end);
-    this.#begin();
+    this.#beginSoon();
   }
 
   async #release({ reads, epoch }: Round, end: Slot): Promise<void> {
     const { peer, whenApplied, trace } = this.#options;
     await whenApplied(end - 1);
-    const passed = this.#reads.stillPending(reads);
-    if (this.#closed || passed.length === 0) return;
+    if (this.#closed || reads.size === 0) return;
     // The adopted log may reach the end of the epoch. The next voters can then have decided more (R20).
     if (peer.registry.epochs.at(end)?.number !== epoch) {
-      this.#reads.requeue(passed);
-      this.#begin();
+      this.#reads.requeue(reads);
+      this.#beginSoon();
       return;
     }
-    trace('barrier-passed', { reach: end - 1, readers: passed.length });
-    for (const read of passed) read.settle();
+    trace?.('barrier-passed', { reach: end - 1, readers: reads.size });
+    this.#reads.pass(reads);
   }
 }

@@ -49,9 +49,16 @@ export class RoundLength {
     this.#peers.delete(peer);
   }
 
+  /** The round does not wait for a peer that is not asked. */
+  onExcused(id: ReplicaId): void {
+    const peer = this.#peers.get(id);
+    if (peer !== undefined) peer.hasResponded = true;
+  }
+
   onHeartbeat(from: ReplicaId, round: number): void {
     const { clock, patience } = this.#options;
-    const [peer, startMs] = [this.#peers.get(from), this.#startsMs.get(round)];
+    const peer = this.#peers.get(from);
+    const startMs = this.#startsMs.get(round);
     if (peer === undefined) return;
     peer.silentTimeouts = 0;
     peer.hasResponded ||= round === this.#round;

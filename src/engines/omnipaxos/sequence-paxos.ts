@@ -1,15 +1,9 @@
 import { compareBallots, epochOfBallot, type Ballot } from '../../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { Epoch } from '../../replicated-log/membership.js';
-import { AcceptedLog, type LogState } from './accepted-log.js';
-import {
-  requestPrepare,
-  onAcceptDecide,
-  onAcceptSync,
-  onPrepare,
-  recovering,
-  type FollowerContext,
-} from './follower.js';
+import type { AcceptedLog } from './accepted-log.js';
+import { requestPrepare, onAcceptDecide, onAcceptSync, onPrepare, recovering } from './follower.js';
+import type { Election } from './election.js';
 import { checkFreshBallot } from './invariants.js';
 import {
   append,
@@ -21,7 +15,7 @@ import {
   onPromise,
   sendPrepare,
   broadcastPrepare,
-  sendDecided,
+  sendThrough,
   type LeaderContext,
 } from './leader.js';
 import type {
@@ -38,27 +32,9 @@ import type {
   LocalAck,
 } from './messages.js';
 import { followerTimeoutTicks, type Leading, type Phase, type Preparing } from './phase.js';
-import type { StepBuilder } from './step.js';
+import type { Step } from './step.js';
 
-export interface SequencePaxosOptions {
-  readonly me: ReplicaId;
-  readonly peers: () => readonly ReplicaId[];
-  readonly epoch: () => Epoch;
-  readonly log: LogState;
-  /** Whether records can be written (R15). */
-  readonly hasSpace: () => boolean;
-  readonly isConnected: (peer: ReplicaId) => boolean;
-  /** Called for each Prepare that is accepted; its sender leads with this ballot. */
-  readonly onPrepareReceived: (from: ReplicaId, ballot: Ballot) => void;
-  /** Called for every other message from the leader of the promised ballot. */
-  readonly onLeaderMessage: (from: ReplicaId, ballot: Ballot) => void;
-  /** Called for each reply to this leader under its ballot. */
-  readonly onFollowerReply: (from: ReplicaId) => void;
-  /** Called when a follower refuses this leader because of a higher promise. */
-  readonly onRefusal: (from: ReplicaId, promised: Ballot) => void;
-  /** Called when the promise of the own ballot is on disk, so that heartbeats may carry the ballot. */
-  readonly onClaimDurable: (ballot: Ballot) => void;
-}
+export type SequencePaxosOptions = Omit<LeaderContext, 'nextSync'>;
 
 type Reply = Extract<SequencePaxosMessage, { kind: 'promise' | 'page-received' | 'accepted' | 'confirmed' }>;
 
@@ -67,32 +43,31 @@ const isLeader = (phase: Phase): phase is Preparing | Leading =>
 
 /** Replicates one log under the leader that the election selects. */
 export class SequencePaxos {
-  readonly #options: SequencePaxosOptions;
+  phase: Phase = recovering;
+  readonly #context: LeaderContext;
+  readonly #election: Election;
   readonly #log: AcceptedLog;
-  readonly #syncs = new Map<ReplicaId, number>();
+  readonly #step: Step;
   /** The highest ballot in a refusal. Only used to redirect clients. */
   #higherBallotSeen: Ballot | undefined;
-  #phase: Phase = recovering;
 
-  constructor(options: SequencePaxosOptions) {
-    this.#options = options;
-    this.#log = new AcceptedLog(options.log);
-  }
-
-  get phase(): Phase {
-    return this.#phase;
-  }
-
-  get log(): Omit<
-    AcceptedLog,
-    'promise' | 'replace' | 'append' | 'decide' | 'discardBelow' | 'installSnapshot'
-  > {
-    return this.#log;
+  /** @param election learns from the messages of the log who is alive, and which ballots are in use */
+  constructor(options: SequencePaxosOptions, election: Election) {
+    const syncs = new Map<ReplicaId, number>();
+    const nextSync = (peer: ReplicaId): number => {
+      const sync = (syncs.get(peer) ?? 0) + 1;
+      syncs.set(peer, sync);
+      return sync;
+    };
+    this.#context = { ...options, nextSync };
+    this.#election = election;
+    this.#log = options.log;
+    this.#step = options.step;
   }
 
   /** Whether a peer has promised a higher ballot than this leader's. */
   hasPromisedHigher(peer: ReplicaId): boolean {
-    return isLeader(this.#phase) && this.#phase.followers.get(peer)?.kind === 'refused';
+    return isLeader(this.phase) && this.phase.followers.get(peer)?.kind === 'refused';
   }
 
   get higherBallotSeen(): Ballot | undefined {
@@ -108,115 +83,120 @@ export class SequencePaxos {
   }
 
   /** Starts to collect promises for a ballot that the election has selected. */
-  startPreparing(step: StepBuilder, ballot: Ballot): void {
+  startPreparing(ballot: Ballot): void {
     checkFreshBallot(this.#log.promised, ballot);
-    step.record(...this.#log.promise(ballot));
-    step.ackAfterSync({ kind: 'local-promise', ballot });
+    this.#step.record(this.#log.promise(ballot));
+    this.#step.ackAfterSync({ kind: 'local-promise', ballot });
     this.#higherBallotSeen = undefined;
-    this.#phase = { kind: 'preparing', ballot, isPromiseDurable: false, followers: new Map() };
-    broadcastPrepare(this.#leaderContext(step), this.#phase);
+    this.phase = { kind: 'preparing', ballot, isPromiseDurable: false, followers: new Map() };
+    broadcastPrepare(this.#context, this.phase);
   }
 
   /** Ends the ballot of this leader, or that of the leader that this replica follows (R20). */
-  endEpoch(step: StepBuilder, connected: Iterable<ReplicaId>): void {
+  enterEpoch(epoch: Epoch): void {
     // The followers learn from it that the epoch is over.
-    if (this.#phase.kind === 'leading') sendDecided(this.#leaderContext(step), this.#phase, connected);
-    this.#phase = recovering;
+    this.sendThrough(this.#log.decidedEnd, this.#context.peers());
+    this.phase = recovering;
+    this.#context.epoch = epoch;
   }
 
   /** Handles the start or end of a session: messages of the earlier session may be lost. */
-  connectionChanged(step: StepBuilder, peer: ReplicaId): void {
-    if (isLeader(this.#phase)) sendPrepare(this.#leaderContext(step), this.#phase, peer);
-    else if (this.#phase.kind !== 'recovering' && this.#phase.ballot.replica === peer) {
+  connectionChanged(peer: ReplicaId): void {
+    if (isLeader(this.phase)) sendPrepare(this.#context, this.phase, peer);
+    else if (this.phase.kind !== 'recovering' && this.phase.ballot.replica === peer) {
       // The leader sends Prepare when a session starts.
-      this.#phase = { kind: 'recovering', retryInTicks: followerTimeoutTicks };
+      this.phase = { kind: 'recovering', retryInTicks: followerTimeoutTicks };
     }
   }
 
   /** Appends values to the log. @throws RangeError unless this replica leads */
-  propose(step: StepBuilder, values: readonly Uint8Array[]): void {
-    append(this.#leaderContext(step), this.#leading('proposed'), values);
+  propose(values: readonly Uint8Array[]): void {
+    append(this.#context, this.#leading('proposed'), values);
   }
 
-  /** Sends the decided index to those of `peers` that follow this leader and have not received it yet. */
-  sendDecided(step: StepBuilder, peers: Iterable<ReplicaId>): void {
-    if (this.#phase.kind === 'leading') sendDecided(this.#leaderContext(step), this.#phase, peers);
+  /** Sends those of `peers` that follow this leader what they lack of the entries and decisions below `end`. */
+  sendThrough(end: Slot, peers: readonly ReplicaId[]): void {
+    const { phase } = this;
+    if (phase.kind === 'leading') for (const peer of peers) sendThrough(this.#context, phase, peer, end);
   }
 
   /** Asks a peer whether its promise is still this leader's ballot. @throws RangeError unless this replica leads */
-  confirmLeadership(step: StepBuilder, peer: ReplicaId, number: number): void {
-    step.send(peer, { kind: 'confirm', ballot: this.#leading('asked to confirm').ballot, number });
+  confirmLeadership(peer: ReplicaId, number: number): void {
+    this.#step.send(peer, { kind: 'confirm', ballot: this.#leading('asked to confirm').ballot, number });
   }
 
   #leading(what: string): Leading {
-    if (this.#phase.kind !== 'leading') throw new RangeError(`${what} while ${this.#phase.kind}`);
-    return this.#phase;
+    if (this.phase.kind !== 'leading') throw new RangeError(`${what} while ${this.phase.kind}`);
+    return this.phase;
   }
 
   discardBelow(floor: Slot): void {
+    // A follower must not need a snapshot for entries that were only held back.
+    this.sendThrough(Math.min(floor, this.#log.decidedEnd), this.#context.peers());
     this.#log.discardBelow(floor);
   }
 
-  installSnapshot(step: StepBuilder, through: Slot): void {
+  installSnapshot(through: Slot): void {
     const { acceptedEnd: endBefore, decidedEnd: decidedBefore } = this.#log;
+    if (through < decidedBefore) this.discardBelow(through + 1);
     this.#log.installSnapshot(through);
-    if (this.#phase.kind === 'leading') {
+    if (this.phase.kind === 'leading') {
       // A later leader may have decided other values than those that the followers of this one hold (R12).
-      if (through >= decidedBefore) this.#phase = recovering;
-    } else if (this.#phase.kind === 'preparing') {
+      if (through >= decidedBefore) this.phase = recovering;
+    } else if (this.phase.kind === 'preparing') {
       // Earlier promises start at the previous end of the log, and may be older than the decisions in the snapshot.
-      broadcastPrepare(this.#leaderContext(step), this.#phase);
-    } else if (this.#phase.kind === 'recovering') {
-      this.#phase = recovering;
+      broadcastPrepare(this.#context, this.phase);
+    } else if (this.phase.kind === 'recovering') {
+      this.phase = recovering;
     } else if (this.#log.acceptedEnd !== endBefore) {
-      this.#phase = requestPrepare(step, this.#phase.ballot.replica, this.#log);
+      this.phase = requestPrepare(this.#step, this.phase.ballot.replica, this.#log);
     }
   }
 
   /** Counts the local promise or vote, whose record is on disk now. */
-  handleLocalAck(step: StepBuilder, ack: LocalAck): void {
-    const phase = this.#phase;
+  handleLocalAck(ack: LocalAck): void {
+    const phase = this.phase;
     if (!isLeader(phase) || compareBallots(phase.ballot, ack.ballot) !== 0) return;
-    const context = this.#leaderContext(step);
+    const context = this.#context;
     if (ack.kind === 'local-accepted') {
-      if (phase.kind === 'leading') onAccepted(context, phase, this.#options.me, ack);
+      if (phase.kind === 'leading') onAccepted(context, phase, this.#context.me, ack);
     } else if (phase.kind === 'preparing') {
-      this.#options.onClaimDurable(ack.ballot);
+      this.#election.onClaimDurable(ack.ballot);
       const preparing: Preparing = { ...phase, isPromiseDurable: true };
       broadcastPrepare(context, preparing);
-      this.#phase = tryLead(context, preparing);
+      this.phase = tryLead(context, preparing);
     }
   }
 
-  receive(step: StepBuilder, from: ReplicaId, message: SequencePaxosMessage): void {
-    if ('ballot' in message && this.#isOfOtherEpoch(step, from, message)) return;
+  receive(from: ReplicaId, message: SequencePaxosMessage): void {
+    if ('ballot' in message && this.#isOfOtherEpoch(from, message)) return;
     switch (message.kind) {
       case 'prepare':
-        this.#handlePrepare(step, from, message);
+        this.#handlePrepare(from, message);
         break;
       case 'accept-sync':
-        this.#handleAcceptSync(step, from, message);
+        this.#handleAcceptSync(from, message);
         break;
       case 'accept-decide':
-        this.#handleAcceptDecide(step, from, message);
+        this.#handleAcceptDecide(from, message);
         break;
       case 'confirm':
-        this.#handleConfirm(step, from, message);
+        this.#handleConfirm(from, message);
         break;
       case 'compacted':
-        this.#handleCompacted(step, from, message);
+        this.#handleCompacted(from, message);
         break;
       case 'prepare-request':
-        this.#handlePrepareRequest(step, from, message);
+        this.#handlePrepareRequest(from, message);
         break;
       case 'not-accepted':
-        this.#handleNotAccepted(step, from, message);
+        this.#handleNotAccepted(from, message);
         break;
       case 'promise':
       case 'page-received':
       case 'accepted':
       case 'confirmed':
-        this.#handleReply(step, from, message);
+        this.#handleReply(from, message);
     }
   }
 
@@ -225,83 +205,76 @@ export class SequencePaxos {
    * former learns the higher promise. Before the latter, this replica needs everything that was decided under other voters (R20).
    */
   #isOfOtherEpoch(
-    step: StepBuilder,
     from: ReplicaId,
     message: Extract<SequencePaxosMessage, { readonly ballot: Ballot }>,
   ): boolean {
-    const order = epochOfBallot(message.ballot) - this.#options.epoch().number;
-    if (order < 0) this.#refuse(step, from);
+    const order = epochOfBallot(message.ballot) - this.#context.epoch.number;
+    if (order < 0) this.#refuse(from);
     return order !== 0;
   }
 
-  /** The last message number sent to a follower, for heartbeat requests. */
-  lastSentTo(peer: ReplicaId): HeartbeatRequest['sent'] {
-    const follower = this.#phase.kind === 'leading' ? this.#phase.followers.get(peer) : undefined;
-    return follower?.kind === 'synced' ? { sync: follower.sync, counter: follower.counter } : undefined;
-  }
-
   /** Detects lost messages by the last number that the leader has sent. */
-  checkLastSent(step: StepBuilder, from: ReplicaId, sent: HeartbeatRequest['sent']): void {
-    const phase = this.#phase;
+  checkLastSent(from: ReplicaId, sent: HeartbeatRequest['sent']): void {
+    const phase = this.phase;
     if (phase.kind !== 'following' || phase.ballot.replica !== from || sent?.sync !== phase.sync) return;
-    if (sent.counter > phase.counter) this.#phase = requestPrepare(step, from, this.#log);
+    if (sent.counter > phase.counter) this.phase = requestPrepare(this.#step, from, this.#log);
   }
 
   /** Retries after timeouts. `leader` is the replica that a recovering follower requests a Prepare from. */
-  tick(step: StepBuilder, leader: ReplicaId | undefined): void {
-    const phase = this.#phase;
+  tick(leader: ReplicaId | undefined): void {
+    const phase = this.phase;
     if (isLeader(phase)) {
-      const context = this.#leaderContext(step);
+      const context = this.#context;
       onLeaderTick(context, phase);
       // The last promise may have arrived while the disk was full or a snapshot was missing.
-      if (phase.kind === 'preparing') this.#phase = tryLead(context, phase);
+      if (phase.kind === 'preparing') this.phase = tryLead(context, phase);
     } else if (phase.kind === 'promised') {
       const isLost = phase.timeoutTicks <= 1;
-      this.#phase = isLost ? recovering : { ...phase, timeoutTicks: phase.timeoutTicks - 1 };
+      this.phase = isLost ? recovering : { ...phase, timeoutTicks: phase.timeoutTicks - 1 };
     } else if (phase.kind === 'recovering') {
-      this.#phase = { ...phase, retryInTicks: phase.retryInTicks - 1 };
-      if (phase.retryInTicks > 1 || leader === undefined || !this.#options.hasSpace()) return;
-      this.#phase = requestPrepare(step, leader, this.#log);
+      this.phase = { ...phase, retryInTicks: phase.retryInTicks - 1 };
+      if (phase.retryInTicks > 1 || leader === undefined || !this.#context.hasSpace()) return;
+      this.phase = requestPrepare(this.#step, leader, this.#log);
     }
   }
 
-  #handlePrepare(step: StepBuilder, from: ReplicaId, message: Prepare): void {
+  #handlePrepare(from: ReplicaId, message: Prepare): void {
     const { ballot } = message;
     const order = compareBallots(ballot, this.#log.promised);
     if (order < 0) {
-      this.#refuse(step, from);
+      this.#refuse(from);
       return;
     }
-    if (ballot.replica !== from || (order > 0 && !this.#options.hasSpace())) return;
-    this.#options.onPrepareReceived(from, ballot);
-    this.#phase = onPrepare(this.#followerContext(step), from, message);
+    if (ballot.replica !== from || (order > 0 && !this.#context.hasSpace())) return;
+    this.#election.onPrepareReceived(from, ballot);
+    this.phase = onPrepare(this.#context, from, message);
   }
 
-  #handleAcceptSync(step: StepBuilder, from: ReplicaId, message: AcceptSync): void {
-    if (this.#hasOtherBallot(step, from, message.ballot) || this.#phase.kind !== 'promised') return;
-    this.#phase = onAcceptSync(this.#followerContext(step), this.#phase, from, message);
+  #handleAcceptSync(from: ReplicaId, message: AcceptSync): void {
+    if (this.#hasOtherBallot(from, message.ballot) || this.phase.kind !== 'promised') return;
+    this.phase = onAcceptSync(this.#context, this.phase, from, message);
   }
 
-  #handleAcceptDecide(step: StepBuilder, from: ReplicaId, message: AcceptDecide): void {
-    if (this.#hasOtherBallot(step, from, message.ballot) || this.#phase.kind !== 'following') return;
-    this.#phase = onAcceptDecide(this.#followerContext(step), this.#phase, from, message);
+  #handleAcceptDecide(from: ReplicaId, message: AcceptDecide): void {
+    if (this.#hasOtherBallot(from, message.ballot) || this.phase.kind !== 'following') return;
+    this.phase = onAcceptDecide(this.#context, this.phase, from, message);
   }
 
-  #handleConfirm(step: StepBuilder, from: ReplicaId, { ballot, number }: Confirm): void {
+  #handleConfirm(from: ReplicaId, { ballot, number }: Confirm): void {
     // A full disk keeps this replica from promising the ballot. A read only needs to know that it has promised no higher one (R7).
     const cannotPromise =
-      !this.#options.hasSpace() && this.#log.isIntact && compareBallots(ballot, this.#log.promised) > 0;
-    if (!cannotPromise && this.#hasOtherBallot(step, from, ballot)) return;
-    step.send(from, { kind: 'confirmed', ballot, number });
+      !this.#context.hasSpace() && this.#log.isIntact && compareBallots(ballot, this.#log.promised) > 0;
+    if (!cannotPromise && this.#hasOtherBallot(from, ballot)) return;
+    this.#step.send(from, { kind: 'confirmed', ballot, number });
   }
 
-  #handleCompacted(step: StepBuilder, from: ReplicaId, { ballot, floor }: Compacted): void {
-    if (this.#hasOtherBallot(step, from, ballot) || this.#phase.kind !== 'promised') return;
+  #handleCompacted(from: ReplicaId, { ballot, floor }: Compacted): void {
+    if (this.#hasOtherBallot(from, ballot) || this.phase.kind !== 'promised') return;
     if (this.#log.decidedEnd >= floor) {
-      this.#phase = requestPrepare(step, from, this.#log);
+      this.phase = requestPrepare(this.#step, from, this.#log);
     } else {
-      this.#phase = { kind: 'recovering', retryInTicks: followerTimeoutTicks };
-      step.emit({ kind: 'compacted', peer: from, floor });
+      this.phase = { kind: 'recovering', retryInTicks: followerTimeoutTicks };
+      this.#step.emit({ kind: 'compacted', peer: from, floor });
     }
   }
 
@@ -309,48 +282,48 @@ export class SequencePaxos {
    * Whether the ballot of a leader's message differs from the promised one. A lower ballot is refused; a higher one
    * means that its Prepare was lost.
    */
-  #hasOtherBallot(step: StepBuilder, from: ReplicaId, ballot: Ballot): boolean {
+  #hasOtherBallot(from: ReplicaId, ballot: Ballot): boolean {
     const { promised } = this.#log;
     const order = compareBallots(ballot, promised);
-    if (order < 0) this.#refuse(step, from);
-    else if (order > 0) step.send(from, { kind: 'prepare-request', promised });
-    else this.#options.onLeaderMessage(from, ballot);
+    if (order < 0) this.#refuse(from);
+    else if (order > 0) this.#step.send(from, { kind: 'prepare-request', promised });
+    else this.#election.onLeaderMessage(from, ballot);
     return order !== 0;
   }
 
-  #refuse(step: StepBuilder, from: ReplicaId): void {
+  #refuse(from: ReplicaId): void {
     const { promised } = this.#log;
-    if (promised !== undefined) step.send(from, { kind: 'not-accepted', promised });
+    if (promised !== undefined) this.#step.send(from, { kind: 'not-accepted', promised });
   }
 
-  #handlePrepareRequest(step: StepBuilder, from: ReplicaId, { promised }: PrepareRequest): void {
-    const phase = this.#phase;
+  #handlePrepareRequest(from: ReplicaId, { promised }: PrepareRequest): void {
+    const phase = this.phase;
     if (!isLeader(phase)) return;
     if (promised !== undefined && compareBallots(promised, phase.ballot) > 0) {
-      this.#handleNotAccepted(step, from, { kind: 'not-accepted', promised });
+      this.#handleNotAccepted(from, { kind: 'not-accepted', promised });
     } else {
-      sendPrepare(this.#leaderContext(step), phase, from);
+      sendPrepare(this.#context, phase, from);
     }
   }
 
-  #handleNotAccepted(step: StepBuilder, from: ReplicaId, message: NotAccepted): void {
+  #handleNotAccepted(from: ReplicaId, message: NotAccepted): void {
     const { promised } = message;
-    const phase = this.#phase;
+    const phase = this.phase;
     if (!isLeader(phase) || compareBallots(promised, phase.ballot) <= 0) return;
-    this.#options.onRefusal(from, promised);
+    this.#election.onRefusal(from, promised);
     if (compareBallots(promised, this.#higherBallotSeen) > 0) this.#higherBallotSeen = promised;
-    if (!onNotAccepted(this.#leaderContext(step), phase, from, message)) {
-      this.#phase = { kind: 'recovering', retryInTicks: followerTimeoutTicks };
+    if (!onNotAccepted(this.#context, phase, from, message)) {
+      this.phase = { kind: 'recovering', retryInTicks: followerTimeoutTicks };
     }
   }
 
-  #handleReply(step: StepBuilder, from: ReplicaId, message: Reply): void {
-    const phase = this.#phase;
+  #handleReply(from: ReplicaId, message: Reply): void {
+    const phase = this.phase;
     if (!isLeader(phase) || compareBallots(message.ballot, phase.ballot) !== 0) return;
-    this.#options.onFollowerReply(from);
-    const context = this.#leaderContext(step);
+    this.#election.onFollowerReply(from);
+    const context = this.#context;
     if (message.kind === 'promise') {
-      this.#phase = onPromise(context, phase, from, message);
+      this.phase = onPromise(context, phase, from, message);
       return;
     }
     if (phase.kind !== 'leading') return;
@@ -362,29 +335,7 @@ export class SequencePaxos {
         onAccepted(context, phase, from, message);
         break;
       case 'confirmed':
-        step.emit({ kind: 'confirmed', peer: from, number: message.number });
+        this.#step.emit({ kind: 'confirmed', peer: from, number: message.number });
     }
-  }
-
-  #leaderContext(step: StepBuilder): LeaderContext {
-    const { me, peers, epoch, hasSpace, isConnected } = this.#options;
-    return {
-      me,
-      peers: peers(),
-      epoch: epoch(),
-      log: this.#log,
-      step,
-      hasSpace: hasSpace(),
-      isConnected,
-      nextSync: (peer) => {
-        const sync = (this.#syncs.get(peer) ?? 0) + 1;
-        this.#syncs.set(peer, sync);
-        return sync;
-      },
-    };
-  }
-
-  #followerContext(step: StepBuilder): FollowerContext {
-    return { log: this.#log, step, hasSpace: this.#options.hasSpace() };
   }
 }

@@ -1,5 +1,4 @@
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
-import type { Step } from '../../storage/journal.js';
 import type { ClientMessage, LocalAck, Message, OmnipaxosRecord, Outgoing } from './messages.js';
 
 /** Events that a step emits in addition to records and messages. */
@@ -15,32 +14,23 @@ export type CoreEvent =
   | { readonly kind: 'contradiction'; readonly peer: ReplicaId; readonly problem: string }
   | { readonly kind: 'client-message'; readonly peer: ReplicaId; readonly message: ClientMessage };
 
-/** The effects of one input to the core. */
-export interface OmnipaxosStep extends Step<OmnipaxosRecord, Outgoing> {
-  /** Records that no message depends on. */
-  readonly lazyRecords: readonly OmnipaxosRecord[];
-  readonly events: readonly CoreEvent[];
-}
+/**
+ * Collects the effects of one input to the core. After each input, the owner of the core takes the three lists and leaves empty ones.
+ * It releases `afterSync` only when `records` and all earlier records are on disk, even if this input has written none (R2).
+ */
+export class Step {
+  records: OmnipaxosRecord[] = [];
+  afterSync: Outgoing[] = [];
+  events: CoreEvent[] = [];
 
-/** Collects the effects of one step. */
-export class StepBuilder implements OmnipaxosStep {
-  readonly records: OmnipaxosRecord[] = [];
-  readonly lazyRecords: OmnipaxosRecord[] = [];
-  readonly atOnce: Outgoing[] = [];
-  readonly afterSync: Outgoing[] = [];
-  readonly events: CoreEvent[] = [];
+  /**
+   * @param send for decisions, Accepts under a ballot whose promise is on disk, requests and refusals (R2). It is called in the middle
+   * of an input, so it must not pass another one to the core.
+   */
+  constructor(readonly send: (to: ReplicaId, message: Message) => void) {}
 
-  record(...records: readonly OmnipaxosRecord[]): void {
-    this.records.push(...records);
-  }
-
-  recordLazily(record: OmnipaxosRecord): void {
-    this.lazyRecords.push(record);
-  }
-
-  /** For decisions, Accepts under a ballot whose promise is on disk, requests and refusals (R2). */
-  send(to: ReplicaId, message: Message): void {
-    this.atOnce.push({ kind: 'send', to, message });
+  record(records: readonly OmnipaxosRecord[]): void {
+    for (const record of records) this.records.push(record);
   }
 
   /** For promises, votes, and every reply that repeats one (R2). */

@@ -1,9 +1,18 @@
+/**
+ * Brings the batches of every replica into the log of the leader. A replica keeps each of its batches until it has applied it, and
+ * submits it again, with the same identity (R9), to each later leader, or if no response arrives. A batch may therefore be decided
+ * more than once, but is executed once (R8). A replica that does not lead ignores what it receives, so a batch travels at most one hop.
+ *
+ * The leader gathers the batches of all origins, its own included, and appends them in one round. It may drop gathered batches at
+ * any time, because their origins submit them again.
+ */
 import { compareBallots, type Ballot } from '../../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import { sameBytes } from '../../runtime/bytes.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
 import { BatchPace } from './batch-pace.js';
-import type { ClientMessage, Submit } from './messages.js';
+import type { ClientMessage } from './messages.js';
 import type { OmnipaxosPeer } from './peer.js';
 import { backedOff, initialAckTimeout, type AckTimeout } from './phase.js';
 
@@ -17,29 +26,34 @@ interface Submission {
   timeout: AckTimeout;
 }
 
+/** A batch that waits at this leader for the next round. */
+interface Gathered {
+  readonly origin: ReplicaId;
+  readonly number: number;
+  readonly value: Uint8Array;
+}
+
 /** A batch that this leader has appended for a follower. */
 interface Appended {
   readonly slot: Slot;
   readonly origin: ReplicaId;
 }
 
-/**
- * Brings the batches of every replica into the log of the leader. A replica keeps each of its batches until it has applied
- * it, and submits it again, with the same identity (R9), to each later leader, or if no answer arrives. A batch may
- * therefore be decided more than once; the sessions in it execute it once (R8). Only the leader appends: a replica that
- * does not lead ignores what it receives, so a batch travels at most one hop.
- */
 export class Submissions {
   readonly #peer: OmnipaxosPeer;
   readonly #clock: Clock;
   readonly #pace = new BatchPace();
-  readonly #trace: Trace;
+  readonly #trace: Trace | undefined;
+  readonly #onGathered: () => void;
   /** By batch number. */
   readonly #submissions = new Map<number, Submission>();
+  #gathered: Gathered[] = [];
   /** In the order of their slots. */
   #appended: Appended[] = [];
 
-  constructor(peer: OmnipaxosPeer, clock: Clock, trace: Trace) {
+  /** @param onGathered called when a batch waits for `startRound` */
+  constructor(peer: OmnipaxosPeer, clock: Clock, trace: Trace | undefined, onGathered: () => void) {
+    this.#onGathered = onGathered;
     this.#peer = peer;
     this.#clock = clock;
     this.#trace = trace;
@@ -60,6 +74,17 @@ export class Submissions {
     let bytes = 0;
     for (const { value } of this.#submissions.values()) bytes += value.length;
     return bytes;
+  }
+
+  get hasGathered(): boolean {
+    return this.#gathered.length > 0;
+  }
+
+  /** Whether these are the bytes of a batch that this replica has in flight. */
+  includes(bytes: Uint8Array): boolean {
+    for (const { value } of this.#submissions.values())
+      if (value.length === bytes.length && sameBytes(value, bytes)) return true;
+    return false;
   }
 
   /** How long the next batch waits for those in flight. */
@@ -94,16 +119,42 @@ export class Submissions {
     }
   }
 
+  /** Appends the gathered batches to the log of this leader, and confirms that to their origins. */
+  startRound(): void {
+    const peer = this.#peer;
+    const { leadership, acceptedEnd } = peer;
+    const batches = this.#gathered;
+    this.#gathered = [];
+    if (leadership.kind !== 'leading' || !peer.hasSpace) return;
+    const { ballot } = leadership;
+    const count = peer.startRound(
+      batches.map(({ value }) => value),
+      batches.map(({ origin }) => origin),
+    );
+    let slot = acceptedEnd;
+    for (const { origin, number } of batches.slice(0, count)) {
+      if (origin === ballot.replica) this.#onAppended(number, ballot);
+      else {
+        this.#appended.push({ slot, origin });
+        peer.send(origin, { kind: 'submitted', ballot, number });
+      }
+      slot += 1;
+    }
+  }
+
   /** Sends the decided index at once to the followers that wait for their batches. */
   reportDecided(): void {
-    const { decidedEnd } = this.#peer;
-    const count = this.#appended.findIndex(({ slot }) => slot >= decidedEnd);
-    const decided = this.#appended.splice(0, count < 0 ? this.#appended.length : count);
-    if (decided.length > 0) this.#peer.sendDecided(new Set(decided.map(({ origin }) => origin)));
+    const appended = this.#appended;
+    while (appended[0] !== undefined && appended[0].slot < this.#peer.decidedEnd) {
+      const { origin } = appended[0];
+      appended.shift();
+      this.#peer.sendDecided([origin]);
+    }
   }
 
   /** Submits the batches that the current leader does not have. */
   #submitAll(): void {
+    this.#gathered = [];
     this.#appended = [];
     this.#pace.reset();
     for (const [number, submission] of this.#submissions) {
@@ -117,11 +168,9 @@ export class Submissions {
     const ballot = core.submissionBallot;
     if (ballot === undefined || compareBallots(ballot, submission.appendedUnder) === 0) return;
     const { value } = submission;
-    if (ballot.replica === registry.me) {
-      if (this.#peer.hasSpace && this.#peer.proposal(value).kind === 'proposed')
-        submission.appendedUnder = ballot;
-    } else {
-      this.#trace('submitted', { number, leader: ballot.replica });
+    if (ballot.replica === registry.me) this.#gather(registry.me, number, value);
+    else {
+      this.#trace?.('submitted', { number, leader: ballot.replica });
       this.#peer.send(ballot.replica, { kind: 'submit', number, value });
     }
   }
@@ -136,18 +185,18 @@ export class Submissions {
   }
 
   #receive(from: ReplicaId, message: ClientMessage): void {
-    if (message.kind === 'submit') this.#append(from, message);
-    else if (message.kind === 'submitted') {
-      const submission = this.#submissions.get(message.number);
-      if (submission !== undefined) submission.appendedUnder = message.ballot;
-    }
+    if (message.kind === 'submit') this.#gather(from, message.number, message.value);
+    else if (message.kind === 'submitted') this.#onAppended(message.number, message.ballot);
   }
 
-  #append(from: ReplicaId, { number, value }: Submit): void {
-    if (!this.#peer.hasSpace) return;
-    const outcome = this.#peer.proposal(value);
-    if (outcome.kind !== 'proposed') return;
-    this.#appended.push({ slot: outcome.slot, origin: from });
-    this.#peer.send(from, { kind: 'submitted', ballot: outcome.ballot, number });
+  #gather(origin: ReplicaId, number: number, value: Uint8Array): void {
+    if (this.#peer.leadership.kind !== 'leading') return;
+    this.#gathered.push({ origin, number, value });
+    this.#onGathered();
+  }
+
+  #onAppended(number: number, ballot: Ballot): void {
+    const submission = this.#submissions.get(number);
+    if (submission !== undefined) submission.appendedUnder = ballot;
   }
 }

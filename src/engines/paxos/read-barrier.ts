@@ -1,7 +1,7 @@
 import { LogError } from '../../replicated-log/errors.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import { majorityOfVoters, type Epoch } from '../../replicated-log/membership.js';
-import { PendingReads, type PendingRead } from '../../replicated-log/pending-reads.js';
+import { PendingReads, type ReadBatch } from '../../replicated-log/pending-reads.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
@@ -77,7 +77,7 @@ export class ReadBarrier {
    * Asks every voter and releases the reads once the slot of a majority is applied. Resolves with whether a majority
    * answered.
    */
-  #round(reads: ReadonlySet<PendingRead>): Promise<boolean> {
+  #round(reads: ReadBatch): Promise<boolean> {
     const { peer, trace } = this.#options;
     const { me, epochs } = peer.registry;
     const epoch = epochs.current;
@@ -101,17 +101,16 @@ export class ReadBarrier {
     });
   }
 
-  async #release(reads: ReadonlySet<PendingRead>, slot: number, asked: Epoch): Promise<void> {
+  async #release(reads: ReadBatch, slot: number, asked: Epoch): Promise<void> {
     const { peer, whenApplied, trace } = this.#options;
     await whenApplied(slot);
-    const passed = this.#reads.stillPending(reads);
-    if (this.#closing.aborted || passed.length === 0) return;
+    if (this.#closing.aborted || reads.size === 0) return;
     if (peer.registry.epochs.at(slot + 1)?.number !== asked.number) {
-      this.#reads.requeue(new Set(passed));
+      this.#reads.requeue(reads);
       if (!this.#collecting) void this.#collect();
       return;
     }
-    trace('barrier-passed', { reach: slot, readers: passed.length });
-    for (const read of passed) read.settle();
+    trace('barrier-passed', { reach: slot, readers: reads.size });
+    this.#reads.pass(reads);
   }
 }

@@ -1,6 +1,6 @@
 import { LogError, type LogFailure } from '../../replicated-log/errors.js';
 import type { Slot } from '../../replicated-log/ids.js';
-import { PendingReads, type PendingRead } from '../../replicated-log/pending-reads.js';
+import { PendingReads, type ReadBatch } from '../../replicated-log/pending-reads.js';
 import { ProposalQueue, submit, type Proposal } from '../../replicated-log/proposals.js';
 import type { LogStatus, ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { StateMachine } from '../../replicated-log/state-machine.js';
@@ -40,7 +40,7 @@ export interface PrimaryBackupLogOptions<Result> {
 interface InFlightBatch<Result> {
   readonly slot: Slot;
   readonly proposals: readonly Proposal<Result>[];
-  readonly readers: ReadonlySet<PendingRead>;
+  readonly readers: ReadBatch;
   /** Timeout of the next forward. Starts short, because a forward may be lost, and doubles, because the batch may be large. */
   timeoutMs: number;
 }
@@ -254,6 +254,6 @@ export class PrimaryBackupLog<Result> implements Pick<
       if (result === undefined) throw new Error(`the apply of slot ${slot} returned too few results`);
       proposal.settle({ result });
     });
-    for (const reader of this.#readers.stillPending(readers)) reader.settle();
+    this.#readers.pass(readers);
   }
 }

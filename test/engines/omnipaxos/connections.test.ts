@@ -288,6 +288,10 @@ describe('PeerConnections', () => {
       expect(await sentWith(numbered(2))).to.deep.equal([]);
     }
     expect(await sentWith({ kind: 'heartbeat-request', round: 1, sent: undefined })).to.deep.equal([5]);
+    const repeated = [];
+    for (let round = 2; round < 10; round += 1)
+      repeated.push(...(await sentWith({ kind: 'heartbeat-request', round, sent: undefined })));
+    expect(repeated, 'unchanged ones are repeated rarely').to.deep.equal([5]);
   });
 
   it('refuses incoming streams after close', () => {

@@ -5,7 +5,7 @@ import { OmnipaxosCore } from '../../../src/engines/omnipaxos/core.js';
 import type { Message, Outgoing } from '../../../src/engines/omnipaxos/messages.js';
 import { omnipaxosRecordToLog } from '../../../src/engines/omnipaxos/records.js';
 import { recoverOmnipaxos } from '../../../src/engines/omnipaxos/recovery.js';
-import type { OmnipaxosStep } from '../../../src/engines/omnipaxos/step.js';
+import { Step } from '../../../src/engines/omnipaxos/step.js';
 import { compareBallots, formatBallot, type Ballot } from '../../../src/replicated-log/ballot.js';
 import { replicaId, type Slot } from '../../../src/replicated-log/ids.js';
 import { fixedEpochs } from '../../../src/replicated-log/membership.js';
@@ -58,11 +58,12 @@ const textAt = (slot: Slot, ballot: Ballot) => `${slot} under ${formatBallot(bal
 
 /** Replica 2 with a disk that keeps only synced records, and all messages that it has sent. */
 class Crashing {
+  #round = 0;
+  readonly #step = new Step((to, message) => this.#out({ kind: 'send', to, message }));
   #replica = this.#start(emptyLog);
   #disk: LogRecord[] = [];
   #waiting: { readonly records: readonly LogRecord[]; readonly out: readonly Outgoing[] }[] = [];
   #sync = 0;
-  #round = 0;
   readonly promises: Ballot[] = [];
   readonly votes: { readonly ballot: Ballot; readonly texts: readonly string[] }[] = [];
   readonly claims: Ballot[] = [];
@@ -104,7 +105,8 @@ class Crashing {
             candidate: false,
             led: false,
           });
-        this.#perform(this.#replica.tick());
+        this.#replica.tick();
+        this.#finishStep();
         break;
       case 'live-records':
         this.#waiting.push({ records: this.#replica.liveRecords().map(omnipaxosRecordToLog), out: [] });
@@ -120,6 +122,7 @@ class Crashing {
       peers: () => [1, 3].map(replicaId),
       epochs: fixedEpochs([1, 2, 3].map(replicaId)),
       log,
+      step: this.#step,
       mayVote: () => true,
       hasSpace: () => true,
     });
@@ -129,15 +132,15 @@ class Crashing {
   }
 
   #receive(from: number, message: Message): void {
-    this.#perform(this.#replica.receive(replicaId(from), message));
+    this.#replica.receive(replicaId(from), message);
+    this.#finishStep();
   }
 
-  #perform(step: OmnipaxosStep): void {
-    for (const outgoing of step.atOnce) this.#out(outgoing);
-    const records = [...step.records, ...step.lazyRecords].map(omnipaxosRecordToLog);
+  #finishStep(): void {
+    const records = this.#step.records.splice(0).map(omnipaxosRecordToLog);
     // A sent message describes the current log.
     const texts = this.#texts();
-    const out = step.afterSync;
+    const out = this.#step.afterSync.splice(0);
     this.#waiting.push({ records, out });
     for (const outgoing of out) {
       if (outgoing.kind === 'send' && outgoing.message.kind === 'accepted')
@@ -161,7 +164,8 @@ class Crashing {
 
   #out(outgoing: Outgoing): void {
     if (outgoing.kind !== 'send') {
-      this.#perform(this.#replica.handleLocalAck(outgoing));
+      this.#replica.handleLocalAck(outgoing);
+      this.#finishStep();
       return;
     }
     const { message } = outgoing;

@@ -37,8 +37,8 @@ describe('the epochs of an OmniPaxos replica', () => {
   it('end the ballot of a leader with the last slot that its voters decide', () => {
     const { machine, ballot } = atTheEnd();
     expect(machine.replica.log.decidedEnd).to.equal(2);
-    expect(machine.replica.canAppend).to.equal(false);
-    machine.perform(machine.replica.enterEpoch());
+    expect(machine.replica.isInEpoch(machine.replica.log.acceptedEnd)).to.equal(false);
+    machine.perform((core) => core.enterEpoch());
     expect(machine.replica.epoch.number).to.equal(1);
     for (const peer of [2, 3, 4]) {
       const [decided, prepare] = machine.sent(peer);
@@ -63,7 +63,7 @@ describe('the epochs of an OmniPaxos replica', () => {
 
   it('begin with the first voter if the leader is none', () => {
     const { machine } = atTheEnd(epochsOf(undefined, epochOf(1, 2, 2, 3, 4)));
-    machine.perform(machine.replica.enterEpoch());
+    machine.perform((core) => core.enterEpoch());
     expect(machine.sent(undefined, 'prepare')).to.deep.equal([]);
     machine.round({ 2: {}, 3: {}, 4: {} });
     machine.round({ 2: {}, 3: {}, 4: {} });
@@ -77,8 +77,8 @@ describe('the epochs of an OmniPaxos replica', () => {
     machine.discard().receive(1, prepareOf(next, 1, { acceptedEnd: 5, decidedEnd: 5 }));
     expect(machine.replica.log.promised).to.equal(undefined);
     expect(machine.events, 'the last decision may be on its way').to.deep.equal([]);
-    machine.perform(machine.replica.installSnapshot(4));
-    machine.perform(machine.replica.enterEpoch());
+    machine.perform((core) => core.installSnapshot(4));
+    machine.perform((core) => core.enterEpoch());
     machine.receive(1, prepareOf(next, 2, { acceptedEnd: 5, decidedEnd: 5 }));
     expect(machine.replica.log.promised).to.deep.equal(next);
     expect(machine.records, 'a restart does not go back').to.deep.include({ kind: 'decided', decidedEnd: 5 });
@@ -88,7 +88,7 @@ describe('the epochs of an OmniPaxos replica', () => {
     const machine = new OmnipaxosMachine({ me: 2, members, epochs: epochsOf() });
     const [old, next] = [ballotOf(1, 1), ballotOf(roundBeforeEpoch(1) + 1, 4)];
     machine.follow(old, ['a', 'b'], 2);
-    machine.perform(machine.replica.enterEpoch());
+    machine.perform((core) => core.enterEpoch());
     machine.connect(4).receive(4, prepareOf(next, 1, { acceptedEnd: 2, decidedEnd: 2 }));
     machine.discard().receive(1, { kind: 'confirm', ballot: old, number: 7 });
     expect(machine.sent(1)).to.deep.equal([{ kind: 'not-accepted', promised: next }]);

@@ -58,7 +58,8 @@ export class OmnipaxosPeerFixture {
 
   /** Completes all work that does not depend on time. */
   async settle(): Promise<void> {
-    for (let turn = 0; turn < 3; turn += 1) {
+    for (let turn = 0; turn < 5; turn += 1) {
+      this.clock.advance(0);
       if (this.syncs) this.journal.sync();
       await turns();
     }

@@ -239,7 +239,7 @@ describe('a deposed OmniPaxos leader', () => {
     expect(leader.replica.leadership).to.deep.equal({ kind: 'following', leader: 3 });
     leader.discard();
     expect(thrown(() => leader.propose('a'), RangeError).message).to.include('recovering');
-    expect(thrown(() => leader.perform(leader.replica.confirmLeadership(1)), RangeError).message).to.include(
+    expect(thrown(() => leader.perform((core) => core.confirmLeadership(1)), RangeError).message).to.include(
       'confirm',
     );
     leader.tick();

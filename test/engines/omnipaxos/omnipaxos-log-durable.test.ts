@@ -79,7 +79,7 @@ describe('OmnipaxosLog on a full disk', () => {
     expect(fixture.log.applied).to.equal(1);
     fixture.two.send(acceptDecideOf(ballot, 1, 2, 2, ['x'], 2));
     fixture.three.send(prepareOf(ballotOf(6, 3), 1));
-    await fixture.settle();
+    await fixture.afterMs(electionTimeoutMs);
     const kinds = fixture.journal.appended.slice(appends).flatMap(({ records }) => records);
     expect(kinds.map(({ kind }) => kind)).to.deep.equal(['decided']);
     expect(fixture.two.of('accepted')).to.have.length(1);
@@ -201,10 +201,10 @@ describe('the Done value of OmnipaxosLog', () => {
     const done = () => fixture.peer.registry.watermarks.throughOf(fixture.peer.registry.me);
     fixture.syncs = false;
     fixture.two.send(acceptDecideOf(ballot, 1, 1, 3, [], 3));
-    await fixture.settle();
+    await fixture.afterMs(2 * electionTimeoutMs);
     expect([fixture.log.applied, done()]).to.deep.equal([2, undefined]);
     fixture.syncs = true;
-    await fixture.settle();
+    await fixture.afterMs(electionTimeoutMs);
     expect(done()).to.equal(2);
   });
 

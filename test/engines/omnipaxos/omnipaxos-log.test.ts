@@ -119,8 +119,8 @@ describe('OmnipaxosLog', () => {
     const { ballot } = fixture.two.of('prepare').at(-1)!;
     expect(fixture.two.of('submitted')).to.deep.equal([{ kind: 'submitted', ballot, number: 7 }]);
     expect(fixture.applied).to.deep.equal(['0 of two']);
-    const decidedEnds = fixture.remotes.map((remote) => remote.of('accept-decide').at(-1)!.decidedEnd);
-    expect(decidedEnds, 'the other follower receives it later').to.deep.equal([1, 0]);
+    const decidedEnds = fixture.remotes.map((remote) => remote.of('accept-decide').at(-1)?.decidedEnd);
+    expect(decidedEnds, 'the other follower receives it later').to.deep.equal([1, undefined]);
   });
 
   it('ignores the batches of others while it does not lead, and while its disk is full', async () => {

@@ -10,7 +10,7 @@ import type {
   Prepare,
   Promised,
 } from '../../../src/engines/omnipaxos/messages.js';
-import type { CoreEvent, OmnipaxosStep } from '../../../src/engines/omnipaxos/step.js';
+import { Step, type CoreEvent } from '../../../src/engines/omnipaxos/step.js';
 import type { Ballot } from '../../../src/replicated-log/ballot.js';
 import { replicaId, type ReplicaId } from '../../../src/replicated-log/ids.js';
 import { fixedEpochs, type Epochs } from '../../../src/replicated-log/membership.js';
@@ -42,11 +42,10 @@ export class OmnipaxosMachine {
   /** Whether records wait for `sync`. */
   holdsSyncs = false;
   readonly records: OmnipaxosRecord[] = [];
-  readonly lazyRecords: OmnipaxosRecord[] = [];
   readonly events: CoreEvent[] = [];
   #sent: { readonly to: ReplicaId; readonly message: Message }[] = [];
   #waiting: Outgoing[] = [];
-  #round = 0;
+  readonly #step = new Step((to, message) => this.#dispatch({ kind: 'send', to, message }));
 
   constructor({ me = 1, members = [1, 2, 3], log = {}, epochs }: OmnipaxosMachineOptions = {}) {
     this.me = replicaId(me);
@@ -56,18 +55,18 @@ export class OmnipaxosMachine {
       peers: () => this.peers,
       epochs: epochs ?? fixedEpochs(members.map(replicaId)),
       log: { ...emptyLog, ...log },
+      step: this.#step,
       mayVote: () => this.mayVote,
       hasSpace: () => this.hasSpace,
     });
-    this.perform(this.replica.start());
+    this.perform((core) => core.start());
   }
 
-  perform(step: OmnipaxosStep): void {
-    this.records.push(...step.records);
-    this.lazyRecords.push(...step.lazyRecords);
-    this.events.push(...step.events);
-    for (const outgoing of step.atOnce) this.#dispatch(outgoing);
-    this.#waiting.push(...step.afterSync);
+  perform(input: (core: OmnipaxosCore) => void): void {
+    input(this.replica);
+    this.records.push(...this.#step.records.splice(0));
+    this.events.push(...this.#step.events.splice(0));
+    this.#waiting.push(...this.#step.afterSync.splice(0));
     if (!this.holdsSyncs) this.sync();
   }
 
@@ -76,30 +75,35 @@ export class OmnipaxosMachine {
   }
 
   connect(...peers: number[]): this {
-    for (const peer of peers) this.perform(this.replica.connected(replicaId(peer)));
+    for (const peer of peers) this.perform((core) => core.connected(replicaId(peer)));
     return this;
   }
 
   disconnect(...peers: number[]): void {
-    for (const peer of peers) this.perform(this.replica.disconnected(replicaId(peer)));
+    for (const peer of peers) this.perform((core) => core.disconnected(replicaId(peer)));
   }
 
   receive(from: number, message: Message): void {
-    this.perform(this.replica.receive(replicaId(from), message));
+    this.perform((core) => core.receive(replicaId(from), message));
   }
 
   propose(...texts: string[]): void {
-    this.perform(this.replica.propose(texts.map(valueOf)));
+    this.perform((core) => core.propose(texts.map(valueOf)));
   }
 
   tick(): void {
-    this.perform(this.replica.tick());
+    this.perform((core) => core.tick());
   }
 
   /** Delivers heartbeats of these peers and ends the round. */
   round(heartbeats: Readonly<Record<number, Partial<Omit<Heartbeat, 'kind' | 'round'>>>>): void {
     for (const [peer, heartbeat] of Object.entries(heartbeats)) {
-      this.receive(Number(peer), { kind: 'heartbeat', round: this.#round, ...silent, ...heartbeat });
+      this.receive(Number(peer), {
+        kind: 'heartbeat',
+        round: this.replica.election.round,
+        ...silent,
+        ...heartbeat,
+      });
     }
     this.tick();
   }
@@ -152,11 +156,9 @@ export class OmnipaxosMachine {
 
   #dispatch(outgoing: Outgoing): void {
     if (outgoing.kind !== 'send') {
-      this.perform(this.replica.handleLocalAck(outgoing));
+      this.perform((core) => core.handleLocalAck(outgoing));
       return;
     }
-    const { message } = outgoing;
-    if (message.kind === 'heartbeat-request') this.#round = message.round;
     this.#sent.push(outgoing);
   }
 }

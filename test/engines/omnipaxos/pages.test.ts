@@ -11,7 +11,7 @@ const tagsOf = ({ values }: AcceptSync | Promised): (number | undefined)[] => va
 const leaderWith = (count: number): OmnipaxosMachine => {
   const leader = new OmnipaxosMachine();
   leader.elect();
-  for (let tag = 1; tag <= count; tag += 1) leader.perform(leader.replica.propose([large(tag)]));
+  for (let tag = 1; tag <= count; tag += 1) leader.perform((core) => core.propose([large(tag)]));
   leader.connect(2);
   return leader;
 };
@@ -34,7 +34,7 @@ describe('OmniPaxos log synchronization in pages', () => {
       page,
     });
     const pages = [...leader.sent(2, 'accept-sync')];
-    leader.perform(leader.replica.propose([large(4)]));
+    leader.perform((core) => core.propose([large(4)]));
     expect(leader.sent(2), 'the follower is not synchronized yet').to.deep.equal([]);
     for (const nothing of [received(1), received(0, promise.sync - 1)]) leader.receive(2, nothing);
     expect(leader.sent(2, 'accept-sync')).to.deep.equal([]);
@@ -50,7 +50,7 @@ describe('OmniPaxos log synchronization in pages', () => {
       [3, 3, true],
     ]);
     expect(pages.map(tagsOf)).to.deep.equal([[1], [2], [3], [4]]);
-    leader.perform(leader.replica.propose([large(5)]));
+    leader.perform((core) => core.propose([large(5)]));
     expect(leader.sent(2).map(({ kind }) => kind)).to.deep.equal(['accept-decide']);
   });
 
@@ -82,7 +82,7 @@ describe('OmniPaxos log synchronization in pages', () => {
     leader.replica.discardBelow(2);
     leader.receive(2, promiseOf(leader, { accepted: undefined, acceptedEnd: 0 }));
     expect(leader.sent(2)).to.deep.equal([{ kind: 'compacted', ballot: low, floor: 2 }]);
-    leader.perform(leader.replica.propose([large(4)]));
+    leader.perform((core) => core.propose([large(4)]));
     for (let ticks = 0; ticks < 10; ticks += 1) leader.tick();
     expect(leader.sent(2, 'accept-decide')).to.deep.equal([]);
     leader.receive(2, { kind: 'prepare-request', promised: low });

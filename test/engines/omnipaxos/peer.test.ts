@@ -75,6 +75,7 @@ describe('an OmniPaxos peer with a slow journal', () => {
     expect(peer.decidedEnd).to.equal(2);
     expect(textOf(peer.decided(1)!)).to.equal('b');
     expect(peer.registry.decidedThrough).to.equal(1);
+    await fixture.afterMs(electionTimeoutMs);
     expect(fixture.journal.appended.at(-1)).to.deep.include({
       lazy: true,
       records: [{ kind: 'decided', decidedEnd: 2 }],
@@ -84,6 +85,20 @@ describe('an OmniPaxos peer with a slow journal', () => {
     peer.onDurablyDecided(() => (notifications += 1));
     await synced();
     expect([peer.durablyDecidedEnd, notifications]).to.deep.equal([2, 1]);
+  });
+
+  it('writes the decided index with the next entries, and when it closes', async () => {
+    await send(prepareOf(ballot, 1));
+    await send(acceptSyncOf(ballot, 1, 0, ['a']));
+    await send(acceptDecideOf(ballot, 1, 1, 1, [], 1), acceptDecideOf(ballot, 1, 2, 1, ['b'], 1));
+    await send(acceptDecideOf(ballot, 1, 3, 2, [], 2));
+    await synced();
+    expect(peer.durablyDecidedEnd).to.equal(1);
+    peer.close();
+    expect(fixture.journal.appended.slice(2).map(({ records }) => kindsOf(records))).to.deep.equal([
+      ['entry', 'decided'],
+      ['decided'],
+    ]);
   });
 
   it('leads and decides only with its own records on disk', async () => {
@@ -123,6 +138,7 @@ describe('an OmniPaxos peer with a slow journal', () => {
     await send(acceptSyncOf(ballot, 1, 0, ['a']));
     await synced();
     await send(acceptDecideOf(ballot, 1, 1, 1, [], 1));
+    await fixture.afterMs(electionTimeoutMs);
     const failure = new Error('disk failure');
     fixture.journal.fail(failure);
     await turns();

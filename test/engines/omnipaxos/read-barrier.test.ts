@@ -25,6 +25,7 @@ describe('the OmniPaxos read barrier', () => {
     mayWait = true;
     barrier = new ReadBarrier({
       peer: fixture.peer,
+      clock: fixture.clock,
       refusal: () => (mayWait ? undefined : { kind: 'not-leader', hint: 'somewhere' }),
       whenApplied: (slot) => new Promise((resolve) => awaited.push({ slot, apply: resolve })),
       trace: () => undefined,
@@ -162,10 +163,20 @@ describe('the OmniPaxos read barrier', () => {
     expect(read()).to.equal('passed');
   });
 
+  it('confirms the reads of one turn in one round', async () => {
+    await fixture.lead();
+    const reads = [outcome(barrier.wait(never())), outcome(barrier.wait(never()))];
+    await fixture.settle();
+    awaited[0]!.apply();
+    await fixture.settle();
+    expect(reads.map((read) => read())).to.deep.equal(['passed', 'passed']);
+  });
+
   it('defers a read that arrives after the request to the next round', async () => {
     await fixture.lead();
     holdConfirms();
     const first = outcome(barrier.wait(never()));
+    await fixture.settle();
     const [second, third] = [outcome(barrier.wait(never())), outcome(barrier.wait(never()))];
     await fixture.settle();
     const [asked] = fixture.two.of('confirm');
@@ -204,7 +215,9 @@ describe('the OmniPaxos read barrier', () => {
     mayWait = true;
     await fixture.lead();
     holdConfirms();
-    const [collecting, queued] = [outcome(barrier.wait(never())), outcome(barrier.wait(never()))];
+    const collecting = outcome(barrier.wait(never()));
+    await fixture.settle();
+    const queued = outcome(barrier.wait(never()));
     await fixture.settle();
     mayWait = false;
     await fixture.depose();
@@ -262,7 +275,9 @@ describe('the OmniPaxos read barrier', () => {
 
   it('asks the leader as a follower, and waits until the index is applied here', async () => {
     await follow(fixture.two, ballotOf(5, 2));
-    const reads = [outcome(barrier.wait(never())), outcome(barrier.wait(never()))];
+    const reads = [outcome(barrier.wait(never()))];
+    await fixture.settle();
+    reads.push(outcome(barrier.wait(never())));
     await fixture.settle();
     const [request] = fixture.two.of('read-index-request');
     expect(fixture.two.of('read-index-request'), 'one request at a time').to.have.length(1);
@@ -349,12 +364,14 @@ describe('the OmniPaxos read barrier', () => {
     await fixture.lead();
     holdConfirms();
     const aborting = [0, 1, 2].map(() => new AbortController());
-    const [collecting, queued] = aborting.map(({ signal }) => outcome(barrier.wait(signal)));
+    const collecting = outcome(barrier.wait(aborting[0]!.signal));
+    await fixture.settle();
+    const queued = outcome(barrier.wait(aborting[1]!.signal));
     const other = outcome(barrier.wait(never()));
     aborting[0]!.abort();
     aborting[1]!.abort();
     await fixture.settle();
-    expect([collecting!(), queued!(), other()]).to.deep.equal(['cancelled', 'cancelled', 'waits']);
+    expect([collecting(), queued(), other()]).to.deep.equal(['cancelled', 'cancelled', 'waits']);
     const applying = outcome(barrier.wait(aborting[2]!.signal));
     await confirm();
     await confirm();
@@ -370,7 +387,9 @@ describe('the OmniPaxos read barrier', () => {
     const applying = outcome(barrier.wait(never()));
     await fixture.settle();
     holdConfirms();
-    const [collecting, queued] = [outcome(barrier.wait(never())), outcome(barrier.wait(never()))];
+    const collecting = outcome(barrier.wait(never()));
+    await fixture.settle();
+    const queued = outcome(barrier.wait(never()));
     await fixture.settle();
     barrier.close();
     expect(await outcomeOf(barrier.wait(never()))).to.equal('closed');

@@ -205,8 +205,8 @@ describe('recoverOmnipaxos', () => {
             const end = move.kind === 'decide' ? Math.floor(move.share * acceptedEnd) : 0;
             machine.receive(1, acceptDecideOf(ballot, 1, counter, acceptedEnd, texts, end));
           }
-          const records = [...machine.records, ...machine.lazyRecords];
-          const { log } = recover(records);
+          machine.records.push(...machine.replica.takeDecided());
+          const { log } = recover(machine.records);
           expect(log.values.map(textOf)).to.deep.equal(machine.texts);
           expect([log.accepted, log.promised]).to.deep.equal([
             machine.replica.log.accepted,

@@ -7,15 +7,15 @@ describe('a snapshot with the decisions of a later leader', () => {
     const machine = new OmnipaxosMachine({ members: [1, 2, 3, 4, 5] });
     machine.elect();
     machine.propose('never', 'chosen');
-    machine.discard().perform(machine.replica.installSnapshot(1));
-    machine.perform(machine.replica.sendDecided());
+    machine.discard().perform((core) => core.installSnapshot(1));
+    machine.perform((core) => core.sendThrough(core.log.decidedEnd));
     expect(machine.sent(undefined, 'accept-decide')).to.deep.equal([]);
   });
 
   it('lets that leader claim a new ballot if its successor is gone', () => {
     const machine = new OmnipaxosMachine();
     const { round } = machine.elect();
-    machine.discard().perform(machine.replica.installSnapshot(1));
+    machine.discard().perform((core) => core.installSnapshot(1));
     machine.round({ 2: {}, 3: {} });
     expect(machine.sent(2, 'prepare').map(({ ballot }) => ballot.round)).to.deep.equal([round + 1]);
   });
@@ -45,7 +45,7 @@ describe('a snapshot with the decisions of a later leader', () => {
   it('is not acknowledged to a deposed leader as a part of its log', () => {
     const machine = new OmnipaxosMachine({ members: [1, 2, 3, 4, 5] });
     const deposed = ballotOf(1, 2);
-    machine.perform(machine.replica.installSnapshot(4));
+    machine.perform((core) => core.installSnapshot(4));
     machine.connect(2).receive(2, prepareOf(deposed, 1, { acceptedEnd: 1 }));
     machine.receive(2, acceptSyncOf(deposed, 1, 1, []));
     expect(machine.sent(2, 'accepted').map(({ acceptedEnd }) => acceptedEnd)).to.deep.equal([1]);

@@ -68,7 +68,8 @@ export interface HeartbeatRequest {
   /**
    * Last AcceptDecide that the sender, a leader, has sent on this stream. The
    * follower detects a lost message with it even if no other message follows.
-   * Absent if the sender is not the leader or the follower is not synchronized.
+   * From a follower whose leader responded in the round before: the last one that
+   * it has received. Absent otherwise, and if the follower is not synchronized.
    */
   sent: NumberedMessage | undefined;
 }
