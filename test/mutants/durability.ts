@@ -113,6 +113,13 @@ export const durabilityMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'hard-state-of-half-an-append',
+    rule: 'R6: the hard state in a frame has no part of an append that a crash can still discard',
+    engine,
+    detectedBy: 'storage/wal/write-ahead-log',
+    edits: [{ file: 'storage/wal/frame.js', find: 'if (!isInTransaction)', replace: '' }],
+  },
+  {
     name: 'checksum-not-checked',
     rule: 'R6: a frame with a wrong checksum is damaged',
     engine,

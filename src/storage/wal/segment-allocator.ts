@@ -9,6 +9,7 @@ import {
   isZeroFile,
   publish,
   removeIfListed,
+  type PaddedContent,
 } from './segment-files.js';
 import { reserveName, segmentName } from './segment-names.js';
 
@@ -54,6 +55,8 @@ export class SegmentAllocator {
     settings: LogSettings,
     next: { readonly number: number; readonly reserve: readonly number[] },
     events: SegmentAllocatorEvents,
+    /** Whether the next segment will not be needed soon. */
+    private readonly hasTime?: () => boolean,
   ) {
     this.#settings = settings;
     this.#events = events;
@@ -123,7 +126,7 @@ export class SegmentAllocator {
         await this.#remove(segmentName(unused));
       this.#isPreallocated = false;
       this.#nextNumber = number;
-      const create = () => this.#create(segmentName(number), head);
+      const create = () => this.#create(segmentName(number), { head });
       if (!(await create()) && !((await this.#deleteReserveFor(urgency)) && (await create()))) return;
       this.#nextNumber = number + 1;
       this.#isSuspended = false;
@@ -234,7 +237,7 @@ export class SegmentAllocator {
       return;
     }
     if (!this.#isPreallocated) {
-      if (!(await this.#create(segmentName(this.#nextNumber)))) {
+      if (!(await this.#create(segmentName(this.#nextNumber), { hasTime: this.hasTime }))) {
         this.#setFull(true);
         return;
       }
@@ -261,10 +264,10 @@ export class SegmentAllocator {
   }
 
   /** Returns false if the disk is full. */
-  async #create(name: string, head?: Uint8Array): Promise<boolean> {
+  async #create(name: string, content: Omit<PaddedContent, 'bytes'> = {}): Promise<boolean> {
     const { disk, segmentBytes } = this.#settings;
     try {
-      await createPaddedFile(disk, name, { head, bytes: segmentBytes }, () => this.#stopped);
+      await createPaddedFile(disk, name, { ...content, bytes: segmentBytes }, () => this.#stopped);
       await publish(disk, name);
       return true;
     } catch (error) {

@@ -6,6 +6,11 @@ import { writeSegmentHeader, type SegmentHeader } from './segment-header.js';
 import { isLogTemporary, isReserve, reserveName, segmentName, temporaryName } from './segment-names.js';
 
 const writeBytes = 1024 * 1024;
+/**
+ * Linux caches a file in units (folios) of up to the size of the writes that created it. ext4 visits all blocks of a unit for each
+ * frame that is synced there, so zeros that are written in short pieces make small frames cheaper.
+ */
+const shortWriteBytes = 32 * 1024;
 
 /** The log was closed while a file was being created. The next recovery removes the partial file. */
 export class FileCreationCancelled extends Error {}
@@ -14,19 +19,23 @@ export class FileCreationCancelled extends Error {}
 export interface PaddedContent {
   readonly head?: Uint8Array | undefined;
   readonly bytes: number;
+  /** Whether there is still time to write the zeros in short pieces. Default: no. */
+  readonly hasTime?: (() => boolean) | undefined;
 }
 
 async function fill(
   file: DiskFile,
-  { head, bytes }: PaddedContent,
+  { head, bytes, hasTime }: PaddedContent,
   isCancelled: () => boolean,
 ): Promise<void> {
   await file.truncate(0);
   if (head !== undefined) await file.write(0, head);
   const zeros = Buffer.alloc(Math.min(writeBytes, bytes));
-  for (let offset = head?.length ?? 0; offset < bytes; offset += zeros.length) {
+  for (let offset = head?.length ?? 0; offset < bytes;) {
     if (isCancelled()) throw new FileCreationCancelled();
-    await file.write(offset, zeros.subarray(0, bytes - offset));
+    const length = Math.min(bytes - offset, hasTime?.() === true ? shortWriteBytes : writeBytes);
+    await file.write(offset, zeros.subarray(0, length));
+    offset += length;
   }
   if (isCancelled()) throw new FileCreationCancelled();
 }

@@ -50,6 +50,7 @@ export class SegmentWriter {
   #active: SegmentInfo;
   #sealed: readonly SegmentInfo[];
   #offset: number;
+  #writingBytes = 0;
   /** The state after the last synced frame. */
   #end: LogEnd;
   /** Upper bound of the records in any frame, in bytes. */
@@ -79,6 +80,11 @@ export class SegmentWriter {
     if (this.isInterrupted) return 0;
     const left = this.#settings.segmentBytes - this.#offset - frameHeaderBytes;
     return Math.min(left, this.payloadLimitBytes);
+  }
+
+  /** The part of the active segment that is written or being written. */
+  get usedBytes(): number {
+    return this.#offset + this.#writingBytes;
   }
 
   /** LSN of the last synced frame; 0 if there is none. */
@@ -113,6 +119,7 @@ export class SegmentWriter {
   write(draft: FrameDraft): Promise<boolean> {
     this.#settings.trace('frame-begun');
     const frame = this.#encoder.encode(draft, this.#end);
+    this.#writingBytes = frame.bytes.length;
     return this.#write(this.#offset, frame.bytes, frame);
   }
 
@@ -164,6 +171,7 @@ export class SegmentWriter {
   /** Moves past a synced frame. */
   #advance(frame: EncodedFrame): void {
     this.#offset += frame.bytes.length;
+    this.#writingBytes = 0;
     this.#end = frame;
     this.#active = {
       number: this.#active.number,

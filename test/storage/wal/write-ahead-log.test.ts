@@ -220,6 +220,33 @@ describe('WriteAheadLog', () => {
     expect(found.hardState).to.deep.equal(hardState);
   });
 
+  it('changes the hard state only with the last frame of a long append', async () => {
+    const { log, disk } = await newLog({ frameLimitBytes: 4096 });
+    const floors: number[] = [];
+    disk.beforeOperation = ({ kind }) => {
+      if (kind === 'write') floors.push(log.hardState.floor);
+    };
+    void log.append([logRecord('floor', { slot: 1 })]);
+    await log.append([logRecord('floor', { slot: 2 }), ...votes(2, 4, 3000)]);
+    expect([...floors, log.hardState.floor]).to.deep.equal([0, 1, 1, 2]);
+    await log.close();
+  });
+
+  it('fills the next segment in short writes only while the active one is nearly empty', async () => {
+    const segmentBytes = 2 ** 20;
+    const { log, disk } = await newLog({ segmentBytes });
+    const writesFor = async (bytes: number): Promise<number> => {
+      const before = disk.counts.write;
+      await log.append([vote(0, bytes)]);
+      await settled();
+      return disk.counts.write - before;
+    };
+    await writesFor(segmentBytes - 1024);
+    // Each of these appends opens a segment, so it also writes a header and a frame.
+    expect([await writesFor(1024), await writesFor(segmentBytes - 1024)]).to.deep.equal([2 + 32, 2 + 1]);
+    await log.close();
+  });
+
   it('rejects invalid records before queueing them', async () => {
     const { log } = await newLog({ segmentBytes: 4096 });
     const message = async (record: ReturnType<typeof vote>) =>
