@@ -42,7 +42,10 @@ export interface CompactorStorage {
 }
 
 export interface LogCompactorOptions {
-  readonly state: Snapshotable & { readonly changed: Listeners<[]> };
+  readonly state: Snapshotable & {
+    readonly changed: Listeners<[]>;
+    readonly versions: { readonly liveBytes: number } | undefined;
+  };
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'truncate' | 'status'>;
   /** Undefined if the replica runs in memory: then the state itself serves as the snapshot. */
   readonly storage: CompactorStorage | undefined;
@@ -62,7 +65,7 @@ export interface LogCompactorOptions {
 
 /**
  * Bounds the size of the log. Writes a snapshot when the log written since the last one exceeds the limit, that snapshot
- * and the history of the state, truncates a log that exceeds its limit, and deletes segments that are no longer needed (R5).
+ * and what the state retains of it, truncates a log that exceeds its limit, and deletes segments that are no longer needed (R5).
  */
 export class LogCompactor {
   readonly #options: LogCompactorOptions;
@@ -197,9 +200,10 @@ export class LogCompactor {
     if (newest?.through === log.applied) return false;
     const grownBytes = storage.log.bytesAppended - this.#loggedBytes;
     const grownSlots = log.applied - (newest?.through ?? -1);
-    // While the history holds all changes of the log, a snapshot would only copy them.
-    const isUseful = () =>
-      grownBytes > (state.historyBytes ?? 0) || this.#isOverLimit() || !storage.log.hasSpace;
+    // While the state holds all changes of the log, a snapshot would only copy them. Current values count only up to the limit, because
+    // they grow as fast as the log of a store that only gets new keys.
+    const keptBytes = (state.historyBytes ?? 0) + Math.min(state.versions?.liveBytes ?? 0, limits.bytes);
+    const isUseful = () => grownBytes > keptBytes || this.#isOverLimit() || !storage.log.hasSpace;
     return (
       (grownBytes > Math.max(limits.bytes, newest?.bytes ?? 0) && isUseful()) ||
       (grownSlots > limits.slots && this.#isOverLimit() && grownBytes > (newest?.bytes ?? 0) / 4)

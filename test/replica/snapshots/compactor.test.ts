@@ -156,6 +156,27 @@ describe('the log compactor', () => {
       });
     }
 
+    it('later if the log holds current values, but by no more than the byte limit', async () => {
+      Object.defineProperty(fixture.state.versions, 'liveBytes', { value: 5000 });
+      Object.defineProperty(fixture.state, 'historyBytes', { value: limits.bytes });
+      await fixture.open();
+      fixture.apply(2, limits.bytes);
+      await fixture.run();
+      expect(fixture.through).to.deep.equal([]);
+      fixture.apply(1, 1);
+      await fixture.run();
+      expect(fixture.through).to.deep.equal([2]);
+    });
+
+    it('as soon after an idle time as under load', async () => {
+      await fixture.open();
+      await fixture.run(10_000);
+      fixture.apply(3, 500);
+      fixture.clock.advance(100);
+      await turns();
+      expect(await fixture.disk.list(), 'the snapshot has begun').to.have.length(1);
+    });
+
     it('and counts the bytes that were in the log at the start', async () => {
       fixture.apply(1);
       await fixture.open({ recoveredBytes: limits.bytes + 1 });
