@@ -4,7 +4,11 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { OmniPaxosPeerServiceService as definition } from '../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { frameFlag, frameType } from '../../src/grpc-server/frames.js';
 import { encodeFields } from '../../src/grpc-server/hpack.js';
+import { byteCall } from '../../src/rpc/byte-stream.js';
+import { CallError } from '../../src/rpc/call-error.js';
 import { DirectChannel } from '../../src/rpc/direct/channel.js';
+import { rejection } from '../support/rejection.js';
+import { serve, type Served } from '../support/served.js';
 import { frame, uint32 } from '../grpc-server/frame-client.js';
 import { filled, PeerStreams, untilTrue } from '../support/peer-streams.js';
 
@@ -75,4 +79,43 @@ describe('streams without grpc-js', () => {
       expect(near.end.message).to.include(message);
     });
   }
+});
+
+describe('unary calls without grpc-js', () => {
+  let served: Served;
+  let cancelled: number;
+
+  beforeEach(async () => {
+    cancelled = 0;
+    served = await serve((server) => {
+      server.add('/test/Echo', { request: 'single', handle: (message, call) => call.reply(message) });
+      server.add('/test/Empty', { request: 'single', handle: (_, call) => call.end({ code: 0 }) });
+      server.add('/test/Hang', {
+        request: 'single',
+        handle: (_, call) => void (call.onCancel = () => (cancelled += 1)),
+      });
+    });
+  });
+  afterEach(() => served.close());
+
+  const call = (method: string, request = Buffer.of(1), timeoutMs = 60_000) =>
+    byteCall(served.channel, `/test/${method}`)(request, { timeoutMs });
+
+  it('end their request after its last byte, also if flow control holds it back', async () => {
+    for (const bytes of [0, 100, 20_000, 10 * 2 ** 20]) {
+      const request = Buffer.alloc(bytes, 'abc');
+      expect((await call('Echo', request)).equals(request), `${bytes} bytes`).to.equal(true);
+    }
+  });
+
+  it('reject an error, and a success without a response', async () => {
+    expect((await rejection(call('Missing'), CallError)).code).to.equal('UNIMPLEMENTED');
+    expect((await rejection(call('Empty'), CallError)).message).to.equal('the server sent no response');
+  });
+
+  it('are cancelled at the server when they time out', async () => {
+    await call('Echo');
+    expect((await rejection(call('Hang', undefined, 20), CallError)).code).to.equal('DEADLINE_EXCEEDED');
+    await untilTrue('the call is cancelled', () => cancelled === 1);
+  });
 });

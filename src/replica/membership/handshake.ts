@@ -170,7 +170,9 @@ export class HelloProtocol {
   readonly #greeted = new Set<ReplicaId>();
   /** The fields that identify the cluster never change. */
   #firstHello: Hello | undefined;
-  #nextRound: Promise<void> | undefined;
+  #nextRound:
+    | { readonly dueMs: number; readonly wait: Cancellation; readonly begun: Promise<void> }
+    | undefined;
 
   constructor(options: HelloProtocolOptions) {
     this.#options = options;
@@ -186,19 +188,28 @@ export class HelloProtocol {
 
   close(): void {
     this.#closing.abort();
+    this.#nextRound?.wait.abort();
   }
 
   /** Resolves when the next Hellos are due, within one interval. They share a timer, so that an idle replica wakes up once for all. */
   nextRound(): Promise<void> {
-    return (this.#nextRound ??= this.#sleepOneInterval());
-  }
-
-  async #sleepOneInterval(): Promise<void> {
+    if (this.#nextRound !== undefined) return this.#nextRound.begun;
     const { clock, intervalMs, registry } = this.#options;
     const dueMs = clock.now() + intervalMs;
-    await clock.sleep(intervalMs, this.#closing);
-    this.#nextRound = undefined;
-    registry.patience.observeDelay(clock.now() - dueMs);
+    const wait = this.#isClosed() ? this.#closing : new Cancellation();
+    const begun = clock.sleep(intervalMs, wait).then(() => {
+      this.#nextRound = undefined;
+      registry.patience.observeDelay(clock.now() - dueMs);
+    });
+    this.#nextRound = { dueMs, wait, begun };
+    return begun;
+  }
+
+  /** Begins a round up to half an interval early, because this replica is awake now. The replicas thus fall into step. */
+  #joinRoundOfPeer(): void {
+    const { clock, intervalMs } = this.#options;
+    const round = this.#nextRound;
+    if (round !== undefined && round.dueMs - clock.now() <= intervalMs / 2) round.wait.abort();
   }
 
   #isClosed(): boolean {
@@ -229,6 +240,7 @@ export class HelloProtocol {
     await this.#receive(request, undefined);
     // The peer is reachable, so a pending retry need not wait.
     this.#retryWaits.get(from)?.abort();
+    this.#joinRoundOfPeer();
     const failure = this.#failures.get(from);
     if (failure !== undefined) failure.receivedHellos += 1;
     const { registry, ownHello } = this.#options;

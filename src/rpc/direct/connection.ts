@@ -25,6 +25,8 @@ import { DirectCall, type CallTarget } from './call.js';
 /** A smaller window would let a follower receive less in a round trip than a busy leader appends. */
 const windowBytes = 8 * 1024 * 1024;
 const headerLimitBytes = 65_536;
+/** Checks before a ping if nothing was sent either. They outlast the interval of Hellos, which test the connection anyway. */
+const idleChecks = 4;
 const overheadPerSecond = 10_000;
 /** DATA waits long before this, so only a server that sends pings and reads nothing reaches it. */
 const unsentLimitBytes = 4 * 1024 * 1024;
@@ -46,7 +48,9 @@ export class DirectConnection implements StreamHost {
   });
   #nextId = 1;
   #unacknowledgedBytes = 0;
-  #isSilent = false;
+  #checksSinceData = 0;
+  /** What had been written when the last data arrived. */
+  #answeredBytes = 0;
   #hasSettings = false;
   #isDraining = false;
 
@@ -55,7 +59,8 @@ export class DirectConnection implements StreamHost {
     this.sendQueue = new SendQueue(this.writer, new Backlog(Infinity));
     const reader = new FrameReader(this.#receiveFrame.bind(this), 'server');
     socket.on('data', (chunk: Buffer) => {
-      this.#isSilent = false;
+      this.#checksSinceData = 0;
+      this.#answeredBytes = this.writer.writtenBytes;
       try {
         reader.push(chunk);
       } catch (error) {
@@ -101,8 +106,10 @@ export class DirectConnection implements StreamHost {
 
   /** The response shows the `SilenceDetector` that a server with nothing to send is alive. */
   #pingIfSilent(): void {
-    if (this.#isSilent && this.#calls.size > 0) this.writer.frame(frameType.ping, 0, 0, Buffer.alloc(8));
-    this.#isSilent = true;
+    this.#checksSinceData += 1;
+    const limit = this.writer.writtenBytes > this.#answeredBytes ? 1 : idleChecks;
+    if (this.#checksSinceData > limit && this.#calls.size > 0)
+      this.writer.frame(frameType.ping, 0, 0, Buffer.alloc(8));
   }
 
   #receiveFrame(type: number, flags: number, id: number, payload: Buffer, start: number, end: number): void {

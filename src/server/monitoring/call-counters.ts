@@ -48,6 +48,8 @@ const writing = /^(Pipeline\.)?(Put|Append|PutHash|DeleteRange|Txn)$/;
 /** Counts the calls of clients by method and status code. */
 export class CallCounters {
   readonly #methods: MethodCounters[] = [];
+  readonly #reads: MethodCounters[] = [];
+  readonly #writes: MethodCounters[] = [];
 
   get methods(): readonly MethodCounters[] {
     return this.#methods;
@@ -58,6 +60,8 @@ export class CallCounters {
     const [, service = '', method = ''] = path.split('/');
     const counters = new MethodCounters(service, method);
     this.#methods.push(counters);
+    if (reading.test(method)) this.#reads.push(counters);
+    if (writing.test(method)) this.#writes.push(counters);
     return counters;
   }
 
@@ -83,22 +87,24 @@ export class CallCounters {
 
   /** Writes that timed out or found no leader. */
   get failedWrites(): number {
-    const writes = this.#methods.filter(({ method }) => writing.test(method));
     return sum(
-      writes.map(({ ended }) => (ended[status.UNAVAILABLE] ?? 0) + (ended[status.DEADLINE_EXCEEDED] ?? 0)),
+      this.#writes.map(
+        ({ ended }) => (ended[status.UNAVAILABLE] ?? 0) + (ended[status.DEADLINE_EXCEEDED] ?? 0),
+      ),
     );
   }
 
   totals(): OperationTotals {
-    const reads = this.#methods.filter(({ method }) => reading.test(method));
-    const writes = this.#methods.filter(({ method }) => writing.test(method));
-    return {
-      reads: sum(reads.map(({ ended }) => ended[status.OK] ?? 0)),
-      writes: sum(writes.map(({ ended }) => ended[status.OK] ?? 0)),
-      writeDurations: Array.from({ length: durationBoundsMs.length + 1 }, (_, bucket) =>
-        sum(writes.map(({ durationsMs }) => durationsMs.counts[bucket] ?? 0)),
-      ),
-    };
+    const totals = { reads: 0, writes: 0, writeDurations: [0, ...durationBoundsMs].fill(0) };
+    for (const { ended } of this.#reads) totals.reads += ended[status.OK] ?? 0;
+    for (const { started, ended, durationsMs } of this.#writes) {
+      if (started === 0) continue;
+      totals.writes += ended[status.OK] ?? 0;
+      totals.writeDurations = totals.writeDurations.map(
+        (count, bucket) => count + (durationsMs.counts[bucket] ?? 0),
+      );
+    }
+    return totals;
   }
 }
 

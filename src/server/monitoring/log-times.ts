@@ -46,7 +46,7 @@ export class LogTimes implements LogObserver {
   readonly stateCommitMs = new Histogram();
   readonly batchCommands = new Histogram([1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024]);
   readonly #lastApply = { slot: 0, startMs: 0, endMs: 0 };
-  #lastSync: Interval = { startMs: 0, endMs: 0 };
+  readonly #lastSync = { startMs: 0, endMs: 0 };
   #syncStartMs: number | undefined;
   #commitStartMs = 0;
 
@@ -78,41 +78,39 @@ export class LogTimes implements LogObserver {
     else if (event === 'state-commit-begun') this.#commitStartMs = performance.now();
     else if (event === 'state-committed') this.stateCommitMs.record(performance.now() - this.#commitStartMs);
     else if (event === 'frame-synced' && this.#syncStartMs !== undefined) {
-      this.#lastSync = { startMs: this.#syncStartMs, endMs: performance.now() };
+      const endMs = performance.now();
+      this.syncMs.record(endMs - this.#syncStartMs);
+      this.#lastSync.startMs = this.#syncStartMs;
+      this.#lastSync.endMs = endMs;
       this.#syncStartMs = undefined;
-      this.syncMs.record(lengthOf(this.#lastSync));
     }
   }
 
   #follow(signal: CancelSignal, isCounted: boolean): CommandObserver {
     const queuedMs = performance.now();
-    let proposal: Proposal | undefined;
+    let proposedMs: number | undefined;
+    let commands = 0;
     return {
-      onProposed: (commands) => (proposal = { startMs: performance.now(), commands }),
+      onProposed: (count) => {
+        proposedMs = performance.now();
+        commands = count;
+      },
       onSettled: (hasResult) => {
-        const times = this.#timesOf(queuedMs, proposal, hasResult);
-        if (signal instanceof TracedSignal) signal.onCommand(times);
-        if (!isCounted) return;
-        this.queueMs.record(lengthOf(times.queue));
-        if (times.agree !== undefined) this.agreeMs.record(lengthOf(times.agree));
+        // A command gets its result in the turn in which its slot is applied, so that is the last apply.
+        const isApplied = hasResult && this.#lastApply.startMs >= (proposedMs ?? Infinity);
+        const endMs = isApplied ? this.#lastApply.startMs : performance.now();
+        if (isCounted) {
+          this.queueMs.record((proposedMs ?? endMs) - queuedMs);
+          if (proposedMs !== undefined) this.agreeMs.record(endMs - proposedMs);
+        }
+        if (!(signal instanceof TracedSignal)) return;
+        signal.onCommand({
+          queue: { startMs: queuedMs, endMs: proposedMs ?? endMs },
+          agree: proposedMs === undefined ? undefined : { startMs: proposedMs, endMs, commands },
+          sync: this.#lastSync.startMs >= (proposedMs ?? Infinity) ? { ...this.#lastSync } : undefined,
+          apply: isApplied ? { ...this.#lastApply } : undefined,
+        });
       },
     };
   }
-
-  /** A command gets its result in the turn in which its slot is applied, so that is the last apply. */
-  #timesOf(queuedMs: number, proposal: Proposal | undefined, hasResult: boolean): CommandTimes {
-    const queue = { startMs: queuedMs, endMs: proposal?.startMs ?? performance.now() };
-    if (proposal === undefined) return { queue, agree: undefined, sync: undefined, apply: undefined };
-    const { startMs, commands } = proposal;
-    const apply = hasResult && this.#lastApply.startMs >= startMs ? { ...this.#lastApply } : undefined;
-    const sync = this.#lastSync.startMs >= startMs ? this.#lastSync : undefined;
-    return { queue, agree: { startMs, endMs: apply?.startMs ?? performance.now(), commands }, sync, apply };
-  }
 }
-
-interface Proposal {
-  readonly startMs: number;
-  readonly commands: number;
-}
-
-const lengthOf = ({ startMs, endMs }: Interval): number => endMs - startMs;

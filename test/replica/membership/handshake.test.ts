@@ -48,3 +48,31 @@ describe('a Hello from a replica that has joined in a later epoch', () => {
     expect(registry.peers).to.deep.equal([2, 3, 4]);
   });
 });
+
+describe('the rounds of Hellos', () => {
+  it('begin early for the Hello of a peer, but at most by half an interval', async () => {
+    const clock = new FakeClock();
+    const sentMs: number[] = [];
+    const fromPeer = { header: headerBetween(2, 1), body: hello };
+    const respond = () => {
+      sentMs.push(clock.now());
+      return Promise.resolve(fromPeer);
+    };
+    const protocol = new HelloProtocol({
+      registry: registryOf(1, 3, clock, 'required'),
+      links: new Map([[replicaId(2), { hello: respond }]]),
+      clock,
+      intervalMs: 500,
+      ownHello: () => hello,
+      recordPeer: () => Promise.resolve(),
+      onHello: () => undefined,
+      onOutcome: () => undefined,
+    });
+    protocol.start();
+    for (const atMs of [200, 800, 900]) clock.timer(atMs, () => void protocol.handleHello(fromPeer));
+    await clock.runUntil(() => sentMs.length === 4, 5000);
+    protocol.close();
+    expect(sentMs).to.deep.equal([0, 500, 800, 1300]);
+    expect(clock.waiting, 'timers').to.equal(0);
+  });
+});
