@@ -26,7 +26,7 @@ class ApplyWaiters {
 
   advance(applied: Slot): void {
     this.#applied = applied;
-    this.#release(({ slot }) => slot <= applied);
+    if (this.#waiters.length > 0) this.#release(({ slot }) => slot <= applied);
   }
 
   /** Resolves all waiters. */
@@ -139,7 +139,7 @@ export class ApplyLoop<Result> {
   /** Applies consecutive decided slots: one slice in this turn, and the rest in later ones. Does nothing before `replay`. */
   advance(): void {
     if (this.#awaitsReplay || this.#closed || this.#pause !== undefined) return;
-    this.#guarded(() => this.#applySlice());
+    this.#guarded(this.#applySlice);
   }
 
   /** Applies recovered slots and yields to the event loop every 5 ms, but not within a slot. Afterwards `advance` applies. */
@@ -195,19 +195,19 @@ export class ApplyLoop<Result> {
     return value !== undefined;
   }
 
-  #applySlice(): void {
-    const { onProgress } = this.#options;
+  readonly #applySlice = (): void => {
     const budget = this.#budget;
     const before = this.#applied;
-    while (!this.#closed && !budget.isSpent && !this.#isCongested && this.#step());
-    if ((budget.isSpent || this.#isCongested) && !this.#closed)
-      this.#pauseFor(this.#isCongested ? congestionPauseMs : budget.limits.pauseMs);
-    if (this.#applied !== before) onProgress();
-  }
+    while (!this.#closed && this.#pause === undefined) {
+      if (this.#isCongested) this.#pauseFor(congestionPauseMs);
+      else if (budget.isSpent) this.#pauseFor(budget.limits.pauseMs);
+      else if (!this.#step()) break;
+    }
+    if (this.#applied !== before) this.#options.onProgress();
+  };
 
   /** @param until ends the pause early */
   #pauseFor(ms: number, until?: Promise<unknown>): void {
-    if (this.#pause !== undefined) return;
     const resume = (): void => {
       if (this.#pause !== timer) return;
       timer.cancel();
