@@ -87,7 +87,7 @@ const adapters = [
 const codecs = [
   '/wire\\.ts$',
   '/[a-z]+-wire\\.ts$',
-  '^src/state/codec/',
+  '^src/state/(codec/|parts/|writes/entry)',
   '^src/api/',
   // The state of shards is kept in its messages.
   '^src/(state|replica|sim)/shards/',

@@ -63,7 +63,6 @@ class CostlyGroups {
           ).duplex(groupService.exchange, {}),
         onStarted: (replica) =>
           this.#charge(replica, itemAt(cluster.machines, replica.registry.me - 1).process),
-        onApplied: () => undefined,
       },
     });
     this.groups.push(cluster);

@@ -103,7 +103,7 @@ export class Reader {
   /** Reads a signed number of 64 bits, and returns it in decimal. Returns undefined if the field is missing. */
   decimal(tag: number): string | undefined {
     if (!this.isNext(tag)) return undefined;
-    if (this.source[this.#position] !== ((tag << 3) | varintType) || tag > 15) return this.reject(undefined);
+    if (this.source[this.#position] !== ((tag << 3) | varintType) || tag > 15) return this.reject('0');
     let value = 0n;
     for (let position = this.#position + 1, shift = 0n; position < this.#end && shift < 64n; shift += 7n) {
       const byte = this.source[position++] ?? 0;
@@ -112,7 +112,7 @@ export class Reader {
       this.#position = position;
       return String(BigInt.asIntN(64, value));
     }
-    return this.reject(undefined);
+    return this.reject('0');
   }
 
   /** Skips a field with bytes, text or a message. Its content is in `source`, from the returned offset to `position`. */

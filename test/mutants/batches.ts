@@ -10,6 +10,7 @@ export const batchMutants: readonly Mutant[] = [
   {
     name: 'batch-covers-only-its-first-write',
     rule: 'R9: the session of a batch covers all of its writes without a session',
+    detectedBy: 'sim/repeated-batches',
     engine: 'omnipaxos',
     edits: [
       {

@@ -141,9 +141,9 @@ describe('writes without a session', () => {
     signal.abort();
     const batch = await batches.take();
     batches.decide(batch, batch);
+    expect(batches.value).to.equal('c');
     expect((await cancelled).failure.kind).to.equal('cancelled');
     expect(await fenced).to.include({ refusal: 'rights-changed' });
-    expect(batches.value).to.equal('c');
   });
 
   it('are not refused by the limit of recorded responses, which a later copy could pass', async () => {

@@ -53,7 +53,10 @@ function hashOfLogs(stateVersion: number, sliceItems: number): string {
         hash.update(command);
       }
       let work = state.applyInSlices(slot, commands, budget);
-      for (; !Array.isArray(work); budget.renew()) work = work.next().value ?? work;
+      for (; !Array.isArray(work); budget.renew()) {
+        const step = work.next();
+        if (step.done) work = step.value;
+      }
       hash.update(JSON.stringify(work, inKeyOrder)).update(state.digest());
     }
     for (const chunk of state.snapshot().chunks()) hash.update(chunk);

@@ -138,7 +138,6 @@ export class SimulatedGroups {
         pieceBytes: 4000,
         connectFrom: (host, process) => this.#connectFrom(host, process),
         onStarted: () => undefined,
-        onApplied: () => undefined,
       },
     };
   }

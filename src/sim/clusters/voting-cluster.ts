@@ -337,7 +337,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
         recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });
         voters.observe(slot, commands, results);
         applyOrder.observe(slot, commands, results);
-        this.#options.group?.onApplied(slot, commands, results);
+        this.#options.onApplied?.(slot, commands, results);
       },
       helloIntervalMs,
       roundTimeoutMs,

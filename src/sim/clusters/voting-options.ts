@@ -17,7 +17,6 @@ export interface GroupOptions {
   readonly pieceBytes: number;
   readonly connectFrom: (host: string, process: SimulatedProcess) => ConnectToGroup;
   readonly onStarted: (replica: Replica) => void;
-  readonly onApplied: ApplyObserver;
 }
 
 export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLimits' | 'stateMemoryBytes'> {
@@ -38,5 +37,6 @@ export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLim
   readonly onRestored?: () => void;
   /** The cluster begins with software that applies no later state version; see `upgrade`. Default: the latest software. */
   readonly earlierStateVersion?: number;
+  readonly onApplied?: ApplyObserver;
   readonly group?: GroupOptions;
 }

@@ -202,13 +202,13 @@ export class ShardedCluster implements SimulatedCluster, Activity {
         pieceBytes: 4000 << (this.plan.seed % 4),
         connectFrom: (host, process) => this.#connectFrom(host, process),
         onStarted: (replica) => this.#monitor.follow(number, replica),
-        onApplied: (slot, commands, results) => {
-          if (slot <= lastSlot) return;
-          lastSlot = slot;
-          this.#applyOrder.observe((this.#slots += 1), commands, results);
-          for (const command of commands.map(decodeCommand))
-            if (command.kind === 'shard') this.#operator.onApplied(number, command.command);
-        },
+      },
+      onApplied: (slot, commands, results) => {
+        if (slot <= lastSlot) return;
+        lastSlot = slot;
+        this.#applyOrder.observe((this.#slots += 1), commands, results);
+        for (const command of commands.map(decodeCommand))
+          if (command.kind === 'shard') this.#operator.onApplied(number, command.command);
       },
     });
     cluster.periods[0]?.storeChanges?.applied.add((event) => this.#monitor.onChange(number, event));
