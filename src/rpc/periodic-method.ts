@@ -74,7 +74,13 @@ export function servePeriodicMethod<Body, Message>(
       throw translateRefusal(error);
     }
   };
-  mountUnary(server, method.path, (bytes: Buffer) => bytes, respond, countMalformed(registry));
+  mountUnary(
+    server,
+    method.path,
+    (bytes: Buffer) => bytes,
+    (bytes, context, send, fail) => void respond(bytes, context).then(send, fail),
+    countMalformed(registry),
+  );
 }
 
 /** Returns a function that calls the method of a peer. Stores refusals for the status output. */
