@@ -155,13 +155,15 @@ export class Connection implements StreamHost {
       this.sendSettings();
     }
     this.liveness.received();
-    this.turn.start();
-    this.failOnError(() => {
+    const startMs = performance.now();
+    try {
       this.reader.push(chunk);
       this.probes.check();
       if (this.writer.isCongested || this.sendQueue.unsentBytes > 0) this.checkUnsentBytes();
-    });
-    if (!this.turn.isOver) return;
+    } catch (error) {
+      this.fail(error);
+    }
+    if (!this.turn.isOverAfter(startMs)) return;
     this.socket.pause();
     setImmediate(() => this.socket.resume());
   }
@@ -177,15 +179,11 @@ export class Connection implements StreamHost {
     accept(this.socket, received);
   }
 
-  private failOnError(run: () => void): void {
-    try {
-      run();
-    } catch (error) {
-      if (!(error instanceof ConnectionError)) throw error;
-      this.sendSettings();
-      this.writer.goaway(Math.min(this.lastStreamId, this.lastServedId), error.code, error.message);
-      this.end(error);
-    }
+  private fail(error: unknown): void {
+    if (!(error instanceof ConnectionError)) throw error;
+    this.sendSettings();
+    this.writer.goaway(Math.min(this.lastStreamId, this.lastServedId), error.code, error.message);
+    this.end(error);
   }
 
   private checkUnsentBytes(): void {
@@ -392,11 +390,13 @@ export class Connection implements StreamHost {
     if (action === 'ping') this.writer.frame(frameType.ping, 0, 0, keepAlivePing);
     else if (action === 'dead') this.close(new Error('the client is not responding'));
     else {
-      this.failOnError(() => {
+      try {
         if (action === 'slow-headers')
           throw new ConnectionError(errorCode.enhanceYourCalm, 'timed out waiting for headers');
         this.checkUnsentBytes();
-      });
+      } catch (error) {
+        this.fail(error);
+      }
     }
   }
 

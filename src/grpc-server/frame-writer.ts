@@ -111,7 +111,9 @@ export class FrameWriter {
     const bytes = this.buffer.subarray(this.flushed, this.reserved);
     this.flushed = this.reserved;
     this.writtenBytes += bytes.length;
-    this.socket.write(bytes, this.onWritten);
+    // A callback costs a tick of its own, and only the end of a congestion needs one.
+    const mayCongest = this.isCongested || this.socket.writableLength + bytes.length > congestionBytes / 2;
+    this.socket.write(bytes, mayCongest ? this.onWritten : undefined);
     if (this.socket.writableLength > congestionBytes) this.isCongested = true;
   }
 

@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream';
+import type { Deadline, Deadlines } from './deadlines.js';
 import type {
   CallStatus,
   FlowControl,
@@ -42,6 +43,7 @@ export interface CallHead {
 }
 
 export interface CallOptions {
+  readonly deadlines: Deadlines;
   readonly receiveLimitBytes: number;
   /** Called with what a handler throws. */
   readonly onHandlerError: (error: unknown, path: string) => void;
@@ -66,13 +68,6 @@ function okTrailersWith(metadata: readonly MetadataEntry[] | undefined): Buffer 
   return trailers;
 }
 
-/** The longest time that timers support: 24 days. */
-const maxTimerMs = 2 ** 31 - 1;
-
-/** Node.js keeps a list for each duration, so long ones are rounded up to share it. */
-const timerMsOf = (timeoutMs: number): number =>
-  Math.min(timeoutMs < 1000 ? timeoutMs : Math.ceil(timeoutMs / 50) * 50, maxTimerMs);
-
 /** A part of a message that counts as overhead, unless the message is complete. */
 const smallPartBytes = 256;
 
@@ -91,7 +86,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   private delivery: NodeJS.Immediate | undefined;
   /** Parts of a reply are missing. */
   private isWithinMessage = false;
-  private deadline: NodeJS.Timeout | undefined;
+  private deadline: Deadline | undefined;
   private startMs: number | undefined;
   private code: number = statusCode.cancelled;
 
@@ -139,7 +134,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   start(): void {
     const { timeoutMs, handler } = this.head;
     this.startMs = handler.observer?.onStart(this);
-    if (timeoutMs !== undefined) this.deadline = setTimeout(expire, timerMsOf(timeoutMs), this);
+    if (timeoutMs !== undefined) this.deadline = this.options.deadlines.add(this, timeoutMs);
     if (handler.request === 'single') return;
     try {
       this.receiver = handler.open(this);
@@ -299,6 +294,10 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     this.cancel({ code: statusCode.unavailable, message: 'the server is shutting down' });
   }
 
+  expire(): void {
+    this.cancel({ code: statusCode.deadlineExceeded, message: 'deadline exceeded' });
+  }
+
   /** Ends the call before its handler did. */
   cancel(status: CallStatus): void {
     const { onCancel } = this;
@@ -420,7 +419,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
 
   protected onEnded(): void {
     if (this.startMs !== undefined) this.head.handler.observer?.onEnd(this.code, this.startMs, this);
-    if (this.deadline !== undefined) clearTimeout(this.deadline);
+    if (this.deadline !== undefined) this.options.deadlines.remove(this, this.deadline);
     this.host.requestBytes -= this.heldBytes;
     this.heldBytes = 0;
     this.message = undefined;
@@ -439,6 +438,3 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     }
   }
 }
-
-const expire = (call: GrpcCall): void =>
-  call.cancel({ code: statusCode.deadlineExceeded, message: 'deadline exceeded' });

@@ -13,17 +13,21 @@ export class ReceivedMetadata implements RequestMetadata {
   ) {}
 
   get(name: string): string | undefined {
-    return isBinary(name) ? undefined : this.fields.find((field) => field.name === name)?.value;
+    const value = this.find(name);
+    return value === undefined || isBinary(name) ? undefined : value;
   }
 
   getBinary(name: string): Buffer | undefined {
-    if (!isBinary(name)) return undefined;
     // Clients may join the values of repeated entries by commas.
-    const value = this.fields
-      .find((field) => field.name === name)
-      ?.value.split(',')[0]
-      ?.trim();
-    return value === undefined || !base64.test(value) ? undefined : Buffer.from(value, 'base64');
+    const value = this.find(name)?.split(',')[0]?.trim();
+    return value !== undefined && isBinary(name) && base64.test(value)
+      ? Buffer.from(value, 'base64')
+      : undefined;
+  }
+
+  private find(name: string): string | undefined {
+    for (const field of this.fields) if (field.name === name) return field.value;
+    return undefined;
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
 import type { CallStatus, InjectFault, MethodHandler } from './call.js';
 import { Connection, type ConnectionLimits } from './connection.js';
+import { Deadlines } from './deadlines.js';
 import { withFault } from './fault.js';
 import { maxStreamId } from './frames.js';
 import { GrpcCall, type CallHead, type CallOptions } from './grpc-call.js';
@@ -78,6 +79,7 @@ export class GrpcServer {
     this.callMemory = { bytes: 0, limitBytes: options.maxTotalCallBytes ?? 256 * mebibyte };
     this.backlog = new Backlog(options.maxBacklogBytes ?? 256 * mebibyte);
     this.callOptions = {
+      deadlines: new Deadlines(),
       receiveLimitBytes: options.receiveLimitBytes,
       onHandlerError: (error, path) => options.onHandlerError?.(error, path),
     };
