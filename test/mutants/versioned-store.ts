@@ -132,7 +132,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     name: 'encoded-event-reused',
     rule: 'watches: only watchers of the same event share its bytes',
     engine,
-    edits: [{ file: 'api/etcd/watch-wire.js', find: 'last?.event !== event', replace: 'last === undefined' }],
+    edits: [{ file: 'api/etcd/watch-wire.js', find: 'last?.event === event', replace: 'last !== undefined' }],
   },
   {
     name: 'encoded-header-reused',

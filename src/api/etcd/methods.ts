@@ -30,7 +30,7 @@ import type { LockKeys } from './lock-keys.js';
 import { LockQueue } from './lock-queue.js';
 import { LockApi } from './lock.js';
 import { operatorMethods } from './operator-methods.js';
-import { readKeyRequest } from './short-requests.js';
+import { readCancelRequest, readKeyRequest, readRenewalRequest } from './short-requests.js';
 import { readPutTransaction, readTransactionRequest } from './transaction-request.js';
 import type { WatchSettings } from './watch-settings.js';
 import { encodeWatchReply } from './watch-wire.js';
@@ -104,21 +104,26 @@ function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Met
 }
 
 const watchMethod = ({ tasks, watches }: EtcdServices, traits: Traits): Method =>
-  duplex({ ...watchService.watch, responseSerialize: encodeWatchReply }, traits, (send, call) => {
-    if (isClosedTo(call, tasks.replica.administration)) throw closedForImport();
-    lengthenHistory(tasks, call)?.catch(() => undefined);
-    const stream = watches.open(send, () => rightsOf(call), call.flow);
-    call.signal.addEventListener('abort', () => stream.close());
-    return {
-      onMessage: (request) => stream.receive(request),
-      // A client that has sent all of its requests still receives events.
-      onHalfClose: () => new Promise(() => undefined),
-    };
-  });
+  duplex(
+    { ...watchService.watch, readKnown: readCancelRequest, responseSerialize: encodeWatchReply },
+    traits,
+    (send, call) => {
+      if (isClosedTo(call, tasks.replica.administration)) throw closedForImport();
+      lengthenHistory(tasks, call)?.catch(() => undefined);
+      const stream = watches.open(send, () => rightsOf(call), call.flow);
+      call.signal.addEventListener('abort', () => stream.close());
+      return {
+        onMessage: (request) => stream.receive(request),
+        // A client that has sent all of its requests still receives events.
+        onHalfClose: () => new Promise(() => undefined),
+      };
+    },
+  );
 
 const keepAlive = {
   ...encoded,
   path: leaseService.leaseKeepAlive.path,
+  readKnown: readRenewalRequest,
   requestDeserialize: (bytes: Buffer): LeaseId =>
     String(leaseService.leaseKeepAlive.requestDeserialize(bytes).ID),
 };

@@ -97,7 +97,8 @@ class HistoryReader {
 
   /** Must be called before the first watcher is added. */
   begin(revision: number): void {
-    [this.#revision, this.#skipped] = [revision, 0];
+    this.#revision = revision;
+    this.#skipped = 0;
   }
 
   add(watcher: Watcher): void {
@@ -118,7 +119,8 @@ class HistoryReader {
     for (const stored of history.changes(this.#revision, this.#skipped)) {
       const event = watchedEvent(history, stored);
       const { key, modRevision, index } = event.change;
-      [this.#revision, this.#skipped] = [modRevision, index + 1];
+      this.#revision = modRevision;
+      this.#skipped = index + 1;
       let isOver = slices.isOver(event.change.valueBytes);
       this.#index.forEach(key, (watcher) => {
         this.#collect(watcher, event);
@@ -329,8 +331,9 @@ export class WatchFeed {
     const slices = new TimeSlices(this.clock);
     const history = this.#follow(store);
     if (this.#live.watchers.size > 0 && !this.#live.advance(store, history, slices)) return false;
+    if (this.#past.watchers.size + this.#waiting.size === 0) return true;
     if (this.#past.watchers.size === 0) this.#beginPast();
-    if (this.#past.watchers.size > 0 && !this.#past.advance(store, history, slices)) return false;
+    if (!this.#past.advance(store, history, slices)) return false;
     for (const watcher of this.#past.watchers) {
       this.#past.delete(watcher);
       watcher.next = Math.max(watcher.next, store.revision + 1);

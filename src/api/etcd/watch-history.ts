@@ -62,14 +62,17 @@ export class WatchHistory {
    * Returns the changes from a revision on, each with its previous version. The store must not change meanwhile.
    * @param skipped leaves out this many changes of the revision
    */
-  *changes(revision: number, skipped: number): Generator<StoreEvent> {
+  changes(revision: number, skipped: number): Iterable<StoreEvent> {
+    return revision >= this.#history.readableRevision
+      ? this.#history.changes(revision, skipped, 0)
+      : this.#fromRetained(revision, skipped);
+  }
+
+  *#fromRetained(revision: number, skipped: number): Generator<StoreEvent> {
     const { readableRevision } = this.#history;
-    if (revision >= readableRevision) yield* this.#history.changes(revision, skipped, 0);
-    else {
-      const earlier = this.#retained.filter((chunk) => chunk.firstRevision < readableRevision);
-      yield* changesIn(earlier, revision, skipped, 0);
-      yield* this.#history.changes(readableRevision, 0, 0);
-    }
+    const earlier = this.#retained.filter((chunk) => chunk.firstRevision < readableRevision);
+    yield* changesIn(earlier, revision, skipped, 0);
+    yield* this.#history.changes(readableRevision, 0, 0);
   }
 
   /** The version that a key had before the revision of a change. */

@@ -29,23 +29,17 @@ const tags = tagsOf('etcdserverpb.WatchResponse', {
 });
 const eventTags = tagsOf('mvccpb.Event', { type: 1, kv: 2, prevKv: 3 });
 
-const encodeEvent = Writer.encoder((writer, { change, before }: StoreEvent, hasPrevious: boolean) => {
+function writeEvent(writer: Writer, { change, before }: StoreEvent, hasPrevious: boolean): void {
   writer.begin(tags.events).number(eventTags.type, isTombstone(change) ? EventType.DELETE : EventType.PUT);
   writeKeyValue(writer, eventTags.kv, change);
   if (hasPrevious && before !== undefined) writeKeyValue(writer, eventTags.prevKv, before);
   writer.end();
-});
-
-/** The watchers of a key receive the same event one after the other. */
-let last: { readonly event: StoreEvent; readonly hasPrevious: boolean; readonly bytes: Buffer } | undefined;
-
-function encodedEvent(event: StoreEvent, hasPrevious: boolean): Buffer {
-  if (last?.event !== event || last.hasPrevious !== hasPrevious)
-    last = { event, hasPrevious, bytes: encodeEvent(event, hasPrevious) };
-  return last.bytes;
 }
 
-const encodeResponse = Writer.encoder((writer, reply: WatchReply, events: readonly Buffer[]) => {
+/** Where the events begin in the response that was encoded last. */
+let eventsOffset = 0;
+
+const encodeResponse = Writer.encoder((writer, reply: WatchReply, encodedEvents: Buffer | undefined) => {
   writer.bytes(tags.header, reply.header);
   if (reply.watchId) writer.optionalNumber(tags.watchId, reply.watchId);
   if (reply.created) writer.number(tags.created, 1);
@@ -53,11 +47,23 @@ const encodeResponse = Writer.encoder((writer, reply: WatchReply, events: readon
   if (reply.compactRevision) writer.optionalNumber(tags.compactRevision, reply.compactRevision);
   if (reply.cancelReason) writer.text(tags.cancelReason, reply.cancelReason);
   if (reply.fragment) writer.number(tags.fragment, 1);
-  for (const event of events) writer.fields(event);
+  eventsOffset = writer.position;
+  if (encodedEvents !== undefined) writer.fields(encodedEvents);
+  else for (const event of reply.events ?? []) writeEvent(writer, event, reply.hasPrevious === true);
 });
 
-export const encodeWatchReply = (reply: WatchReply): Buffer =>
-  encodeResponse(reply, reply.events?.map((event) => encodedEvent(event, reply.hasPrevious === true)) ?? []);
+/** The watchers of a key receive the same event one after the other, so they copy it from the response of the first. */
+let last: { readonly event: StoreEvent; readonly hasPrevious: boolean; readonly bytes: Buffer } | undefined;
+
+export function encodeWatchReply(reply: WatchReply): Buffer {
+  const { events, hasPrevious = false } = reply;
+  const event = events?.length === 1 ? events[0] : undefined;
+  if (event === undefined) return encodeResponse(reply, undefined);
+  if (last?.event === event && last.hasPrevious === hasPrevious) return encodeResponse(reply, last.bytes);
+  const response = encodeResponse(reply, undefined);
+  last = { event, hasPrevious, bytes: response.subarray(eventsOffset) };
+  return response;
+}
 
 /** Everything in an encoded version but its key and value, at most. Also covers the other fields of a response. */
 const overheadBytes = 100;

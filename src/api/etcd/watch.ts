@@ -115,7 +115,7 @@ export class WatchStream {
       case 'cancelRequest': {
         const { watchId } = requestUnion.value;
         const watch = this.#watches.get(watchId);
-        if (watch !== undefined) this.#cancel(watch, {});
+        if (watch !== undefined) this.#cancel(watch);
         else if (this.#compactedIds.delete(watchId))
           this.#send(this.api.backend.view().revision, { watchId, canceled: true });
         return;
@@ -188,7 +188,7 @@ export class WatchStream {
       accepts: ({ change }) =>
         !filters.includes(isTombstone(change) ? FilterType.NODELETE : FilterType.NOPUT),
       receive: (events, through) => this.#sendEvents(watch, visibleAfter(compactRevision, events), through),
-      onCompacted: (compacted) => this.#cancel(watch, { compactRevision: BigInt(compacted) }),
+      onCompacted: (compacted) => this.#cancel(watch, BigInt(compacted)),
     };
     this.#watches.set(watch.id, watch);
     this.api.count += 1;
@@ -231,13 +231,14 @@ export class WatchStream {
     return this.#nextId - 1n;
   }
 
-  #cancel(watch: Watch, why: Pick<WatchReply, 'compactRevision' | 'cancelReason'>): void {
+  #cancel(watch: Watch, compactRevision = 0n, cancelReason = ''): void {
     this.api.feed.delete(watch);
     this.#held.delete(watch);
     if (this.#watches.delete(watch.id)) this.api.count -= 1;
-    if (why.compactRevision !== undefined) this.#compactedIds.add(watch.id);
-    const revision = why.compactRevision === undefined ? this.api.backend.view().revision : 0;
-    this.#send(revision, { watchId: watch.id, canceled: true, ...why });
+    if (compactRevision > 0n) this.#compactedIds.add(watch.id);
+    const revision = compactRevision === 0n ? this.api.backend.view().revision : 0;
+    const header = this.api.headers.encodedAt(revision);
+    this.#sendReply({ header, watchId: watch.id, canceled: true, compactRevision, cancelReason });
   }
 
   #sendEvents(watch: Watch, events: readonly StoreEvent[], through: number): boolean {
@@ -248,7 +249,7 @@ export class WatchStream {
     // The rights of the client can have changed.
     const cancelReason = this.#denialOf(watch.range, true);
     if (cancelReason !== undefined) {
-      this.#cancel(watch, { cancelReason });
+      this.#cancel(watch, 0n, cancelReason);
       return true;
     }
     const { id: watchId, options } = watch;
@@ -269,7 +270,8 @@ export class WatchStream {
 
   /** All responses leave in this order. */
   #sendReply(reply: WatchReply): void {
-    const bytes = (reply.events ?? []).reduce((sum, event) => sum + eventBytes(event), replyOverheadBytes);
+    const bytes =
+      replyOverheadBytes + (reply.events?.reduce((sum, event) => sum + eventBytes(event), 0) ?? 0);
     this.#unsentBytes += bytes;
     const onSent = reply.events === undefined ? this.#throttle.begin() : undefined;
     this.send(reply, () => {

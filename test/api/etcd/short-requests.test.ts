@@ -1,7 +1,11 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
-import { readKeyRequest } from '../../../src/api/etcd/short-requests.js';
+import { LeaseKeepAliveRequest, RangeRequest, WatchRequest } from '../../../gen/etcdserverpb/rpc.js';
+import {
+  readCancelRequest,
+  readKeyRequest,
+  readRenewalRequest,
+} from '../../../src/api/etcd/short-requests.js';
 import { toBinaryString } from '../../../src/runtime/bytes.js';
 
 const bytes = fc.oneof(
@@ -20,6 +24,32 @@ const rest = rarely(
 );
 
 describe('the short requests of the etcd API', () => {
+  it('name the same lease or watch as the generated decoders', () => {
+    const ids = fc.oneof(
+      fc.bigInt({ min: 0n, max: 300n }),
+      fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
+    );
+    const short = { renewals: 0, cancellations: 0 };
+    fc.assert(
+      fc.property(ids, rest, (id, more) => {
+        const renewal = Buffer.concat([LeaseKeepAliveRequest.encode({ ID: id }).finish(), more]);
+        const request: WatchRequest = { requestUnion: { $case: 'cancelRequest', value: { watchId: id } } };
+        const lease = readRenewalRequest(renewal);
+        const cancellation = readCancelRequest(Buffer.concat([WatchRequest.encode(request).finish(), more]));
+        if (lease !== undefined) {
+          expect([lease, more.length]).to.deep.equal([String(id), 0]);
+          short.renewals += 1;
+        }
+        if (cancellation !== undefined) {
+          expect([cancellation, more.length]).to.deep.equal([request, 0]);
+          short.cancellations += 1;
+        }
+      }),
+      { numRuns: 1000 },
+    );
+    expect(Math.min(short.renewals, short.cancellations)).to.be.above(100);
+  });
+
   it('contain the only key of a range', () => {
     const plain = RangeRequest.decode(Buffer.alloc(0));
     let short = 0;
