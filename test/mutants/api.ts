@@ -195,4 +195,84 @@ export const apiMutants: readonly Mutant[] = [
       { file: 'state/machine.js', find: 'this.#state.administration = built.administration;', replace: '' },
     ],
   },
+  {
+    name: 'user-assumed-for-the-whole-call',
+    rule: 'R23: the user of a call is looked up again after each wait',
+    engine,
+    detectedBy: 'sim/permissions',
+    edits: [{ file: 'api/call/identify.js', find: 'call.knownRights?.assume(undefined);', replace: '' }],
+  },
+  {
+    name: 'user-outlives-its-roles',
+    rule: 'R23: a known user is forgotten when users or roles change',
+    engine,
+    detectedBy: 'sim/permissions',
+    edits: [
+      {
+        file: 'api/access/stored-users.js',
+        find: 'this.#known?.auth !== auth',
+        replace: 'this.#known === undefined',
+      },
+    ],
+  },
+  {
+    name: 'token-outlives-the-access-file',
+    rule: 'access control: a token is looked up in each version of the file',
+    engine,
+    detectedBy: 'api/access/remembered-tokens',
+    edits: [
+      {
+        file: 'api/access/access-control.js',
+        find: 'lookup.policy !== this.file?.policy',
+        replace: 'lookup.policy === undefined',
+      },
+    ],
+  },
+  {
+    name: 'invalid-token-remembered',
+    rule: 'access control: only valid tokens are remembered',
+    engine,
+    detectedBy: 'api/access/remembered-tokens',
+    edits: [
+      {
+        file: 'api/access/access-control.js',
+        find: 'this.#lookups.delete(token);',
+        replace: 'this.#lookups.set(token, lookup);',
+      },
+    ],
+  },
+  {
+    name: 'renewal-ends-with-an-earlier-one',
+    rule: 'leases: each renewal of a stream has its own time limit',
+    engine,
+    detectedBy: 'api/etcd/keep-alive',
+    edits: [{ file: 'api/etcd/keep-alive.js', find: 'leftMs > 0', replace: 'false' }],
+  },
+  {
+    name: 'shared-deadline-ends-with-one-call',
+    rule: 'the timer of a deadline runs while any call has it',
+    engine,
+    detectedBy: 'grpc-server/deadlines',
+    edits: [{ file: 'grpc-server/deadlines.js', find: 'calls.size > 0', replace: 'false' }],
+  },
+  {
+    name: 'fast-renewal-decoder-ignores-the-rest',
+    rule: 'API: a fast decoder leaves a request with other fields to the generated one',
+    engine,
+    detectedBy: 'api/etcd/short-requests',
+    edits: [
+      {
+        file: 'api/etcd/short-requests.js',
+        find: 'reader.complete(reader.decimal(',
+        replace: '(reader.decimal(',
+      },
+    ],
+  },
+  {
+    name: 'owner-not-checked-after-barrier',
+    rule: 'S4: a read checks ownership after its barrier',
+    engine,
+    detectedBy: 'state/shards/moves',
+    edits: [{ file: 'api/shards/route.js', find: '!holdings.every(isReadable)', replace: 'false' }],
+  },
 ];
