@@ -7,7 +7,7 @@ import { noLeader } from './errors.js';
 const toleratedMs = 3000;
 const minimumToleratedTimeouts = 3;
 
-/** Tells the calls that require a leader when there is none: new ones at once, and open streams after some time. */
+/** Fails the calls that require a leader while there is none: new ones at once, and open streams after some time. */
 export class LeaderMonitor {
   readonly #streams = new Set<() => void>();
   readonly #toleratedTimeouts: number;
