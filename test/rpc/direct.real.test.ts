@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { OmniPaxosPeerServiceService as definition } from '../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { frameFlag, frameType } from '../../src/grpc-server/frames.js';
 import { encodeFields } from '../../src/grpc-server/hpack.js';
 import { byteCall } from '../../src/rpc/byte-stream.js';
 import { CallError } from '../../src/rpc/call-error.js';
+import { silenceCheckMs } from '../../src/rpc/connect.js';
 import { DirectChannel } from '../../src/rpc/direct/channel.js';
 import { rejection } from '../support/rejection.js';
 import { serve, type Served } from '../support/served.js';
@@ -113,9 +115,11 @@ describe('unary calls without grpc-js', () => {
     expect((await rejection(call('Empty'), CallError)).message).to.equal('the server sent no response');
   });
 
-  it('are cancelled at the server when they time out', async () => {
+  it('outlast the limit of silence by pings, and are cancelled at the server when they time out', async () => {
     await call('Echo');
-    expect((await rejection(call('Hang', undefined, 20), CallError)).code).to.equal('DEADLINE_EXCEEDED');
+    // A request in the same check as a response would count as answered.
+    await sleep(silenceCheckMs + 10);
+    expect((await rejection(call('Hang', undefined, 1200), CallError)).code).to.equal('DEADLINE_EXCEEDED');
     await untilTrue('the call is cancelled', () => cancelled === 1);
   });
 });
