@@ -173,7 +173,7 @@ export class OmnipaxosCore {
     // The Prepare of a new leader can arrive before the last decision of the former one, and is dropped then.
     if (first !== undefined && first !== me && first !== formerLeader && this.#options.mayVote())
       this.#step.send(first, { kind: 'prepare-request', promised: this.log.promised });
-    if (first === me && this.#isEligible && includesMajority(epoch, [me, ...this.#connected]))
+    if (first === me && this.#isEligible() && includesMajority(epoch, [me, ...this.#connected]))
       this.#sequencePaxos.startPreparing(this.#election.claim({ promised: this.log.promised }));
     this.#updateLeadership();
   }
@@ -181,13 +181,13 @@ export class OmnipaxosCore {
   /** Claims a ballot although the leader is alive, because the leader has asked for it. */
   takeOver(): void {
     const { promised } = this.log;
-    if (this.phase.kind === 'following' && this.#isEligible && this.#election.isQuorumConnected)
+    if (this.phase.kind === 'following' && this.#isEligible() && this.#election.isQuorumConnected)
       this.#sequencePaxos.startPreparing(this.#election.claim({ promised }));
     this.#updateLeadership();
   }
 
   /** Whether this replica could lead. */
-  get #isEligible(): boolean {
+  #isEligible(): boolean {
     const { me, mayVote, hasSpace } = this.#options;
     return this.epoch.voters.includes(me) && mayVote() && hasSpace() && this.log.isIntact;
   }
@@ -202,7 +202,7 @@ export class OmnipaxosCore {
       phase.kind === 'following' && this.#election.hasHeartbeatOf(phase.ballot.replica);
     const claim = this.#election.endRound({
       promised: this.log.promised,
-      eligible: this.#isEligible,
+      eligible: this.#isEligible(),
       isConnected: (peer) => this.#connected.has(peer),
     });
     if (claim !== undefined) {

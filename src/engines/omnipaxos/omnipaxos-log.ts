@@ -103,7 +103,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
         if (this.#submissions.count > 0) this.#submissions.retain((number) => this.#inflight.has(number));
         peer.enterEpoch();
         // Applied batches make room for the next ones.
-        if (this.#hasWaiting) this.#flushSoon();
+        if (this.#hasWaiting()) this.#flushSoon();
       },
       onFailure: (error) => this.#onApplyFailure(error),
       sliceLimits: options.sliceLimits,
@@ -253,13 +253,13 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return { kind: 'not-leader', hint: leader && registry.clientAddresses.get(leader) };
   }
 
-  get #hasWaiting(): boolean {
+  #hasWaiting(): boolean {
     return this.#queue.commands > 0 || this.#submissions.hasGathered;
   }
 
   #onDecided(): void {
     // Otherwise the messages of the next round carry the decision.
-    if (!this.#hasWaiting) this.#submissions.reportDecided();
+    if (!this.#hasWaiting()) this.#submissions.reportDecided();
     // The next message may be a Prepare of the next epoch, which is dropped unless this one is applied (R20).
     if (this.#peer.isEpochDecided) this.#loop.advance();
     this.#flushSoon();
@@ -270,7 +270,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   }
 
   readonly #flush = (): void => {
-    this.#loop.advance();
+    if (this.#loop.nextSlot < this.#peer.decidedEnd) this.#loop.advance();
     const submissions = this.#submissions;
     while (!this.#closed && (this.#canSubmit() || submissions.hasGathered) && this.#hasGatheredEnough()) {
       this.#lastBatchMs = this.#clock.now();

@@ -131,7 +131,7 @@ export class ReadBarrier {
       epoch: core.epoch.number,
       reads: this.#reads.takeQueued(),
       requests: this.#requests.size === 0 ? [] : [...this.#requests],
-      end: this.#readIndex,
+      end: this.#readIndex(),
       confirmed: [],
     };
     if (this.#requests.size > 0) this.#requests.clear();
@@ -155,7 +155,7 @@ export class ReadBarrier {
     peer.send(leader, { kind: 'read-index-request', number: round.number, promised: peer.core.log.promised });
   }
 
-  get #readIndex(): Slot {
+  #readIndex(): Slot {
     const { peer } = this.#options;
     return Math.max(peer.decidedEnd, peer.adoptedEnd);
   }
@@ -166,7 +166,7 @@ export class ReadBarrier {
     const confirms = compareBallots(promised, leadership.ballot) === 0;
     if (confirms && includesMajority(core.epoch, [registry.me, from])) {
       // Other reads may have arrived after the request was sent, so it confirms nothing for them.
-      this.#respond(from, number, this.#readIndex);
+      this.#respond(from, number, this.#readIndex());
       return;
     }
     this.#requests.set(from, number);
