@@ -341,7 +341,7 @@ export const omnipaxosMutants: readonly Mutant[] = [
     name: 'omni-silence-counted-without-request',
     rule: 'OmniPaxos: a peer is silent only while it owes a response',
     engine,
-    detectedBy: 'sim/timing/overloaded-machine',
+    detectedBy: 'engines/omnipaxos/round-length',
     edits: [{ file: 'engines/omnipaxos/round-length.js', find: 'if (!peer.hasResponded)', replace: '' }],
   },
   {
