@@ -194,7 +194,7 @@ export const membershipMutants: readonly Mutant[] = [
     name: 'end-of-epoch-not-stored',
     rule: 'R20: the first promise in an epoch stores that the epoch before is over',
     engine: 'omnipaxos',
-    scenario: 'power-cut',
+    detectedBy: 'engines/omnipaxos/epochs',
     edits: [
       { file: 'engines/omnipaxos/accepted-log.js', find: 'return isNewEpoch ?', replace: 'return false ?' },
     ],
