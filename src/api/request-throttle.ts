@@ -11,14 +11,14 @@ export class RequestThrottle {
   ) {}
 
   /** Responses that wait for a connection count against its limit, which several streams share. */
-  get #limit(): number {
+  #limit(): number {
     return this.flow?.isBackedUp === true ? this.limitRequests / 4 : this.limitRequests;
   }
 
   /** Counts a request. The returned function must be called once, when the client has taken its response. */
   begin(): () => void {
     this.#open += 1;
-    if (this.#open >= this.#limit) {
+    if (this.#open >= this.#limit()) {
       this.#isPaused = true;
       this.flow?.pause();
     }
@@ -27,7 +27,7 @@ export class RequestThrottle {
 
   readonly #end = (): void => {
     this.#open -= 1;
-    if (!this.#isPaused || this.#open > this.#limit / 2) return;
+    if (!this.#isPaused || this.#open > this.#limit() / 2) return;
     this.#isPaused = false;
     this.flow?.resume();
   };

@@ -199,7 +199,7 @@ export class ApplyLoop<Result> {
     const budget = this.#budget;
     const before = this.#applied;
     while (!this.#closed && this.#pause === undefined) {
-      if (this.#isCongested) this.#pauseFor(congestionPauseMs);
+      if (this.#isCongested()) this.#pauseFor(congestionPauseMs);
       else if (budget.isSpent) this.#pauseFor(budget.limits.pauseMs);
       else if (!this.#step()) break;
     }
@@ -219,7 +219,7 @@ export class ApplyLoop<Result> {
     void until?.then(resume);
   }
 
-  get #isCongested(): boolean {
+  #isCongested(): boolean {
     return this.#longSlot === undefined && this.#options.stateMachine.isCongested?.() === true;
   }
 

@@ -444,9 +444,14 @@ export class PeerRegistry {
 
   /** This replica, and the peers that accept its calls and have sent a message within `ms`. */
   activeReplicas(ms: number): ReplicaId[] {
-    const isActive = (id: ReplicaId) =>
-      (this.peer(id).lastContactMsAgo ?? Infinity) <= ms && this.#records.get(id)?.refusesCalls !== true;
-    return [this.me, ...this.peers.filter(isActive)];
+    const nowMs = this.#clock.now();
+    const active = [this.me];
+    for (const id of this.peers) {
+      const record = this.#records.get(id);
+      if (nowMs - (record?.lastContactMs ?? -Infinity) <= ms && record?.refusesCalls !== true)
+        active.push(id);
+    }
+    return active;
   }
 
   #validate(header: Header): PeerRecord {

@@ -21,14 +21,14 @@ export class Patience {
     this.#peakAtMs = clock.now();
   }
 
-  get #currentMs(): number {
+  #currentMs(): number {
     return this.#peakMs / 2 ** Math.floor((this.#clock.now() - this.#peakAtMs) / halvingMs);
   }
 
   /** Records how long a response took, or how late a timer fired. */
   observeDelay(delayMs: number): void {
     const neededMs = Math.min(patienceLimitMs, delayFactor * delayMs);
-    const currentMs = this.#currentMs;
+    const currentMs = this.#currentMs();
     if (neededMs <= currentMs / 2) return;
     this.#peakMs = Math.max(currentMs, neededMs);
     this.#peakAtMs = this.#clock.now();
@@ -36,6 +36,6 @@ export class Patience {
 
   /** The timeout that applies now, in place of one that suffices on an idle machine. */
   extend(timeoutMs: number): number {
-    return Math.max(timeoutMs, this.#currentMs);
+    return Math.max(timeoutMs, this.#currentMs());
   }
 }

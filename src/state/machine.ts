@@ -175,12 +175,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     budget: SliceBudget | undefined,
   ): Sliced<Result[]> {
     const state = this.#state;
-    const { observer, onApply, onCheckpoint } = this.#options;
-    const expected = (this.#applied ?? -1) + 1;
-    if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
-    observer?.onApplyStart(slot);
+    this.#beginSlot(slot);
     if (budget) this.#beforeSlot = this.snapshot();
-
     const context: SlotContext = {
       state,
       slot,
@@ -198,7 +194,18 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       results.push('kind' in work ? work : yield* work);
       if (bytesWhileFull > 0) clearAlarm(state, bytesWhileFull);
     }
+    this.#endSlot(slot, commands, results);
+    return results;
+  }
 
+  #beginSlot(slot: Slot): void {
+    const expected = (this.#applied ?? -1) + 1;
+    if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
+    this.#options.observer?.onApplyStart(slot);
+  }
+
+  #endSlot(slot: Slot, commands: readonly Uint8Array[], results: readonly Result[]): void {
+    const { observer, onApply, onCheckpoint } = this.#options;
     this.#beforeSlot = undefined;
     this.#applied = slot;
     this.versions?.sweep();
@@ -206,7 +213,6 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.changed.emit();
     if (this.#schedule.isDueAfter(slot, commands)) onCheckpoint?.(slot, this.digest());
     observer?.onApplyEnd(commands.length);
-    return results;
   }
 
   get(operation: GetOperation): Result {
@@ -301,8 +307,12 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 }
 
-const decodeSlot = (commands: readonly Uint8Array[]): Entry[] =>
-  commands.map((command) => decodeEntry(command));
+/** Once it is optimized, `map` returns another kind of array, for which V8 would compile the callers again. */
+function decodeSlot(commands: readonly Uint8Array[]): Entry[] {
+  const entries: Entry[] = [];
+  for (const command of commands) entries.push(decodeEntry(command));
+  return entries;
+}
 
 /** Returns whether the commands of a slot need less than a slice. If so, their work is spent from the budget. */
 function spendIfShort(

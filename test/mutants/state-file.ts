@@ -210,7 +210,9 @@ export const stateFileMutants: readonly Mutant[] = [
     rule: 'Limits: applying waits while changes pile up in memory',
     engine,
     detectedBy: 'replicated-log/apply-loop',
-    edits: [{ file: 'replicated-log/apply-loop.js', find: 'if (this.#isCongested)', replace: 'if (false)' }],
+    edits: [
+      { file: 'replicated-log/apply-loop.js', find: 'if (this.#isCongested())', replace: 'if (false)' },
+    ],
   },
   {
     name: 'applying-waits-for-a-full-log',

@@ -137,12 +137,12 @@ export class WatchStream {
     this.#progressTimer?.cancel();
   }
 
-  get #isFull(): boolean {
-    return this.#unsentBytes >= this.api.settings.unsentLimitBytes || this.#isBackedUp;
+  #isFull(): boolean {
+    return this.#unsentBytes >= this.api.settings.unsentLimitBytes || this.#isBackedUp();
   }
 
   /** While its connection is backed up, a stream has one response in transit, so that many streams together stay within its limit. */
-  get #isBackedUp(): boolean {
+  #isBackedUp(): boolean {
     return this.#unsentBytes > 0 && this.flow?.isBackedUp === true;
   }
 
@@ -242,7 +242,7 @@ export class WatchStream {
   }
 
   #sendEvents(watch: Watch, events: readonly StoreEvent[], through: number): boolean {
-    if (this.#isFull) {
+    if (this.#isFull()) {
       this.#held.add(watch);
       return false;
     }
@@ -277,7 +277,7 @@ export class WatchStream {
     this.send(reply, () => {
       this.#unsentBytes -= bytes;
       onSent?.();
-      if (this.#held.size === 0 || this.#isBackedUp) return;
+      if (this.#held.size === 0 || this.#isBackedUp()) return;
       if (this.#unsentBytes <= this.api.settings.unsentLimitBytes / 2) this.#resume();
     });
   }
@@ -311,7 +311,7 @@ export class WatchStream {
   }
 
   #sendProgress(watchId: bigint, watches: readonly Watch[], revision: number | undefined): void {
-    if (revision === undefined || this.#isFull) return;
+    if (revision === undefined || this.#isFull()) return;
     if (watches.some(({ options }) => options.startRevision > revision)) return;
     this.#send(revision, { watchId });
   }

@@ -73,7 +73,7 @@ export class SharedLeases {
       );
       return keys.map(toBinaryString);
     }
-    const lease = this.#leases?.get(id);
+    const lease = this.#leases()?.get(id);
     const found = await queries.askAll(
       lease ? shareOf(lease).spans : [],
       0,
@@ -86,7 +86,7 @@ export class SharedLeases {
   /** Waits for some seconds while a lease is ending. Returns whether its keys are gone. */
   async hasEnded(id: LeaseId, signal: CancelSignal): Promise<boolean> {
     const { clock } = this.local;
-    for (const startMs = clock.now(); this.#leases?.ending.has(id) === true;) {
+    for (const startMs = clock.now(); this.#leases()?.ending.has(id) === true;) {
       if (signal.aborted || clock.now() - startMs >= endLimitMs) return false;
       await clock.sleep(pauseAfterMs(clock.now() - startMs), signal);
     }
@@ -94,7 +94,7 @@ export class SharedLeases {
   }
 
   endMarked(): void {
-    const leases = this.#leases;
+    const leases = this.#leases();
     if (
       leases === undefined ||
       leases.ending.size === 0 ||
@@ -146,7 +146,7 @@ export class SharedLeases {
     } = this;
     const { sharding } = local;
     if (sharding === undefined || !acceptsKey(sharding, key)) throw notHereFor(sharding, key);
-    if (this.#leases?.accepts(id, key) === true) return undefined;
+    if (this.#leases()?.accepts(id, key) === true) return undefined;
     const [holding, shard] = [partAt(sharding.holdings, key), partAt(mapOf(sharding).shards, key)];
     const span = {
       start: holding.start > shard.start ? holding.start : shard.start,
@@ -168,7 +168,7 @@ export class SharedLeases {
     }
   }
 
-  get #leases(): Leases | undefined {
+  #leases(): Leases | undefined {
     return this.local.options.state.versions?.leases;
   }
 }

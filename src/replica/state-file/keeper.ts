@@ -65,7 +65,7 @@ export class StateKeeper {
     const stored = this.options.state.versions?.stored;
     return (
       this.isInCharge &&
-      (stored === undefined || this.#waitingCommits >= 1 || this.#waitingChanges >= this.#commitChanges)
+      (stored === undefined || this.#waitingCommits() >= 1 || this.#waitingChanges() >= this.#commitChanges())
     );
   }
 
@@ -83,12 +83,12 @@ export class StateKeeper {
     const store = state.versions;
     if (store?.unstored === undefined) return false;
     const hasFile = store.stored !== undefined;
-    const isMemoryFull = this.#waitingCommits > congestionFactor;
+    const isMemoryFull = this.#waitingCommits() > congestionFactor;
     if (hasFile && isMemoryFull) return true;
     if (this.#running === undefined) return false;
     const { changeCount, beganMs } = this.#running;
     const allowed = hasFile || isMemoryFull ? allowedCommits : allowedCommitsInMove;
-    return this.#waitingChanges - changeCount > this.#commitChanges * allowed(clock.now() - beganMs);
+    return this.#waitingChanges() - changeCount > this.#commitChanges() * allowed(clock.now() - beganMs);
   }
 
   /** Runs work during which no commit begins. */
@@ -105,7 +105,7 @@ export class StateKeeper {
       this.#betweenSlots(async () => {
         const store = state.versions;
         if (store === undefined || !this.isInCharge) return;
-        this.#running = { beganMs: clock.now(), changeCount: this.#waitingChanges };
+        this.#running = { beganMs: clock.now(), changeCount: this.#waitingChanges() };
         try {
           await (store.stored === undefined ? this.#move(store) : this.#commit(store, store.stored));
         } finally {
@@ -128,19 +128,19 @@ export class StateKeeper {
     await Promise.allSettled([this.#queue, this.#defragmented]);
   }
 
-  get #commitBytes(): number {
+  #commitBytes(): number {
     return Math.max(this.options.memoryBytes / 2, this.restBytes);
   }
 
-  get #waitingCommits(): number {
-    return (this.options.state.versions?.unstored?.bytes ?? 0) / this.#commitBytes;
+  #waitingCommits(): number {
+    return (this.options.state.versions?.unstored?.bytes ?? 0) / this.#commitBytes();
   }
 
-  get #commitChanges(): number {
-    return Math.max(leastCommitChanges, this.#commitBytes / commitBytesPerChange);
+  #commitChanges(): number {
+    return Math.max(leastCommitChanges, this.#commitBytes() / commitBytesPerChange);
   }
 
-  get #waitingChanges(): number {
+  #waitingChanges(): number {
     return this.options.state.versions?.unstored?.changeCount ?? 0;
   }
 
@@ -167,7 +167,7 @@ export class StateKeeper {
     const { state, files, clock } = this.options;
     const file = files.current;
     if (file?.table !== stored.table) throw new Error('the store does not read from the current state file');
-    const commit = new StoreCommit(store, stored, Math.ceil(this.#commitBytes / commitBytesPerChange));
+    const commit = new StoreCommit(store, stored, Math.ceil(this.#commitBytes() / commitBytesPerChange));
     const snapshot = stored.withoutHolds(() => state.snapshot());
     this.restBytes = await addRest(commit.batch, file, snapshot, clock);
     await new TimeSlices(clock).run(commit.encode());
@@ -257,7 +257,7 @@ export class StateKeeper {
     const from = copy.nextKey ?? '';
     copy.nextKey = undefined;
     for (const [key, value] of rowsOf(stored, from, '\xff')) {
-      if (batch.bytes >= this.#commitBytes / 2) {
+      if (batch.bytes >= this.#commitBytes() / 2) {
         copy.nextKey = key;
         break;
       }

@@ -100,12 +100,12 @@ export class History {
 
   /** Must be called before the first change of each revision. */
   begin(revision: number): void {
-    if (!this.#hasRoom) this.publish(new Chunk(revision));
+    if (!this.#hasRoom()) this.publish(new Chunk(revision));
   }
 
   /** Returns a chunk for the changes of the next revision, which is not part of the history before `publish`. Replaces `begin` and `add`. */
   draft(revision: number): Chunk {
-    return this.#hasRoom ? this.#last.after(0) : new Chunk(revision);
+    return this.#hasRoom() ? this.#last.after(0) : new Chunk(revision);
   }
 
   publish(draft: Chunk): void {
@@ -120,7 +120,7 @@ export class History {
     this.#bytes += draft.bytes;
   }
 
-  get #hasRoom(): boolean {
+  #hasRoom(): boolean {
     return this.#last.hasRoom(this.currentLimits.chunkBytes);
   }
 

@@ -220,7 +220,7 @@ export class VersionedStore implements StoreCounters {
     const newest = this.#newestOf(key.text, false);
     const before = live(newest);
     if (before === undefined) this.#keyCount += 1;
-    const createRevision = before === undefined ? this.#nextRevision : before.createRevision;
+    const createRevision = before === undefined ? this.#nextRevision() : before.createRevision;
     const version = before === undefined ? 1 : before.version + 1;
     this.#newest.set(key.text, this.#change(newest, key, value, createRevision, version, lease));
   }
@@ -297,7 +297,7 @@ export class VersionedStore implements StoreCounters {
     const { revision, versionCount, keyCount, liveBytes } = this;
     const { first, second } = this.#sum;
     const shown = { at: { revision }, sum: { first, second }, versionCount, keyCount, liveBytes };
-    this.#draft = { chunk: this.#history.draft(this.#nextRevision), shown };
+    this.#draft = { chunk: this.#history.draft(this.#nextRevision()), shown };
     this.leases.beginDraft();
   }
 
@@ -311,7 +311,7 @@ export class VersionedStore implements StoreCounters {
     }
     if (changes === 0) return 0;
     this.#changes = 0;
-    this.#revision = this.#nextRevision;
+    this.#revision = this.#nextRevision();
     const dropped = this.#history.dropAboveLimit();
     this.#release(dropped);
     if (dropped.length > 0) this.#compactRevision = Math.max(this.#compactRevision, this.historyRevision);
@@ -412,7 +412,7 @@ export class VersionedStore implements StoreCounters {
     });
   }
 
-  get #nextRevision(): number {
+  #nextRevision(): number {
     return this.lane === undefined ? this.#revision + 1 : nextInLane(this.#revision, this.lane);
   }
 
@@ -436,7 +436,7 @@ export class VersionedStore implements StoreCounters {
     lease: LeaseId | undefined,
     origin?: Origin,
   ): Version {
-    const revision = this.#nextRevision;
+    const revision = this.#nextRevision();
     const draft = this.#draft?.chunk;
     if (this.#changes === 0 && draft === undefined) this.#history.begin(revision);
     const name = newest === undefined ? key.text : newest.key;
