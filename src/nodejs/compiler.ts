@@ -1,9 +1,15 @@
 import { setFlagsFromString } from 'node:v8';
 
-const flags = {
-  'interrupt-budget': '--interrupt-budget=20000',
-  'max-inlined-bytecode-size-cumulative': '--max-inlined-bytecode-size-cumulative=150',
-};
+const flags = [
+  // A function is optimized after fewer calls.
+  '--interrupt-budget=12000',
+  // Long functions do not wait for the short ones that they would inline, which then need no compilation of their own.
+  '--bytecode-size-allowance-per-tick=5000',
+  '--max-bytecode-size-for-early-opt=0',
+  // Long functions and the bodies of loops are compiled only once.
+  '--max-inlined-bytecode-size=100',
+  '--no-turbo-loop-peeling',
+];
 
 /**
  * A request passes through hundreds of short functions, which V8 optimizes late and at a high cost. These settings make it compile
@@ -12,5 +18,5 @@ const flags = {
 export function optimizeSooner(): void {
   if (!process.versions.node.startsWith('20.')) return;
   const given = process.execArgv.join(' ').replaceAll('_', '-');
-  for (const [name, flag] of Object.entries(flags)) if (!given.includes(name)) setFlagsFromString(flag);
+  for (const flag of flags) if (!given.includes(flag.replace(/^--(no-)?|=.*/g, ''))) setFlagsFromString(flag);
 }
