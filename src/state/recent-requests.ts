@@ -36,6 +36,8 @@ interface Queue {
   /** Oldest first. */
   readonly requests: Map<string, RecordedRequest>;
   repliesBytes: number;
+  /** Stands before the oldest request. A new iterator would first pass the places of up to 65,536 deleted ones. */
+  cursor?: Iterator<RecordedRequest, undefined>;
 }
 
 const inOrder = (requests: RecordedRequest[]): RecordedRequest[] =>
@@ -131,7 +133,7 @@ export class RecentRequests {
   }
 
   #forgetOldest(queue: Queue): void {
-    const [oldest] = queue.requests.values();
+    const oldest = (queue.cursor ??= queue.requests.values()).next().value;
     if (oldest === undefined) return;
     queue.requests.delete(oldest.id);
     queue.repliesBytes -= replyBytes(oldest.reply);
