@@ -53,7 +53,8 @@ function hashOfLogs(stateVersion: number, sliceItems: number): string {
         hash.update(command);
       }
       let work = state.applyInSlices(slot, commands, budget);
-      for (; !Array.isArray(work); budget.renew()) {
+      while (!Array.isArray(work)) {
+        budget.renew();
         const step = work.next();
         if (step.done) work = step.value;
       }
