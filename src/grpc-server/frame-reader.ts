@@ -38,10 +38,6 @@ export class FrameReader {
     this.prefaceBytes = sender === 'client' ? 0 : preface.length;
   }
 
-  get isPrefaceComplete(): boolean {
-    return this.prefaceBytes === preface.length;
-  }
-
   /** @throws ConnectionError */
   push(chunk: Buffer): void {
     let offset = this.prefaceBytes < preface.length ? this.checkPreface(chunk) : 0;
