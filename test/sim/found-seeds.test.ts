@@ -16,6 +16,7 @@ const found = [
   ['paxos', 139, 'a founder took the successors at the addresses of its peers for another cluster'],
   ['paxos', 15_083, 'a lock was received without renewals; no monitor followed the learner that freed it'],
   ['omnipaxos', 5873, 'a follower acknowledged the slots of a snapshot to a deposed leader'],
+  ['omnipaxos', 140_307, 'the order of the applied writes lacked etcd Puts, so no order was found'],
   ['omnipaxos', 202, 'a machine started with its old disk while a backup was restored'],
   ['omnipaxos', 259, 'only removed voters had the end of their epoch, and no replica fetched it'],
   ['omnipaxos', 3767, 'a leader announced the slots of an installed snapshot as decided'],

@@ -1,8 +1,9 @@
 import type { WitnessOrder } from '../../check/linearizable/witness.js';
-import { decodeCommand } from '../../state/codec/command.js';
-import type { Result, WriteOperation } from '../../state/operation.js';
-import type { ApplyObserver } from '../../state/machine.js';
 import type { Slot } from '../../replicated-log/ids.js';
+import { fromBinaryString } from '../../runtime/bytes.js';
+import { decodeCommand } from '../../state/codec/command.js';
+import type { ApplyObserver } from '../../state/machine.js';
+import type { Result, WriteOperation, Command } from '../../state/operation.js';
 
 /** Commands of one slot with their results. */
 interface AppliedSlot {
@@ -30,14 +31,32 @@ export class ApplyOrder {
     const positions = new Map<string, number>();
     for (const [, { commands, results }] of [...this.#slots].sort(([one], [other]) => one - other)) {
       for (const [index, bytes] of commands.entries()) {
-        const command = decodeCommand(bytes);
-        if (command.kind !== 'write' || results[index]?.kind === 'refused') continue;
-        const name = keyOf(command.operation);
+        const write = plainWriteOf(decodeCommand(bytes));
+        if (write === undefined || isRefused(results[index])) continue;
+        const name = keyOf(write);
         if (!positions.has(name)) positions.set(name, positions.size);
       }
     }
     return (write) => positions.get(keyOf(write));
   }
 }
+
+/** Returns the write of `KVService` or the etcd Put that a command holds; undefined for any other command. */
+export function plainWriteOf(command: Command): WriteOperation | undefined {
+  if (command.kind === 'write') return command.operation;
+  if (command.kind !== 'store-write' || command.operation.kind !== 'transaction') return undefined;
+  const { compares, success } = command.operation.transaction;
+  const [put] = success;
+  if (compares.length > 0 || success.length > 1 || put?.kind !== 'put' || typeof put.value !== 'string')
+    return undefined;
+  return {
+    kind: 'put',
+    key: fromBinaryString(put.key).toString(),
+    value: fromBinaryString(put.value).toString(),
+  };
+}
+
+const isRefused = (result: Result | undefined): boolean =>
+  result?.kind === 'refused' || (result?.kind === 'stored' && typeof result.outcome === 'string');
 
 const keyOf = ({ kind, key, value }: WriteOperation): string => JSON.stringify([kind, key, value]);

@@ -1,9 +1,10 @@
 import type { SlotRange } from '../../diagram/run.js';
+import type { Slot } from '../../replicated-log/ids.js';
 import { decodeCommand } from '../../state/codec/command.js';
 import type { Operation, Request, Result } from '../../state/operation.js';
 import type { OperationFrame, ResultFrame } from '../../state/pipeline-frame.js';
-import type { Slot } from '../../replicated-log/ids.js';
 import type { TimedEvent } from '../core/recording.js';
+import { plainWriteOf } from '../monitors/apply-order.js';
 import { only, operationText, shortValue, type MessageNote } from './words.js';
 
 const rules = {
@@ -81,4 +82,4 @@ const identityOf = (operation: Operation): string =>
   operation.kind === 'get' ? '' : `${operation.kind} ${operation.key} ${operation.value}`;
 
 const writesIn = (commands: readonly Uint8Array[]): Operation[] =>
-  commands.map(decodeCommand).flatMap((command) => (command.kind === 'write' ? [command.operation] : []));
+  commands.map(decodeCommand).flatMap((command) => plainWriteOf(command) ?? []);

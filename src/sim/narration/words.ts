@@ -2,6 +2,7 @@ import { formatValue } from '../../check/report/explanation.js';
 import type { SlotRange, Step } from '../../diagram/run.js';
 import { decodeCommand } from '../../state/codec/command.js';
 import type { Command, Operation } from '../../state/operation.js';
+import { plainWriteOf } from '../monitors/apply-order.js';
 
 /** A step without its time and lane. */
 export type Note = Omit<Step, 'atMs' | 'lane'>;
@@ -53,7 +54,8 @@ export function operationText(operation: Operation): string {
 
 export function commandText(command: Command): string {
   if (command.kind === 'get') return operationText(command);
-  if (command.kind === 'write') return operationText(command.operation);
+  const write = plainWriteOf(command);
+  if (write !== undefined) return operationText(write);
   if (command.kind === 'change-members') {
     const ids = (members: readonly number[]) => members.join(', ') || 'none';
     return `change voters (ids added: ${ids(command.add)}; removed: ${ids(command.remove)})`;

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
+import { ApplyOrder } from '../../../src/sim/monitors/apply-order.js';
 import { encodeCommand } from '../../../src/state/codec/command.js';
 import { clientId, type Result, type WriteOperation } from '../../../src/state/operation.js';
-import { ApplyOrder } from '../../../src/sim/monitors/apply-order.js';
+import { putCommand, session } from '../../support/commands.js';
 
 const write = (value: string): WriteOperation => ({ kind: 'put', key: 'k', value });
 const command = (operation: WriteOperation): Uint8Array =>
@@ -59,5 +60,22 @@ describe('the apply order of simulated servers', () => {
     order.observe(0, [command(two)], [ran]);
     order.observe(1, [command(three)], [ran]);
     expect(inOrder(order, [one, two, three])).to.deep.equal([two, three]);
+  });
+
+  it('includes the etcd Puts that the store has not rejected', () => {
+    const order = new ApplyOrder();
+    const values = ['rejected', 'stored'];
+    order.observe(
+      0,
+      values.map((value) => encodeCommand(putCommand(session(1, 1), '\xc3\xa9', value))),
+      [
+        { kind: 'stored', outcome: 'no-space' },
+        { kind: 'stored', outcome: { revision: 2, changes: 1, succeeded: [true] } },
+      ],
+    );
+    expect(values.map((value) => order.witnessOrder({ kind: 'put', key: 'é', value }))).to.deep.equal([
+      undefined,
+      0,
+    ]);
   });
 });
