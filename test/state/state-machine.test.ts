@@ -97,7 +97,9 @@ describe('KeyValueStateMachine', () => {
 
   it('reaches the same state for any distribution of the commands over slots', () => {
     fc.assert(
-      fc.property(logsWithDuplicates, fc.integer({ min: 1, max: 10 }), (log, commandsPerSlot) => {
+      fc.property(logsWithDuplicates, fc.integer({ min: 1, max: 10 }), (all, commandsPerSlot) => {
+        // The first slot of new voters depends on the slot of their command (R17).
+        const log = all.filter(({ kind }) => kind !== 'change-members');
         const [one, other] = [smallParameters, smallParameters].map(
           (sessionParameters) => new KeyValueStateMachine({ sessionParameters }),
         );
