@@ -1,5 +1,5 @@
 import { constants, write as writeToDescriptor } from 'node:fs';
-import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
+import { open, readdir, rename, rm, statfs, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { NoSpaceError, type Disk, type DiskFile } from '../storage/disk.js';
 import { whenDescriptorsAllow } from './descriptors.js';
@@ -110,6 +110,11 @@ export function nodeDisk(directory: string, access = constants.O_RDWR): Disk {
         .sort();
     },
     syncDirectory: () => syncNodeDirectory(directory),
+    freeBytes: () =>
+      statfs(directory).then(
+        ({ bavail, bsize }) => bavail * bsize,
+        () => 0,
+      ),
     ...(loadProblem() === undefined && {
       openTable: (name, options) =>
         orNoSpaceError(join(directory, name), () =>

@@ -46,6 +46,10 @@ export class MovableDisk implements Disk {
     return this.#betweenMoves(() => this.#disk.syncDirectory());
   }
 
+  async freeBytes(): Promise<number> {
+    return (await this.#disk.freeBytes?.()) ?? 0;
+  }
+
   /**
    * @param moveFiles returns the directory that has the files afterwards. If it throws, their place is unknown, and so all later
    * operations fail.

@@ -55,6 +55,8 @@ export interface Disk {
   /** Returns the names of all files, sorted. */
   list(): Promise<string[]>;
   syncDirectory(): Promise<void>;
+  /** Only a hint, because other programs can share the disk. Without it, nothing relies on free space. */
+  freeBytes?(): Promise<number>;
   /** Absent if the disk has no tables. A table can have further files, whose names begin with its own. @throws TableDamage */
   openTable?(name: string, options: TableOptions): Promise<Table>;
 }

@@ -105,6 +105,10 @@ export class SimulatedDisk implements Disk {
     return this.perform({ kind: 'sync-directory' }, () => this.directory.sync());
   }
 
+  freeBytes(): Promise<number> {
+    return Promise.resolve(this.unusedBytes);
+  }
+
   /**
    * Simulates a power failure. All later operations on this disk and its open files fail. Returns the disk for the
    * next process, on which each unsynced sector, size change, create, rename and removal survives according to
@@ -235,11 +239,11 @@ export class SimulatedDisk implements Disk {
       file.write(offset, bytes.subarray(0, this.random.below(bytes.length + 1)));
       throw fault.error;
     }
-    if (this.copiesOnWrite && offset < file.length && bytes.length > this.freeBytes) {
+    if (this.copiesOnWrite && offset < file.length && bytes.length > this.unusedBytes) {
       this.overwriteSomeSectors(file, offset, bytes.subarray(0, file.length - offset));
       throw new NoSpaceError(file.name);
     }
-    const missingBytes = offset + bytes.length - file.length - this.freeBytes;
+    const missingBytes = offset + bytes.length - file.length - this.unusedBytes;
     const written = missingBytes > 0 ? Math.max(0, bytes.length - missingBytes) : bytes.length;
     file.write(offset, bytes.subarray(0, written), fault?.mapping);
     if (written < bytes.length) throw new NoSpaceError(file.name);
@@ -260,7 +264,7 @@ export class SimulatedDisk implements Disk {
   }
 
   private truncate(file: SimulatedFile, length: number): void {
-    if (length - file.length > this.freeBytes) throw new NoSpaceError(file.name);
+    if (length - file.length > this.unusedBytes) throw new NoSpaceError(file.name);
     file.truncate(length);
   }
 
@@ -274,7 +278,7 @@ export class SimulatedDisk implements Disk {
     throw fault.error;
   }
 
-  private get freeBytes(): number {
+  private get unusedBytes(): number {
     if (this.capacityBytes === Infinity) return Infinity;
     return Math.max(0, this.capacityBytes - this.usedBytes);
   }

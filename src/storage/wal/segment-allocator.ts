@@ -30,6 +30,20 @@ export interface SegmentAllocatorEvents {
   readonly onFailure: (failure: StorageFailure) => void;
 }
 
+/** How the log is being written. */
+export interface LogUsage {
+  /** Whether the next segment will not be needed soon. */
+  readonly hasTime: () => boolean;
+  /** Of the last sealed segment; 0 if that is unknown. */
+  readonly meanFrameBytes: () => number;
+}
+
+/**
+ * Zeros make the sync of a short frame cheap, because it changes no metadata, but they double what the log writes. Long frames therefore
+ * get a sparse segment, if the disk is far from full. Should it fill anyway, the log continues as on a copy-on-write file system (R15).
+ */
+const sparse = { leastFrameBytes: 32 * 1024, leastFreeBytes: 2 ** 30 } as const;
+
 /** Preallocates the next segment and the reserve, so that a vote never fails for lack of disk space (R15). */
 export class SegmentAllocator {
   readonly #settings: LogSettings;
@@ -55,8 +69,7 @@ export class SegmentAllocator {
     settings: LogSettings,
     next: { readonly number: number; readonly reserve: readonly number[] },
     events: SegmentAllocatorEvents,
-    /** Whether the next segment will not be needed soon. */
-    private readonly hasTime?: () => boolean,
+    private readonly usage?: LogUsage,
   ) {
     this.#settings = settings;
     this.#events = events;
@@ -237,7 +250,10 @@ export class SegmentAllocator {
       return;
     }
     if (!this.#isPreallocated) {
-      if (!(await this.#create(segmentName(this.#nextNumber), { hasTime: this.hasTime }))) {
+      const hasLongFrames = (this.usage?.meanFrameBytes() ?? 0) >= sparse.leastFrameBytes;
+      const isSparse =
+        hasLongFrames && ((await this.#settings.disk.freeBytes?.()) ?? 0) >= sparse.leastFreeBytes;
+      if (!(await this.#create(segmentName(this.#nextNumber), { hasTime: this.usage?.hasTime, isSparse }))) {
         this.#setFull(true);
         return;
       }

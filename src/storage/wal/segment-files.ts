@@ -21,15 +21,18 @@ export interface PaddedContent {
   readonly bytes: number;
   /** Whether there is still time to write the zeros in short pieces. Default: no. */
   readonly hasTime?: (() => boolean) | undefined;
+  /** Whether the zeros are a hole, which takes no space until it is written. Default: no. */
+  readonly isSparse?: boolean;
 }
 
 async function fill(
   file: DiskFile,
-  { head, bytes, hasTime }: PaddedContent,
+  { head, bytes, hasTime, isSparse = false }: PaddedContent,
   isCancelled: () => boolean,
 ): Promise<void> {
   await file.truncate(0);
   if (head !== undefined) await file.write(0, head);
+  if (isSparse) return file.truncate(bytes);
   const zeros = Buffer.alloc(Math.min(writeBytes, bytes));
   for (let offset = head?.length ?? 0; offset < bytes;) {
     if (isCancelled()) throw new FileCreationCancelled();

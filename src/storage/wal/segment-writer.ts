@@ -56,6 +56,9 @@ export class SegmentWriter {
   /** Upper bound of the records in any frame, in bytes. */
   readonly payloadLimitBytes: number;
   readonly stats = { frames: 0, records: 0, payloadBytes: 0 };
+  #statsAtSeal = { ...this.stats };
+  /** Of the records in a frame of the last segment that this process has sealed. */
+  meanFrameBytes = 0;
 
   private constructor(settings: LogSettings, start: ResumePoint, file: DiskFile) {
     this.#settings = settings;
@@ -201,6 +204,9 @@ export class SegmentWriter {
       firstSegment: this.#end.firstSegment,
       predecessor: { number: this.#active.number, end: this.#offset },
     });
+    const { frames, payloadBytes } = this.#statsAtSeal;
+    this.meanFrameBytes = (this.stats.payloadBytes - payloadBytes) / Math.max(1, this.stats.frames - frames);
+    this.#statsAtSeal = { ...this.stats };
     this.#sealed = [...this.#sealed, this.#active];
     this.#active = { number, highestSlot: -1 };
     this.#offset = sectorBytes;

@@ -32,7 +32,10 @@ export class WriteAheadLog implements Journal<LogRecord> {
       settings,
       { number: writer.activeNumber + 1, reserve: opened.reserve },
       { onChange: () => this.#commit.wake(), onFailure: (failure) => this.#commit.fail(failure) },
-      () => writer.usedBytes + this.#commit.queuedBytes < settings.segmentBytes / 4,
+      {
+        hasTime: () => writer.usedBytes + this.#commit.queuedBytes < settings.segmentBytes / 4,
+        meanFrameBytes: () => writer.meanFrameBytes,
+      },
     );
     this.#commit = new GroupCommit(settings, writer, this.#allocator);
     this.#allocator.preallocate();
