@@ -34,7 +34,7 @@ export const registryOf = (options: ReplicaSettings, state: KeyValueStateMachine
   });
 };
 
-/** The share of the heap that one request, or a snapshot at the start, may fill. */
+/** The share of the heap that all requests, or a snapshot at the start, may fill. */
 const heapShare = 0.25;
 
 export const spareHeapBytes = ({ proposedLimits }: ReplicaSettings): number =>

@@ -6,6 +6,7 @@ import type { RequestLimits } from '../state/limits.js';
 import type { LeaseCommand } from '../state/operation.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { ReadView } from '../state/read-view.js';
+import { MemoryBudget } from '../state/request-memory.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
@@ -80,6 +81,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly #membership: MembershipManager;
   readonly #closing = new AbortController();
   readonly #missingThrough: Slot | undefined;
+  readonly #requestBudget: MemoryBudget;
   #isSuspended = false;
   #hasState = false;
   #isRemoved = false;
@@ -145,6 +147,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.#engineName = parts.engineName;
     this.#state = state;
     this.#missingThrough = missingThrough;
+    this.#requestBudget = new MemoryBudget(spareHeapBytes(settings), clock);
     this.#divergenceDetector = divergenceDetector;
     this.registry = registry;
     const membershipStore = directory && new MembershipStore(directory, registry);
@@ -315,7 +318,7 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   view(): ReadView {
-    return new ReadView(this.#state, this.#settings.clock, spareHeapBytes(this.#settings));
+    return new ReadView(this.#state, this.#settings.clock, this.#requestBudget);
   }
 
   leaseRemainingMs(id: LeaseId): number | undefined {

@@ -228,6 +228,12 @@ export class Reader {
 /** Writes the fields of a message. It is called twice, to measure and to write, and must write the same fields both times. */
 type Write<A, B, C> = (writer: Writer, first: A, second: B, third: C) => unknown;
 
+interface LazyBytes {
+  readonly value: string;
+  /** Writes the same bytes without making a string of them. */
+  copyValue?(target: Buffer, offset: number): void;
+}
+
 /** A writer that has recorded more lengths is not reused, so that one long message does not hold memory forever. */
 const reusedLengths = 16 * 1024;
 
@@ -240,7 +246,7 @@ function takeWriter(): Writer {
   return writer;
 }
 
-function varintBytes(value: number): number {
+export function varintBytes(value: number): number {
   if (value < 2 ** 14) return value < 2 ** 7 ? 1 : 2;
   if (value < 2 ** 28) return value < 2 ** 21 ? 3 : 4;
   let bytes = 5;
@@ -249,7 +255,7 @@ function varintBytes(value: number): number {
 }
 
 /** Returns the offset after the number. */
-function writeVarint(target: Buffer, value: number, offset: number): number {
+export function writeVarint(target: Buffer, value: number, offset: number): number {
   let end = offset;
   // Bit operators see only the low 32 bits.
   let low = value | 0;
@@ -355,8 +361,15 @@ export class Writer {
   }
 
   /** Like `binaryString`, but does not read the value to measure the message. */
-  lazyBinaryString(tag: number, source: { readonly value: string }, length: number): this {
-    return length === 0 ? this : this.string(tag, this.#target === undefined ? '' : source.value, length);
+  lazyBinaryString(tag: number, source: LazyBytes, length: number): this {
+    if (length === 0) return this;
+    const target = this.#target;
+    const start = this.varint(tag, delimitedType, length).#position;
+    this.#position += length;
+    if (target === undefined) return this;
+    if (source.copyValue === undefined) writeBinaryString(target, source.value, start);
+    else source.copyValue(target, start);
+    return this;
   }
 
   /** Like `binaryString`, but writes an empty string and omits undefined. */

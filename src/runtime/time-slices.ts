@@ -37,6 +37,15 @@ export class TimeSlices {
     for (const bytes of work) if (this.isOver(bytes)) await this.pause();
   }
 
+  /** Runs work that yields after each of its items, and returns its result. */
+  async complete<Result>(work: Sliced<Result>): Promise<Result> {
+    for (;;) {
+      const step = work.next();
+      if (step.done === true) return step.value;
+      if (this.isOver()) await this.pause();
+    }
+  }
+
   /** Yields to the event loop, and begins the next slice. */
   async pause(): Promise<void> {
     await this.#clock.sleep(0);

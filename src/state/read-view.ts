@@ -1,6 +1,6 @@
 import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
-import { TimeSlices, type Steps } from '../runtime/time-slices.js';
+import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
 import { evaluateInSlices, readsRanges, replyInSlices } from './long-reads.js';
 import { ReadAhead } from './mvcc/disk/read-ahead.js';
@@ -21,7 +21,7 @@ import {
 } from './mvcc/transaction.js';
 import { liveBytesOf, type Version } from './mvcc/version.js';
 import { entryBytes } from './quota.js';
-import { rangesHeldBy, RequestMemory } from './request-memory.js';
+import { rangesHeldBy, RequestMemory, type MemoryBudget } from './request-memory.js';
 import { readsLostHistory } from './shards/ownership.js';
 import { movedReplyOf, ranElsewhere } from './shards/replies.js';
 
@@ -43,8 +43,8 @@ export interface RangeSize {
   readonly marks: readonly { readonly key: string; readonly weight: number }[];
 }
 
-/** Lists the keys of a range at one revision. */
-export type ExistingKeys = (range: KeyRange) => Steps<string>;
+/** Counts the keys of a range at one revision. */
+export type CountKeys = (range: KeyRange) => Promise<number>;
 
 export interface ViewSource {
   /** Undefined as long as the state version, or the engine, has no versioned store. */
@@ -69,11 +69,14 @@ export class ReadView {
   /** Called at the first use. Throws unless this group serves the keys that will be read (S4), and returns their oldest revision. */
   checkOwnership: (() => number) | undefined;
 
-  /** @param requestMemoryBytes what one request may hold of a store on disk */
+  /** What the request of this view holds. Default: it shares no memory with others. */
+  memory: RequestMemory | undefined;
+
+  /** @param budget what requests may hold of a store on disk */
   constructor(
     private readonly source: ViewSource,
     private readonly clock: Clock,
-    private readonly requestMemoryBytes = Infinity,
+    private readonly budget?: MemoryBudget,
   ) {}
 
   get isAvailable(): boolean {
@@ -165,12 +168,19 @@ export class ReadView {
 
   /** A store in memory needs no limit, because requests only refer to its versions. */
   requestMemory(): RequestMemory {
-    return new RequestMemory(this.source.versions?.stored === undefined ? Infinity : this.requestMemoryBytes);
+    if (this.source.versions?.stored === undefined) return new RequestMemory(Infinity);
+    return this.memory ?? this.copyMemory();
+  }
+
+  /** As `requestMemory`, within the budget of all requests. Returns undefined if they need none. */
+  sharedMemory(): RequestMemory | undefined {
+    const { budget } = this;
+    return this.source.versions?.stored && budget && new RequestMemory(budget.limitBytes, budget);
   }
 
   /** For the keys that a request holds of other groups. */
   copyMemory(): RequestMemory {
-    return new RequestMemory(this.requestMemoryBytes);
+    return new RequestMemory(this.budget?.limitBytes ?? Infinity);
   }
 
   /** See `VersionedStore.frozen`. */
@@ -185,7 +195,7 @@ export class ReadView {
 
   /**
    * A revision is written in memory, so a deletion that does not fit would stop every replica. Returns a function that
-   * throws `TooManyKeys` for such a transaction, or undefined if the whole store fits.
+   * throws as `RequestMemory.count` for such a transaction, or undefined if the whole store fits.
    */
   memoryCheck(transaction: Transaction): (() => Promise<void>) | undefined {
     if (!readsRanges(transaction)) return undefined;
@@ -208,8 +218,8 @@ export class ReadView {
   /**
    * Visits the versions of a range in key order. A long range is read in slices, between which other requests run.
    * @param isDone is asked after each visit, and can end the scan
-   * @param needsValues whether long values should be loaded from disk too
-   * @returns if `isDone` has ended the scan, a way to read further keys even if the revision is compacted meanwhile
+   * @param needsValues whether the values should be loaded from disk too
+   * @returns if `isDone` has ended the scan, a way to count further keys even if the revision is compacted meanwhile
    */
   async scan(
     range: KeyRange,
@@ -217,7 +227,7 @@ export class ReadView {
     revision = this.revision,
     isDone?: () => boolean,
     needsValues = false,
-  ): Promise<ExistingKeys | undefined> {
+  ): Promise<CountKeys | undefined> {
     const store = this.#at(revision);
     const slices = new TimeSlices(this.clock);
     // A single key needs no pause.
@@ -227,7 +237,7 @@ export class ReadView {
       if (version !== undefined) {
         visit(version);
         if (range.end === undefined) break;
-        if (isDone?.() === true) return (rest) => reader.existingKeys(rest, revision);
+        if (isDone?.() === true) return (rest) => slices.complete(reader.countKeys(rest, revision));
       }
       const load = ahead.takeLoad();
       if (load !== undefined) await load;
@@ -236,7 +246,7 @@ export class ReadView {
     return undefined;
   }
 
-  /** Reads the keys of a range, but no long value. */
+  /** Reads the keys of a range, but no value. */
   async sizeOf(range: KeyRange, isCancelled?: () => boolean): Promise<RangeSize> {
     let starts: { readonly key: string; readonly offsetBytes: number }[] = [];
     let [keyCount, bytes, spacingBytes] = [0, 0, 0];

@@ -1,3 +1,11 @@
+/**
+ * A list or a deletion holds a version for each of its keys. Each request has a limit, and the large ones of a replica also share that
+ * much. A request that finds the shared memory taken gives up what it has, waits, and starts again, so none waits while it holds any.
+ */
+
+import type { CancelSignal } from '../runtime/cancellation.js';
+import type { Clock } from '../runtime/clock.js';
+import { ReadExpired } from '../runtime/table.js';
 import { memoryBytesOf } from './mvcc/chunk.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Transaction } from './mvcc/transaction.js';
@@ -13,19 +21,116 @@ export class TooManyKeys extends Error {
   }
 }
 
+/** Other requests hold the memory that this one needs. */
+export class MemoryTaken extends Error {
+  constructor(readonly neededBytes: number) {
+    super('other large requests hold the memory');
+    this.name = 'MemoryTaken';
+  }
+}
+
+/** A request takes shared memory in steps of this size. The first one is free, so gets and usual pages never wait. */
+const stepBytes = 256 * 1024;
+const pollMs = 20;
+/** A response that its client has not read for this long is cancelled if another request needs its memory. */
+const stallLimitMs = 30_000;
+
+/** The memory that the requests of a replica share. */
+export class MemoryBudget {
+  readonly holders = new Set<RequestMemory>();
+
+  constructor(
+    readonly limitBytes: number,
+    readonly clock: Clock,
+  ) {}
+
+  hasRoom(bytes: number): boolean {
+    let usedBytes = 0;
+    for (const { sharedBytes } of this.holders) usedBytes += sharedBytes;
+    return usedBytes + bytes <= this.limitBytes;
+  }
+}
+
 /** Counts the versions that one request holds. */
 export class RequestMemory {
+  sharedBytes = 0;
   #bytes = 0;
   #count = 0;
+  /** When the client last took a part of the response; undefined before there is one. */
+  #sentMs: number | undefined;
+  #parts: Iterator<Uint8Array> | undefined;
 
-  constructor(readonly limitBytes: number) {}
+  /** @param budget requires a call of `release` */
+  constructor(
+    readonly limitBytes: number,
+    private readonly budget?: MemoryBudget,
+  ) {}
 
-  /** Returns its argument. @throws TooManyKeys */
+  /** Whether `sending` releases the memory. */
+  get isKept(): boolean {
+    return this.#sentMs !== undefined;
+  }
+
+  /** Returns its argument. @throws TooManyKeys, MemoryTaken */
   count(version: Version): Version {
     this.#bytes += memoryBytesOf(version);
     if (this.#bytes > this.limitBytes) throw new TooManyKeys(this.#count);
     this.#count += 1;
+    if (this.#bytes > this.sharedBytes + stepBytes && !this.#share(this.#bytes))
+      throw new MemoryTaken(Math.min(2 * this.#bytes, this.limitBytes));
     return version;
+  }
+
+  /** Waits until the shared memory has this much room, and takes it. Returns false if the request is cancelled first. */
+  async reserve(bytes: number, signal: CancelSignal): Promise<boolean> {
+    const { budget } = this;
+    while (budget !== undefined && !signal.aborted && !this.#share(bytes)) {
+      const stalledMs = budget.clock.now() - stallLimitMs;
+      for (const holder of budget.holders) if ((holder.#sentMs ?? Infinity) < stalledMs) holder.release();
+      await budget.clock.sleep(pollMs, signal);
+    }
+    return !signal.aborted;
+  }
+
+  /** Keeps the shared memory for a response that is encoded while it is sent. `sending` must follow. */
+  keep(): this {
+    if (this.sharedBytes > 0) this.#sentMs = this.budget?.clock.now();
+    return this;
+  }
+
+  /** Returns the same parts, and releases the memory after the last one. They throw `ReadExpired` after an earlier release. */
+  sending(parts: Iterable<Uint8Array>): Iterable<Uint8Array> {
+    if (!this.isKept) return parts;
+    // This is the only reference, so a release frees the versions.
+    this.#parts = parts[Symbol.iterator]();
+    return this.#send();
+  }
+
+  release(): void {
+    this.budget?.holders.delete(this);
+    this.sharedBytes = 0;
+    this.#bytes = 0;
+    this.#count = 0;
+    this.#parts = undefined;
+  }
+
+  *#send(): Generator<Uint8Array> {
+    try {
+      for (let part = this.#parts?.next(); part?.done !== true; part = this.#parts?.next()) {
+        if (part === undefined) throw new ReadExpired();
+        this.#sentMs = this.budget?.clock.now();
+        yield part.value;
+      }
+    } finally {
+      this.release();
+    }
+  }
+
+  #share(bytes: number): boolean {
+    if (this.budget?.hasRoom(bytes - this.sharedBytes) === false) return false;
+    this.budget?.holders.add(this);
+    this.sharedBytes = bytes;
+    return true;
   }
 }
 

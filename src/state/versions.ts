@@ -37,6 +37,10 @@ export interface StateVersion {
   readonly dropsLargeCompactedRevisions: boolean;
   /** The writes of a batch that have no session share one sequence number. */
   readonly numbersBatches: boolean;
+  /** The index of a state file has the summaries and the counts of its keys, and long values fill whole pages. Results do not change. */
+  readonly hasSummarizedKeys: boolean;
+  /** Every member can fetch truncated slots from the backlog of a peer, in place of a snapshot. */
+  readonly hasBacklog: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -65,6 +69,8 @@ const initial: StateVersion = {
   hasOrigins: false,
   fencesRenewals: false,
   numbersBatches: false,
+  hasSummarizedKeys: false,
+  hasBacklog: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -130,6 +136,13 @@ const withMemberDirectory: StateVersion = {
 
 const withBatchSessions: StateVersion = { ...withMemberDirectory, number: 11, numbersBatches: true };
 
+const withSummarizedKeys: StateVersion = {
+  ...withBatchSessions,
+  number: 12,
+  hasSummarizedKeys: true,
+  hasBacklog: true,
+};
+
 const all = [
   initial,
   withWriteHashes,
@@ -142,10 +155,11 @@ const all = [
   withShards,
   withMemberDirectory,
   withBatchSessions,
+  withSummarizedKeys,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withBatchSessions;
+export const latestVersion = withSummarizedKeys;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

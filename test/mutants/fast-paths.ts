@@ -219,8 +219,8 @@ export const fastPathMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/mvcc/disk/builder.js',
-        find: 'change.index), change, { previous })',
-        replace: 'change.index), change)',
+        find: 'this.#entryOf(change), change, previous)',
+        replace: 'this.#entryOf(change), change)',
       },
     ],
   },

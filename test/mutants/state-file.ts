@@ -4,12 +4,6 @@ const engine = 'omnipaxos';
 
 export const stateFileMutants: readonly Mutant[] = [
   {
-    name: 'stale-version-cached',
-    rule: 'R13: a commit removes its keys from the cache',
-    engine,
-    edits: [{ file: 'state/mvcc/disk/commit.js', find: 'stored.forget(key);', replace: '' }],
-  },
-  {
     name: 'stale-lookup-reused',
     rule: 'R13: a commit ends the reuse of the last lookup',
     engine,
@@ -200,10 +194,10 @@ export const stateFileMutants: readonly Mutant[] = [
   },
   {
     name: 'marked-key-not-counted',
-    rule: 'Lists: a count that ends at a mark includes its key',
+    rule: 'Lists: a count from a mark includes the last key of the page',
     engine,
     detectedBy: 'api/etcd/page-counts',
-    edits: [{ file: 'api/etcd/page-counts.js', find: '${markedKey}\\0', replace: '${markedKey}' }],
+    edits: [{ file: 'api/etcd/page-counts.js', find: 'end: `${lastKey}\\0`', replace: 'end: lastKey' }],
   },
   {
     name: 'congestion-ignored',

@@ -22,6 +22,7 @@ const recorded: Record<number, string> = {
   9: 'd27d88504f3496c7',
   10: '7396babb59ac8ae9',
   11: 'a65366f1c8c2d73a',
+  12: '872e8b895ff0839a',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>

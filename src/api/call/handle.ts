@@ -33,6 +33,7 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
       const read = (): Promise<ReadView> => frontend.read(task.isSerializable, call);
       return (loading?.then(read) ?? read()).then((view) => {
         checkAgain(attempt);
+        view.memory = attempt.memory;
         return routeAfterBarrier(attempt, task, view) ?? task.respond(view, view.revision);
       }, onError);
     }

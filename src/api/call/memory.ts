@@ -1,18 +1,56 @@
+import { CallError } from '../../rpc/call-error.js';
 import { readsRanges } from '../../state/long-reads.js';
+import { MemoryTaken, type RequestMemory } from '../../state/request-memory.js';
 import { whenPermitted } from './permissions.js';
-import type { TaskStep } from './task.js';
+import type { Attempt, Task, TaskStep } from './task.js';
 
-/** The stage that rejects a transaction whose ranges would not fit into memory. It reads them, so it follows the permissions. */
+/**
+ * The stage that keeps the ranges of all tasks within the memory of the replica. A read counts its keys while it runs. A write is
+ * counted before it is proposed, because every replica must then apply it. That reads its ranges, so the stage follows the permissions.
+ */
 export function checkMemory(next: TaskStep): TaskStep {
   return (attempt) => {
-    const { task } = attempt;
-    if (
-      task.kind !== 'change' ||
-      task.operation.kind !== 'transaction' ||
-      !readsRanges(task.operation.transaction)
-    )
-      return next(attempt);
-    const measure = attempt.tasks.replica.view().memoryCheck(task.operation.transaction);
-    return measure === undefined ? next(attempt) : measure().then(() => whenPermitted(attempt, next));
+    const memory = hasRanges(attempt.task) ? attempt.tasks.replica.view().sharedMemory() : undefined;
+    return memory === undefined ? next(attempt) : runWithin(memory, attempt, next);
   };
+}
+
+function hasRanges(task: Task<unknown>): boolean {
+  if (task.kind === 'read') return task.ranges.some(({ end }) => end !== undefined);
+  return (
+    task.kind === 'change' && task.operation.kind === 'transaction' && readsRanges(task.operation.transaction)
+  );
+}
+
+/** Runs a task, and again whenever it had to wait for memory. */
+async function runWithin<Response>(
+  memory: RequestMemory,
+  attempt: Attempt<Response>,
+  next: TaskStep,
+): Promise<Response> {
+  const { signal } = attempt.call;
+  attempt.memory = memory;
+  for (let hasWaited = false; ; hasWaited = true) {
+    try {
+      const measured = measure(attempt);
+      if (measured !== undefined) await measured;
+      // Permissions can change during a wait.
+      const response = await (hasWaited || measured ? whenPermitted(attempt, next) : next(attempt));
+      if (memory.isKept && !signal.aborted) signal.addEventListener('abort', () => memory.release());
+      else memory.release();
+      return response;
+    } catch (error) {
+      memory.release();
+      if (!(error instanceof MemoryTaken)) throw error;
+      if (!(await memory.reserve(error.neededBytes, signal)))
+        throw new CallError({ code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', message: error.message });
+    }
+  }
+}
+
+function measure<Response>({ task, tasks, memory }: Attempt<Response>): Promise<void> | undefined {
+  if (task.kind !== 'change' || task.operation.kind !== 'transaction') return undefined;
+  const view = tasks.replica.view();
+  view.memory = memory;
+  return view.memoryCheck(task.operation.transaction)?.();
 }

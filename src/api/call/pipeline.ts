@@ -45,7 +45,16 @@ export function taskRunner(replica: CalledReplica, groups?: OtherGroups): TaskRu
     groups,
     run(task, call, detour) {
       try {
-        return stagesOfTask({ tasks, task, call, detour, fence: 0, user: undefined, keysOfLease: undefined });
+        return stagesOfTask({
+          tasks,
+          task,
+          call,
+          detour,
+          fence: 0,
+          user: undefined,
+          keysOfLease: undefined,
+          memory: undefined,
+        });
       } catch (error) {
         return Promise.reject(error instanceof Error ? error : toCallError(error));
       }

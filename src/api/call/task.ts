@@ -9,6 +9,7 @@ import type { Outcome, Transaction } from '../../state/mvcc/transaction.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { GetOperation, Result, SessionOperation, SessionRequest } from '../../state/operation.js';
 import type { ReadView } from '../../state/read-view.js';
+import type { RequestMemory } from '../../state/request-memory.js';
 import { storeOperationProblem } from '../../state/writes/checks.js';
 import type { User } from '../access/policy.js';
 import type { KeysOfLease } from '../access/rights.js';
@@ -114,6 +115,8 @@ export interface Attempt<Response> {
   user: User | undefined;
   /** The keys of the task's leases, if other groups had to be asked for them. */
   keysOfLease: KeysOfLease | undefined;
+  /** Counts the keys of the task's ranges against the memory that all tasks share. */
+  memory: RequestMemory | undefined;
 }
 
 /** A stage with all that follow it. It can throw as well as reject. */

@@ -30,6 +30,7 @@ import {
   encodePut,
   encodeRange,
   encodeRangeStream,
+  sentWithin,
   withKeyValues,
   type EncodedReply,
   type RangeReply,
@@ -93,7 +94,7 @@ export class KeyValueApi {
   async *rangeStream(
     request: RangeRequest,
     run: (task: ReadTask<RangeReply>) => Promise<RangeReply>,
-  ): AsyncGenerator<Buffer> {
+  ): AsyncGenerator<Uint8Array> {
     checkStreamedRange(request);
     const slices = new TimeSlices(this.clock);
     for (const message of encodeRangeStream(await run(this.#rangeTask(request, unchanged)))) {
@@ -113,7 +114,8 @@ export class KeyValueApi {
       isSerializable: request.serializable,
       revision: requestedRevision(request) ?? 0,
       isRange: true,
-      respond: (view) => this.select(request, range, view).then(respond),
+      respond: (view) =>
+        this.select(request, range, view).then((reply) => respond({ ...reply, memory: view.memory?.keep() })),
     };
   }
 
@@ -123,22 +125,22 @@ export class KeyValueApi {
     const selection = new Selection(request, view.requestMemory());
     const counts = this.#counts.get(view.history) ?? new PageCounts();
     this.#counts.set(view.history, counts);
+    let firstKey = '';
     let lastKey = '';
     const visit = (version: Version): void => {
+      firstKey ||= version.key;
       lastKey = version.key;
       selection.add(version);
     };
-    const keysIn = await view.scan(range, visit, revision, () => selection.isComplete, !request.keysOnly);
-    let rest = 0;
-    if (keysIn !== undefined && range.end !== undefined) {
-      const page = {
-        lastKey,
-        rangeEnd: range.end,
-        revision,
-        pageKeys: request.countOnly ? 0 : Number(request.limit),
-      };
-      rest = await counts.countAfter(page, keysIn, new TimeSlices(this.clock));
-    }
+    const needsValues = !request.keysOnly && !request.countOnly;
+    const countKeys = await view.scan(range, visit, revision, () => selection.isComplete, needsValues);
+    const rest =
+      countKeys === undefined || range.end === undefined
+        ? 0
+        : await counts.countAfter(
+            { firstKey, lastKey, keyCount: selection.count, rangeEnd: range.end, revision },
+            countKeys,
+          );
     return {
       ...selection.finish(),
       count: selection.count + rest,
@@ -215,7 +217,9 @@ export class KeyValueApi {
       isRange: false,
       respond: (view, revision) =>
         readsRanges(transaction)
-          ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction))
+          ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction)).then((encoded) =>
+              sentWithin(view.memory?.keep(), encoded),
+            )
           : respond(view.evaluate(transaction)),
     };
   }
@@ -231,7 +235,7 @@ export class KeyValueApi {
     request: TxnRequest | undefined,
     revision: number,
     reply: Promise<TransactionReply>,
-  ): Promise<Encoded> {
+  ): Promise<EncodedReply> {
     return encodeLongTransaction(
       request,
       this.#headers.encodedAt(revision),

@@ -1,24 +1,22 @@
 import sortedBTree from 'sorted-btree';
-import type { TimeSlices } from '../../runtime/time-slices.js';
 import { compareKeys } from '../../state/mvcc/key-range.js';
-import type { ExistingKeys } from '../../state/read-view.js';
+import type { CountKeys } from '../../state/read-view.js';
 
 const memoryLimitBytes = 16 * 2 ** 20;
 /** Approximate memory of a mark and of a list, without their keys. */
 const markBytes = 96;
 const listBytes = 512;
 const markedKeyLimitBytes = 4096;
-const leastKeysPerMark = 32;
-/** A count that would leave more marks spaces them further apart. Later pages fill the gaps. */
-const marksPerCount = 1024;
+/** Fewer keys are counted again. */
+const leastMarkedCount = 32;
 
-/** The end of a page, and the list to which it belongs. */
-export interface PageEnd {
+/** The keys that were read for a page, and the list to which it belongs. */
+export interface Page {
+  readonly firstKey: string;
   readonly lastKey: string;
+  readonly keyCount: number;
   readonly rangeEnd: string;
   readonly revision: number;
-  /** The limit of the request, or 0 if no further page is expected. */
-  readonly pageKeys: number;
 }
 
 interface List {
@@ -27,11 +25,10 @@ interface List {
   bytes: number;
 }
 
-type Mark = readonly [key: string, count: number];
-
 /**
  * Each page of a list reports the number of keys from its start to the end of the range. Counting them would make paging quadratic, so a
- * count leaves marks where later pages will end, and stops at the first mark. What a revision contains never changes.
+ * page leaves a mark, and the next one counts only the keys between the two: none, unless other replicas have served pages meanwhile. What
+ * a revision contains never changes.
  */
 export class PageCounts {
   /** The least recently used list comes first. */
@@ -39,28 +36,19 @@ export class PageCounts {
   #bytes = 0;
 
   /** Counts the keys after a page. */
-  async countAfter(page: PageEnd, keysIn: ExistingKeys, slices: TimeSlices): Promise<number> {
-    const { lastKey, rangeEnd, revision, pageKeys } = page;
+  async countAfter(page: Page, countKeys: CountKeys): Promise<number> {
+    const { firstKey, lastKey, keyCount, rangeEnd, revision } = page;
     const name = `${revision} ${rangeEnd}`;
-    const [markedKey, markedCount = 0] = this.#use(name)?.marks.getPairOrNextHigher(lastKey) ?? [];
+    const [markedKey, markedCount = 0] = this.#use(name)?.marks.getPairOrNextLower(lastKey) ?? [];
     if (markedKey === lastKey) return markedCount;
-    const end = markedKey === undefined ? rangeEnd : `${markedKey}\0`;
-    let spacing = pageKeys > 0 ? pageKeys * Math.ceil(leastKeysPerMark / pageKeys) : Infinity;
-    let passed: Mark[] = [[lastKey, 0]];
-    let count = 0;
-    await slices.forEach(keysIn({ key: `${lastKey}\0`, end }), (key) => {
-      if (key === undefined || ++count % spacing > 0 || key.length > markedKeyLimitBytes) return;
-      if (passed.push([key, count]) <= marksPerCount) return;
-      spacing *= 2;
-      passed = passed.filter(([, position]) => position % spacing === 0);
-    });
-    const total = count + markedCount;
-    if (count >= leastKeysPerMark)
-      this.#add(
-        name,
-        passed.map(([key, position]) => [key, total - position]),
-      );
-    return total;
+    let count: number;
+    // A page reads one key beyond its limit, which is the first of the next one.
+    if (markedKey === firstKey) count = markedCount - (keyCount - 1);
+    else if (markedKey === undefined) count = await countKeys({ key: `${lastKey}\0`, end: rangeEnd });
+    else count = markedCount - (await countKeys({ key: `${markedKey}\0`, end: `${lastKey}\0` }));
+    if (count >= leastMarkedCount && lastKey.length <= markedKeyLimitBytes)
+      this.#moveMark(name, markedKey, lastKey, count);
+    return count;
   }
 
   #use(name: string): List | undefined {
@@ -69,13 +57,14 @@ export class PageCounts {
     return list;
   }
 
-  #add(name: string, marks: readonly Mark[]): void {
+  #moveMark(name: string, from: string | undefined, to: string, count: number): void {
     const list = this.#use(name) ?? {
       marks: new sortedBTree.default<string, number>(undefined, compareKeys),
       bytes: 0,
     };
     let addedBytes = list.bytes === 0 ? listBytes + name.length : 0;
-    for (const [key, count] of marks) if (list.marks.set(key, count)) addedBytes += markBytes + key.length;
+    if (from !== undefined && list.marks.delete(from)) addedBytes -= markBytes + from.length;
+    if (list.marks.set(to, count)) addedBytes += markBytes + to.length;
     list.bytes += addedBytes;
     this.#bytes += addedBytes;
     this.#lists.set(name, list);

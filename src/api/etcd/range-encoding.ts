@@ -1,5 +1,5 @@
 import { revisionOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
-import { TooManyKeys } from '../../state/request-memory.js';
+import { TooManyKeys, type RequestMemory } from '../../state/request-memory.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Selected } from './range.js';
 import type { TimeSlices } from '../../runtime/time-slices.js';
@@ -24,6 +24,8 @@ const messageLimitBytes = 2 ** 31 - 1;
 export interface RangeReply extends Selected {
   /** Encoded. */
   readonly header: Uint8Array;
+  /** Has counted the versions, and is kept until they are sent. */
+  readonly memory?: RequestMemory | undefined;
 }
 
 /** An encoded message, whose parts are produced when they are sent. */
@@ -102,11 +104,22 @@ export async function withKeyValues(
 }
 
 /** Encodes a `RangeResponse`. */
-export const encodeRange = (reply: RangeReply, slices: TimeSlices): Promise<EncodedReply> =>
-  withKeyValues(encodeRest(reply), rangeTags.kvs, reply, slices);
+export const encodeRange = async (reply: RangeReply, slices: TimeSlices): Promise<EncodedReply> =>
+  sentWithin(reply.memory, await withKeyValues(encodeRest(reply), rangeTags.kvs, reply, slices));
+
+export const sentWithin = (
+  memory: RequestMemory | undefined,
+  { length, parts }: EncodedReply,
+): EncodedReply => ({
+  length,
+  parts: memory?.sending(parts) ?? parts,
+});
 
 /** Encodes messages `RangeStreamResponse`. Only the last one has a header and the count. */
-export function* encodeRangeStream(reply: RangeReply): Generator<Buffer> {
+export const encodeRangeStream = (reply: RangeReply): Iterable<Uint8Array> =>
+  reply.memory?.sending(streamedMessages(reply)) ?? streamedMessages(reply);
+
+function* streamedMessages(reply: RangeReply): Generator<Buffer> {
   let last: Uint8Array = noBytes;
   for (const part of keyValueParts(reply)) {
     if (last.length > 0) yield encodeStreamResponse(last, noBytes);

@@ -4,6 +4,7 @@ import {
   RangeRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
+import { withShortValue } from '../../state/mvcc/chunk.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { revisionOf, type Version } from '../../state/mvcc/version.js';
 import type { RequestMemory } from '../../state/request-memory.js';
@@ -150,8 +151,9 @@ export class Selection {
   add(version: Version): void {
     this.#count += 1;
     if (this.isComplete || this.#filter?.(version) === false) return;
-    this.memory?.count(version);
-    this.#selected.push(version);
+    const held = this.#isSortedByValue ? withShortValue(version) : version;
+    this.memory?.count(held);
+    this.#selected.push(held);
   }
 
   finish(): Selected {

@@ -43,7 +43,7 @@ const isDamage = (error: unknown): boolean =>
   damageCodes.includes(codeOf(error)) ||
   errorMessage(error).startsWith('Invalid key size');
 
-const reusedViewBytes = 2048;
+const reusedViewBytes = 4096;
 let viewed: Buffer | undefined;
 let views: (Buffer | undefined)[] = [];
 

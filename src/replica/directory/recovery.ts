@@ -114,12 +114,12 @@ interface FoundStateFile {
 
 /** Opens the state files, and returns the valid one with the latest slot. */
 async function findStateFile(options: LoadOptions): Promise<FoundStateFile> {
-  const { directory, state, logger, stateMemoryBytes = defaultStateMemoryBytes } = options;
+  const { directory, state, logger } = options;
   const found: FoundStateFile = {};
   for (const name of directory.stateFiles.found) {
     try {
       const file = await directory.stateFiles.open(name);
-      const builder = readState(file.table, (newSink) => state.builder(newSink), stateMemoryBytes / 2);
+      const builder = readState(file.table, (newSink) => state.builder(newSink));
       const through = builder.header?.through ?? -1;
       if (through > (found.best?.file.through ?? -1)) found.best = { file: { ...file, through }, builder };
     } catch (error) {

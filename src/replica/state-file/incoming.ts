@@ -16,7 +16,7 @@ export const defaultStateMemoryBytes = 32 * 2 ** 20;
 
 export interface StateFileOptions {
   readonly files: StateFiles;
-  /** A larger state moves to a state file. Commits and the cache then have half this size. */
+  /** A larger state moves to a state file. Commits then have half this size. */
   readonly memoryBytes: number;
   readonly clock: Clock;
 }
@@ -128,7 +128,8 @@ export class IncomingState {
     this.#chunks = undefined;
     const { table } = (this.#file = await files.create());
     this.#builder = this.state.builder(
-      (revisions, leases) => (this.#versions = new TableBuilder(revisions, leases, table, memoryBytes / 2)),
+      (revisions, leases, { hasSummarizedKeys }) =>
+        (this.#versions = new TableBuilder(revisions, leases, table, memoryBytes / 2, hasSummarizedKeys)),
     );
     for (const chunk of chunks) {
       await this.take(chunk);

@@ -44,7 +44,8 @@ export class StateKeeper {
   #afterSlot: (() => void) | undefined;
   #copy: Copy | undefined;
   #defragmented: Promise<void> | undefined;
-  #running: { readonly beganMs: number; readonly changeCount: number } | undefined;
+  /** The start of the running commit, and what waited then. */
+  #running: { readonly beganMs: number; readonly changeCount: number; readonly commits: number } | undefined;
   #isClosed = false;
 
   constructor(readonly options: KeeperOptions) {}
@@ -78,16 +79,31 @@ export class StateKeeper {
     );
   }
 
+  /** Whether a commit would free space, or convert a further part of the file to the form of the state version. */
+  get needsUpkeep(): boolean {
+    const { versions, version } = this.options.state;
+    const stored = versions?.stored;
+    return (
+      this.hasGarbage ||
+      (stored !== undefined && version.hasSummarizedKeys && stored.counts?.isSummarized !== true)
+    );
+  }
+
+  /** Whether the changes in memory leave no room for a command that changes many keys. */
+  get isMemoryFull(): boolean {
+    return this.options.state.versions?.stored !== undefined && this.#waitingCommits() > congestionFactor;
+  }
+
   get isCongested(): boolean {
     const { state, clock } = this.options;
     const store = state.versions;
     if (store?.unstored === undefined) return false;
-    const hasFile = store.stored !== undefined;
-    const isMemoryFull = this.#waitingCommits() > congestionFactor;
-    if (hasFile && isMemoryFull) return true;
+    // One deletion can fill the memory. Other writes need not wait for its commit, which is long.
+    if (this.isMemoryFull && this.#waitingCommits() - (this.#running?.commits ?? 0) > 1) return true;
     if (this.#running === undefined) return false;
     const { changeCount, beganMs } = this.#running;
-    const allowed = hasFile || isMemoryFull ? allowedCommits : allowedCommitsInMove;
+    const isMoving = store.stored === undefined && this.#waitingCommits() <= congestionFactor;
+    const allowed = isMoving ? allowedCommitsInMove : allowedCommits;
     return this.#waitingChanges() - changeCount > this.#commitChanges() * allowed(clock.now() - beganMs);
   }
 
@@ -105,7 +121,11 @@ export class StateKeeper {
       this.#betweenSlots(async () => {
         const store = state.versions;
         if (store === undefined || !this.isInCharge) return;
-        this.#running = { beganMs: clock.now(), changeCount: this.#waitingChanges() };
+        this.#running = {
+          beganMs: clock.now(),
+          changeCount: this.#waitingChanges(),
+          commits: this.#waitingCommits(),
+        };
         try {
           await (store.stored === undefined ? this.#move(store) : this.#commit(store, store.stored));
         } finally {
@@ -167,7 +187,8 @@ export class StateKeeper {
     const { state, files, clock } = this.options;
     const file = files.current;
     if (file?.table !== stored.table) throw new Error('the store does not read from the current state file');
-    const commit = new StoreCommit(store, stored, Math.ceil(this.#commitBytes() / commitBytesPerChange));
+    const upkeepLimit = Math.ceil(this.#commitBytes() / commitBytesPerChange);
+    const commit = new StoreCommit(store, stored, upkeepLimit, state.version.hasSummarizedKeys);
     const snapshot = stored.withoutHolds(() => state.snapshot());
     this.restBytes = await addRest(commit.batch, file, snapshot, clock);
     await new TimeSlices(clock).run(commit.encode());
@@ -205,7 +226,8 @@ export class StateKeeper {
     const { clock, memoryBytes } = this.options;
     const view = snapshot.view.store.versions;
     if (view === undefined) throw new Error('the state has no versioned store');
-    const builder = new TableBuilder(view, new Leases(), file.table, memoryBytes / 2);
+    const { hasSummarizedKeys } = snapshot.view.version;
+    const builder = new TableBuilder(view, new Leases(), file.table, memoryBytes / 2, hasSummarizedKeys);
     const slices = new TimeSlices(clock);
     for (const bytes of builder.copy(view)) {
       if (this.#isClosed) throw new ReadExpired();

@@ -8,15 +8,22 @@ const chunkLimitChanges = 1024;
 const changeBytes = 24;
 const versionBytes = 136;
 
-/** Longer values have a record of their own in the state file, and are read only when they are used. */
+/** Longer values have a row of their own in the state file. */
 export const shortValueBytes = 1536;
 
-/** Approximate memory of a version. */
+/** Approximate memory of a version. The value of a stored one stays on disk. */
 export const memoryBytesOf = (version: Version): number =>
   changeBytes +
   versionBytes +
   version.key.length +
-  ((version.valueBytes ?? 0) > shortValueBytes ? 0 : version.value.length);
+  (version.valueBytes === undefined ? version.value.length : 0);
+
+/** For a caller that uses a value many times: returns a version that has it in memory, unless it is long. */
+export function withShortValue(version: Version): Version {
+  if ((version.valueBytes ?? Infinity) > shortValueBytes) return version;
+  const { value, valueFirst, valueSecond } = version;
+  return { ...version, value, valueFirst, valueSecond, valueBytes: undefined };
+}
 
 /** A change of a key, with the version that it replaced; undefined if the key did not exist, or if that version is compacted. */
 export interface StoreEvent {

@@ -44,7 +44,7 @@ export function* decide(
   for (const compare of transaction.compares) {
     const { key, end } = compare.range;
     isSuccess =
-      store && end === undefined ? holdsFor(compare, store.peek(key)) : yield* holdsInRange(compare, scan);
+      store && end === undefined ? holdsFor(compare, store.get(key)) : yield* holdsInRange(compare, scan);
     if (!isSuccess) break;
   }
   decision.succeeded.push(isSuccess);

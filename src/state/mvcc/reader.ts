@@ -1,14 +1,15 @@
 import { countBefore } from '../../runtime/binary-search.js';
 import sortedBTree from 'sorted-btree';
 import { ReadExpired } from '../../runtime/table.js';
-import { resultsOf, type Steps } from '../../runtime/time-slices.js';
+import { resultsOf, type Sliced, type Steps } from '../../runtime/time-slices.js';
 import { changesIn, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
+import type { CountedRange, KeyCounts } from './disk/key-counts.js';
 import { IndexEntry } from './disk/key-index.js';
 import type { ReadAhead } from './disk/read-ahead.js';
 import { StoredVersion } from './disk/record.js';
 import type { StoredVersions } from './disk/stored-versions.js';
-import { compareKeys, endOf, type KeyRange } from './key-range.js';
-import { endsVersion, live, type Version } from './version.js';
+import { compareKeys, endOf, unlimited, type KeyRange } from './key-range.js';
+import { endsVersion, isTombstone, live, type Version } from './version.js';
 
 /** A point in the order of all changes: behind the first `index` changes of a revision. Default: behind all of them. */
 export interface Position {
@@ -27,12 +28,19 @@ export interface RecentVersions {
   readonly newest: Tree;
   readonly chunks: () => readonly Chunk[];
   readonly draft: () => Chunk | undefined;
+  /** Whether an import has set keys that neither the file nor the chunks have. */
+  readonly hasAdopted?: boolean;
 }
+
+/** A count prefers the index if reading the changes would take longer. */
+const keysPerChange = 2;
+const leastCountedChanges = 64;
 
 /** Reads the versions in memory and, behind them, those in the state file. */
 export class VersionReader {
   readonly #storedRevision: number;
   readonly #adoptions: number | undefined;
+  readonly #counts: KeyCounts | undefined;
 
   /** @param heldRevision where the history begins for a reader that outlives its turn */
   constructor(
@@ -43,6 +51,7 @@ export class VersionReader {
   ) {
     this.#storedRevision = stored?.progress.revision ?? -1;
     this.#adoptions = stored?.adoptions;
+    this.#counts = recent.hasAdopted === false ? stored?.counts : undefined;
     this.hold();
   }
 
@@ -118,6 +127,42 @@ export class VersionReader {
     }
   }
 
+  /** The number of `existingKeys`. A frozen reader takes most of it from the counts of the state file. */
+  *countKeys(range: KeyRange, revision: number): Sliced<number> {
+    const inner = this.#counts?.within(range.key, endOf(range));
+    let count = inner && (yield* this.#countAt(inner, revision));
+    const rest = inner === undefined || count === undefined ? [range] : endsAround(inner, range);
+    count ??= 0;
+    for (const part of rest) {
+      for (const key of this.existingKeys(part, revision)) {
+        if (key !== undefined) count += 1;
+        yield;
+      }
+    }
+    return count;
+  }
+
+  /**
+   * Corrects a count of the file by the changes between its revision and another one. Returns undefined if these are too
+   * many, or include a moved version, which is visible below its position.
+   */
+  *#countAt({ first, end, keyCount }: CountedRange, revision: number): Sliced<number | undefined> {
+    const storedRevision = this.#storedRevision;
+    let count = keyCount;
+    let restChanges = leastCountedChanges + Math.floor(keyCount / keysPerChange);
+    for (const { change } of this.changes(Math.min(revision, storedRevision) + 1, 0, Infinity)) {
+      const { key, modRevision } = change;
+      if (modRevision > this.horizon) break;
+      if (restChanges-- === 0) return undefined;
+      yield;
+      if (key < first || (end !== undefined && key >= end)) continue;
+      if (change.origin !== undefined) return undefined;
+      const addedKeys = isTombstone(change) ? -1 : Number(!endsVersion(change));
+      count += addedKeys * (Number(modRevision <= revision) - Number(modRevision <= storedRevision));
+    }
+    return count;
+  }
+
   /** See `VersionedStore.changes`. */
   changes(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
     return revision > this.#storedRevision
@@ -130,7 +175,7 @@ export class VersionReader {
     const loaded =
       this.stored &&
       ahead.over(changes, this.stored, (change) =>
-        change instanceof StoredVersion ? change.previous : undefined,
+        change instanceof StoredVersion ? change.links?.previous : undefined,
       );
     for (const change of loaded ?? changes) {
       this.#check();
@@ -156,7 +201,9 @@ export class VersionReader {
   #loadedHeads(range: KeyRange, ahead: ReadAhead | undefined): Iterable<Version | IndexEntry> {
     const heads = this.#heads(range);
     if (ahead === undefined || this.stored === undefined) return heads;
-    return ahead.over(heads, this.stored, (head) => (head instanceof IndexEntry ? head : undefined));
+    return ahead.over(heads, this.stored, (head) =>
+      head instanceof IndexEntry || (ahead.needsValues && head instanceof StoredVersion) ? head : undefined,
+    );
   }
 
   /** The newest version of each key. One in memory hides the stored one. */
@@ -164,7 +211,8 @@ export class VersionReader {
     const end = endOf(range);
     const recent: Iterator<Version, undefined> = this.recent.newest.values(range.key);
     let version = recent.next().value;
-    const isEarlier = ({ key }: IndexEntry): boolean => version === undefined || key < version.key;
+    const isEarlier = ({ key }: { readonly key: string }): boolean =>
+      version === undefined || key < version.key;
     for (const page of this.stored?.index.pages(range.key, end) ?? []) {
       // Few keys are in memory, so a search needs fewer comparisons than a merge.
       let earlierCount = countBefore(page, isEarlier);
@@ -189,4 +237,10 @@ export class VersionReader {
   #check(): void {
     if (!this.hold()) throw new ReadExpired();
   }
+}
+
+/** The parts of a range before and after some of its spans. */
+function endsAround({ first, end }: CountedRange, range: KeyRange): KeyRange[] {
+  const before = first > range.key ? [{ key: range.key, end: first }] : [];
+  return end === undefined ? before : [...before, { key: end, end: endOf(range) ?? unlimited }];
 }

@@ -156,22 +156,16 @@ export class VersionedStore implements StoreCounters {
 
   /** Returns the version of a key, now or at a position that is not compacted. */
   get(key: string, at: Position | undefined = this.#draft?.shown.at): Version | undefined {
-    return live(this.#reader.visibleAt(at, this.#newestOf(key, true)));
-  }
-
-  /** As `get` of the present version, but leaves a long value on disk until it is used. */
-  peek(key: string): Version | undefined {
-    return live(this.#reader.visibleAt(this.#draft?.shown.at, this.#newestOf(key, false)));
+    return live(this.#reader.visibleAt(at, this.#newestOf(key)));
   }
 
   /**
    * If `get` is likely to wait for the disk, returns a promise after which it will not.
-   * @param needsValue false for `peek`, `put` and `delete`, which leave a long value on disk
+   * @param needsValue false for a put, a deletion, and a compare of anything but the value
    */
   prefetch(key: string, needsValue = true): Promise<void> | undefined {
     const { stored } = this;
-    if (stored?.table.isCold !== true || (this.#newest.get(key) ?? stored.cache.get(key)) !== undefined)
-      return undefined;
+    if (stored?.table.isCold !== true || this.#newest.has(key)) return undefined;
     // The read that follows reports any failure.
     return stored.prefetch(key, needsValue).catch(() => undefined);
   }
@@ -189,8 +183,9 @@ export class VersionedStore implements StoreCounters {
   /** Returns a reader that goes on reading the present versions when the store changes. */
   frozen(): VersionReader {
     const [chunks, draft] = [[...this.#history.inMemory], this.#draft?.chunk];
+    const hasAdopted = (this.#unstored?.adopted.length ?? 0) > 0;
     return new VersionReader(
-      { newest: this.#newest.clone(), chunks: () => chunks, draft: () => draft },
+      { newest: this.#newest.clone(), chunks: () => chunks, draft: () => draft, hasAdopted },
       this.stored,
       this.historyRevision,
       this.#revision,
@@ -217,7 +212,7 @@ export class VersionedStore implements StoreCounters {
   }
 
   put(key: HashedBytes, value: HashedBytes, lease?: LeaseId): void {
-    const newest = this.#newestOf(key.text, false);
+    const newest = this.#newestOf(key.text);
     const before = live(newest);
     if (before === undefined) this.#keyCount += 1;
     const createRevision = before === undefined ? this.#nextRevision() : before.createRevision;
@@ -228,7 +223,7 @@ export class VersionedStore implements StoreCounters {
   /** Deletes all keys in a range, in their order. */
   delete(range: KeyRange): void {
     const versions =
-      range.end === undefined ? [live(this.#newestOf(range.key, false))] : [...this.range(range, latest)];
+      range.end === undefined ? [live(this.#newestOf(range.key))] : [...this.range(range, latest)];
     for (const version of versions) if (version !== undefined) this.deleteVersion(version);
   }
 
@@ -246,7 +241,7 @@ export class VersionedStore implements StoreCounters {
     { createRevision, modRevision, version }: Pick<Version, 'createRevision' | 'modRevision' | 'version'>,
     lease?: LeaseId,
   ): void {
-    const newest = this.#newestOf(key.text, false);
+    const newest = this.#newestOf(key.text);
     const origin = { revision: modRevision, isFirst: live(newest) === undefined };
     if (origin.isFirst && version === 0) return;
     this.#keyCount += Number(origin.isFirst) - Number(version === 0);
@@ -263,7 +258,7 @@ export class VersionedStore implements StoreCounters {
   /** For an import, before the first change: sets a key without history, or removes it if the version is a tombstone. */
   adopt(version: Version): void {
     const { key, lease } = version;
-    const before = live(this.#newestOf(key, false));
+    const before = live(this.#newestOf(key));
     const added = Number(!isTombstone(version)) - Number(before !== undefined);
     this.#keyCount += added;
     this.#versionCount += added;
@@ -423,8 +418,8 @@ export class VersionedStore implements StoreCounters {
     );
   }
 
-  #newestOf(key: string, needsValue: boolean): Version | undefined {
-    return this.#newest.get(key) ?? this.#reader.stored?.newest(key, needsValue);
+  #newestOf(key: string): Version | undefined {
+    return this.#newest.get(key) ?? this.#reader.stored?.newest(key);
   }
 
   #change(

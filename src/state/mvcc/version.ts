@@ -46,7 +46,9 @@ export interface Version extends Hash64 {
   /** Empty in a tombstone. */
   readonly value: string;
   /** Present if reading `value` can read from disk; see `valueBytesOf`. */
-  readonly valueBytes?: number;
+  readonly valueBytes?: number | undefined;
+  /** Present with `valueBytes`. Writes the value without making a string of it. */
+  copyValue?(target: Buffer, offset: number): void;
   /** Hash state of the value, as in `HashedBytes`. */
   readonly valueFirst: number;
   readonly valueSecond: number;

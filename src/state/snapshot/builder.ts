@@ -43,7 +43,7 @@ export interface BuiltState {
   readonly clusterId: string | undefined;
 }
 
-export type NewSink = (revisions: StoreRevisions, leases: Leases) => VersionSink;
+export type NewSink = (revisions: StoreRevisions, leases: Leases, version: StateVersion) => VersionSink;
 
 type Phase =
   | { readonly kind: 'building' }
@@ -197,7 +197,7 @@ export class StateBuilder implements SnapshotBuilder {
     this.header = header;
     if (header.revisions !== undefined) {
       const { lastRenewal, ...revisions } = header.revisions;
-      this.#versions = this.newSink(revisions, new Leases(lastRenewal));
+      this.#versions = this.newSink(revisions, new Leases(lastRenewal), stateVersionOf(header.stateVersion));
     }
     this.#sessions = new Sessions(this.sessionParameters, {
       firstClientId: header.firstClientId,

@@ -30,13 +30,9 @@ export function* putRest(batch: TableBatch, table: Table, { view, digest }: View
 }
 
 /** Returns a finished builder whose store reads from the table. @throws TableDamage, InvalidSnapshot */
-export function readState(
-  table: Table,
-  newBuilder: (newSink: NewSink) => StateBuilder,
-  cacheBytes: number,
-): StateBuilder {
+export function readState(table: Table, newBuilder: (newSink: NewSink) => StateBuilder): StateBuilder {
   const builder = newBuilder((revisions, leases) =>
-    tallyFor(revisions, leases, () => openStore(table, leases, cacheBytes)),
+    tallyFor(revisions, leases, () => openStore(table, leases)),
   );
   for (const [, chunk] of rowsOf({ table }, sections.rest + addressOf(0), after(sections.rest)))
     builder.take(chunk);

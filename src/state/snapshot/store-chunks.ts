@@ -1,7 +1,7 @@
 import type { Steps } from '../../runtime/time-slices.js';
 import type { Lease, LeasesView } from '../mvcc/leases.js';
 import type { StoreView } from '../mvcc/store.js';
-import { isTombstone, noBytes, valueOf, type HashedBytes, type Version } from '../mvcc/version.js';
+import { isTombstone, noBytes, type HashedBytes, type Version } from '../mvcc/version.js';
 import type { ChunkContent, VersionFragment, VersionsContent } from './format.js';
 import { contentLimitBytes, pack, type Sized } from './packing.js';
 
@@ -31,7 +31,7 @@ function* versionFragments(versions: Steps<Version>): Steps<Sized<VersionFragmen
       yield undefined;
       continue;
     }
-    const value = valueOf(version);
+    const value = { ...noBytes, text: version.value };
     const { length } = value.text;
     let { key } = version;
     const fixedBytes = versionOverheadBytes + (version.origin ? originOverheadBytes : 0);

@@ -4,7 +4,6 @@ import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import { PageCounts } from '../../../src/api/etcd/page-counts.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { TimeSlices } from '../../../src/runtime/time-slices.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import { ReadView } from '../../../src/state/read-view.js';
@@ -46,7 +45,7 @@ describe('paging through a range', () => {
       ];
       expect(counts).to.deep.equal([3000 - first, 2900 - first, 2800 - first]);
     }
-    expect(rowsRead).to.be.within(2000, 3 * 3 * 2000);
+    expect(rowsRead, 'pages are read in growing steps').to.be.within(2000, 3 * 2 * 2000);
     rowsRead = 0;
     for (let first = 1010; first < 3100; first += 150)
       expect(await countOf(`${first - 1}\0`, '4', 1951n)).to.equal(Math.max(0, 2950 - first));
@@ -67,41 +66,38 @@ describe('the counts of pages', () => {
   function counterOf(keyCount: number, keyBytes: number) {
     const counts = new PageCounts();
     const keyOf = (number: number) => String(number).padStart(6, '0').padEnd(keyBytes);
-    return async (last: number, pageKeys: number, revision = 1) => {
+    return async (last: number, revision = 1) => {
       let keysRead = 0;
-      function* keysIn({ key, end }: KeyRange) {
-        for (let number = parseInt(key) + 1; number < keyCount && keyOf(number) < end!; number += 1) {
+      const countKeys = ({ key, end }: KeyRange) => {
+        for (let number = parseInt(key) + 1; number < keyCount && keyOf(number) < end!; number += 1)
           keysRead += 1;
-          yield* [undefined, keyOf(number)];
-        }
-      }
-      const page = { lastKey: keyOf(last), rangeEnd: 'z', revision, pageKeys };
-      expect(await counts.countAfter(page, keysIn, new TimeSlices(instantClock))).to.equal(
-        keyCount - 1 - last,
-      );
+        return Promise.resolve(keysRead);
+      };
+      const page = { firstKey: keyOf(last), lastKey: keyOf(last), keyCount: 1, rangeEnd: 'z', revision };
+      expect(await counts.countAfter(page, countKeys)).to.equal(keyCount - 1 - last);
       return keysRead;
     };
   }
 
   it('are exact for pages of any size in any order', async () => {
     const [count, random] = [counterOf(5000, 6), seededRandom(1)];
-    for (let page = 0; page < 500; page += 1) await count(random.below(5000), random.below(100));
+    for (let page = 0; page < 500; page += 1) await count(random.below(5000));
   });
 
   it('read each key at most twice in a list of thousands of pages', async () => {
     const count = counterOf(100_000, 6);
     let keysRead = 0;
-    for (let last = 32; last < 100_000; last += 32) keysRead += await count(last, 32);
+    for (let last = 32; last < 100_000; last += 32) keysRead += await count(last);
     expect(keysRead).to.be.within(100_000, 200_000);
   });
 
   it('give up the least recently used lists to bound their memory', async () => {
     const count = counterOf(33, 4000);
-    await count(0, 32);
-    for (let revision = 2; revision < 2500; revision += 1) {
-      await count(0, 32, revision);
-      expect(await count(0, 32)).to.equal(0);
+    await count(0);
+    for (let revision = 2; revision < 5000; revision += 1) {
+      await count(0, revision);
+      expect(await count(0)).to.equal(0);
     }
-    expect(await count(0, 32, 2)).to.equal(32);
+    expect(await count(0, 2)).to.equal(32);
   });
 });

@@ -26,9 +26,15 @@ async function coldState() {
   const { table } = pair.store.stored!;
   const get = table.get.bind(table);
   const cached = new Set<string>();
-  const cold = { pair, cached, faults: 0, sectionsRead: '' };
+  const cold = { pair, cached, faults: 0, sectionsRead: '', hasColdIndex: false };
   Object.defineProperty(table, 'isCold', { value: true });
   table.prefetch = (key) => Promise.resolve(void cached.add(key));
+  const scan = table.scan.bind(table);
+  table.scan = (from, to, limit, visit) =>
+    scan(from, to, limit, (key, row) => {
+      if (key.startsWith('k') && cold.hasColdIndex) cold.faults += 0.25;
+      visit(key, row);
+    });
   table.get = (key) => {
     cold.sectionsRead += key.charAt(0);
     if (!cached.has(key)) cold.faults += 1;
@@ -78,10 +84,10 @@ describe('a state file outside the page cache', () => {
     expect([store.revision - revision, cold.faults]).to.deep.equal([3, 0]);
   });
 
-  it('leaves a long value on disk that a put replaces', async () => {
+  it('loads only the index for a put', async () => {
     const { pair, cached } = await coldState();
     await pair.state.prefetch([pair.issue(transaction(putting('long')))]);
-    expect([...cached].map((key) => key[0])).to.deep.equal(['k', 'r']);
+    expect([...cached].map((key) => key[0])).to.deep.equal(['k']);
   });
 
   it('loads a long value that a slot needs just after it has named the key', async () => {
@@ -97,7 +103,7 @@ describe('a state file outside the page cache', () => {
     expect([...cached].map((key) => key[0])).to.deep.equal(['k', 'r', 'v']);
   });
 
-  it('reads a key once, and not its long value, for a put that compares its revision', async () => {
+  it('reads a key once, and not its record, for a put that compares its revision', async () => {
     const cold = await coldState();
     const { pair } = cold;
     const { revision } = pair.store;
@@ -111,7 +117,7 @@ describe('a state file outside the page cache', () => {
     await pair.state.prefetch([update]);
     cold.sectionsRead = '';
     pair.apply(update);
-    expect([cold.sectionsRead, cold.cached.size, pair.store.revision]).to.deep.equal(['kr', 2, revision + 1]);
+    expect([cold.sectionsRead, cold.cached.size, pair.store.revision]).to.deep.equal(['k', 1, revision + 1]);
   });
 
   it('reads each long value of a list once', async () => {
@@ -123,7 +129,7 @@ describe('a state file outside the page cache', () => {
     expect(Buffer.concat([...parts]).toString('latin1'))
       .to.have.lengthOf(length)
       .and.include('x'.repeat(5000));
-    expect(cold.sectionsRead).to.equal('v');
+    expect(cold.sectionsRead).to.equal('rv');
   });
 
   const deletions: Record<string, SessionOperation> = {
@@ -135,6 +141,7 @@ describe('a state file outside the page cache', () => {
       const cold = await coldState();
       const { state, store } = cold.pair;
       const budget = new SliceBudget(defaultSliceLimits);
+      cold.hasColdIndex = true;
       const work = (function* () {
         yield* state.applyInSlices(state.applied! + 1, [cold.pair.issue(operation)], budget);
       })();
@@ -204,7 +211,7 @@ describe('a state file outside the page cache', () => {
     const now = () => cold.faults * faultMs;
     const sleep = () => Promise.resolve(void pausesMs.push(now()));
     const clock = { now, sleep, timer: () => ({ cancel: () => undefined }) };
-    await new ReadView(cold.pair.state, clock).scan(everything, () => undefined);
+    await new ReadView(cold.pair.state, clock).scan(everything, ({ value }) => value);
     expect(Math.max(...pausesMs.map((ms, at) => (pausesMs[at + 1] ?? now()) - ms))).to.be.within(5, 10);
   });
 });

@@ -11,8 +11,10 @@ import { instantClock, PairedStates } from './paired-states.js';
 async function slowState() {
   const pair = new PairedStates(new SimulatedDisk(seededRandom(1)), 1);
   let next = 0;
-  const put = (count: number) =>
-    pair.run(transaction(...Array.from({ length: count }, () => putting(`key ${next++}`))));
+  const put = (count: number, valueBytes = 0) =>
+    pair.run(
+      transaction(...Array.from({ length: count }, () => putting(`key ${next++}`, 'x'.repeat(valueBytes)))),
+    );
   put(1);
   await pair.keeper.commit();
   const time = { ms: 0 };
@@ -54,6 +56,21 @@ describe('commits of small keys', () => {
     release();
     await committed;
     expect([keeper.isDue, keeper.isCongested]).to.deep.equal([true, false]);
+  });
+
+  it('go on during the commit of a large deletion, which only further large commands wait for', async () => {
+    const { keeper, put, release } = await slowState();
+    put(65, 2 ** 20);
+    expect([keeper.isCongested, keeper.isMemoryFull]).to.deep.equal([true, true]);
+    const committed = keeper.commit();
+    await turns();
+    put(15, 2 ** 20);
+    expect([keeper.isCongested, keeper.isMemoryFull]).to.deep.equal([false, true]);
+    put(2, 2 ** 20);
+    expect(keeper.isCongested).to.equal(true);
+    release();
+    await committed;
+    expect([keeper.isCongested, keeper.isMemoryFull]).to.deep.equal([false, false]);
   });
 
   it('keep a steady rate during a long move from memory, until 64 MiB wait', async () => {

@@ -6,6 +6,7 @@ import { ReadExpired, TableBatch } from '../../../src/runtime/table.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { ImportAction } from '../../../src/state/import-steps.js';
 import { ReadView } from '../../../src/state/read-view.js';
+import { MemoryBudget } from '../../../src/state/request-memory.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { bytesOf, everything, instantClock, PairedStates } from './paired-states.js';
 
@@ -185,12 +186,12 @@ describe('a state in a state file', () => {
   it('rejects a deletion that would not fit into memory', async () => {
     const { state } = await filled();
     const check = (range = everything) =>
-      new ReadView(state, instantClock, 1000).memoryCheck({
+      new ReadView(state, instantClock, new MemoryBudget(1000, instantClock)).memoryCheck({
         compares: [],
         success: [],
         failure: [{ kind: 'delete', range }],
       })!().catch(String);
-    expect(await check()).to.include('covers more than 5 keys');
+    expect(await check()).to.include('covers more than 6 keys');
     expect(await check({ key: 'key 2', end: 'key 5' })).to.equal(undefined);
   });
 });

@@ -10,10 +10,12 @@ import { encodeCommand } from '../../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';
+import { IndexEntry } from '../../../src/state/mvcc/disk/key-index.js';
 import { after } from '../../../src/state/mvcc/disk/layout.js';
 import { withPrefix } from '../../../src/state/mvcc/key-range.js';
 import type { Version } from '../../../src/state/mvcc/version.js';
 import type { Command, SessionOperation } from '../../../src/state/operation.js';
+import { stateVersions } from '../../../src/state/versions.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { SnapshotFiles } from '../../../src/storage/snapshots/files.js';
 import { StateFiles } from '../../../src/storage/state-files.js';
@@ -42,8 +44,9 @@ export const textOf = (version: Version | undefined) =>
 export const bytesOf = (snapshot: { chunks(): Iterable<Uint8Array> }) =>
   Buffer.concat([...snapshot.chunks()]).toString('latin1');
 
-const newState = () =>
+const newState = (initialStateVersion: number) =>
   new KeyValueStateMachine({
+    initialStateVersion,
     sessionParameters: defaultSessionParameters,
     historyLimits: { historyBytes: 6000, chunkBytes: 400 },
     chunkLimitFragments: 5,
@@ -51,8 +54,8 @@ const newState = () =>
 
 /** Applies the same log to a state in memory and to one with a state file. */
 export class PairedStates {
-  readonly newState = newState;
-  readonly memory = newState();
+  readonly newState = () => newState(this.initialStateVersion);
+  readonly memory: KeyValueStateMachine;
   keeper: StateKeeper;
   readonly #log: Uint8Array[] = [];
   readonly #issuer = new DrivenState();
@@ -60,7 +63,9 @@ export class PairedStates {
   constructor(
     public disk: Disk,
     private readonly memoryBytes = 1000,
+    private readonly initialStateVersion = stateVersions.maximum,
   ) {
+    this.memory = this.newState();
     this.keeper = this.#keeperOf(new StateFiles(disk, []));
     this.#issuer.state = this.memory;
     this.apply({ kind: 'open-session', idOffset: 0 });
@@ -130,12 +135,12 @@ export class PairedStates {
     await incoming.install();
   }
 
-  /** Commits until everything that is compacted is deleted. */
+  /** Commits until everything that is compacted is deleted, and the file is converted. */
   async sweep() {
     for (let round = 0; round < 1000; round += 1) {
       this.store.stored?.expireHolds();
       this.store.stored?.expireHolds();
-      if (round > 1 && !this.keeper.hasGarbage) return;
+      if (round > 1 && !this.keeper.needsUpkeep) return;
       await this.keeper.commit();
     }
     throw new Error('the garbage does not end');
@@ -157,6 +162,17 @@ export class PairedStates {
       ...[view.versionCount, 0, long.length],
     ]);
     expect(this.store.unstored?.bytes).to.equal(0);
+    const { counts, index } = this.store.stored!;
+    expect(count('s')).to.equal(counts?.spans.length ?? 0);
+    const keys = newest.filter(({ version }) => version > 0).map(({ key }) => key);
+    for (const [at, { start, keyCount }] of counts?.spans.entries() ?? []) {
+      const end = counts?.spans[at + 1]?.start;
+      const inSpan = keys.filter((key) => key >= start && (end === undefined || key < end));
+      expect(inSpan).to.have.lengthOf(keyCount);
+      expect(
+        inSpan.filter((key) => key.length <= 1900 && index.get(key) instanceof IndexEntry),
+      ).to.deep.equal([]);
+    }
   }
 
   expectSame(read: (state: KeyValueStateMachine) => unknown = (state) => bytesOf(state.snapshot())) {
@@ -164,6 +180,11 @@ export class PairedStates {
   }
 
   #keeperOf(files: StateFiles) {
-    return new StateKeeper({ state: newState(), files, memoryBytes: this.memoryBytes, clock: instantClock });
+    return new StateKeeper({
+      state: this.newState(),
+      files,
+      memoryBytes: this.memoryBytes,
+      clock: instantClock,
+    });
   }
 }

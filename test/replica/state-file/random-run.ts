@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { keptVersions } from '../../../src/etcd-data/kept-versions.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { TimeSlices } from '../../../src/runtime/time-slices.js';
+import { atOnce, TimeSlices } from '../../../src/runtime/time-slices.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
@@ -10,7 +10,7 @@ import type { SessionOperation } from '../../../src/state/operation.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { putting, transaction } from '../../state/driven-state.js';
-import { bytesOf, instantClock, PairedStates, textOf } from './paired-states.js';
+import { bytesOf, everything, instantClock, PairedStates, textOf } from './paired-states.js';
 
 /** The longest key that is indexed whole. */
 const long = 'c'.repeat(1900);
@@ -32,7 +32,7 @@ const keys = [
 ];
 const leases = ['1', '12', '-1'];
 
-/** Random commands between, and during, commits, restarts, transfers and defragmentations. */
+/** Random commands between, and during, commits, restarts, transfers, defragmentations and the conversion to state version 12. */
 export class RandomRun {
   readonly pair: PairedStates;
   readonly #compacts: boolean;
@@ -41,13 +41,14 @@ export class RandomRun {
     disk: Disk,
     private readonly random: Random,
   ) {
-    this.pair = new PairedStates(disk, this.#oneOf([100, 1000, 4000]));
+    this.pair = new PairedStates(disk, this.#oneOf([100, 1000, 4000]), this.#oneOf([11, 12]));
     this.#compacts = random.below(2) === 0;
   }
 
   async run(rounds: number) {
     const { pair } = this;
     for (let round = 0; round < rounds; round += 1) {
+      if (this.random.below(rounds) === 0) pair.apply({ kind: 'raise-version', stateVersion: 12 });
       await this.write();
       await this.#oneOf([
         () => this.#during(pair.keeper.commit()),
@@ -105,6 +106,7 @@ export class RandomRun {
           textOf,
         ),
         [...store.reader.existingKeys(range, revision)].filter(Boolean),
+        [range, everything].map((counted) => atOnce(store.frozen().countKeys(counted, revision))),
         Array.from(store.changes(revision), ({ change, before }) =>
           [change.first, before?.first].join(),
         ).join(),
@@ -135,7 +137,7 @@ export class RandomRun {
     if (this.random.below(5) === 0) return { kind: 'delete', range: this.#range() };
     const value = this.random
       .hex(2)
-      .padEnd(this.#oneOf([0, 0, 0, 0, 0, 9, shortValueBytes, shortValueBytes + 1]), '\xe9');
+      .padEnd(this.#oneOf([0, 0, 0, 0, 0, 9, shortValueBytes, shortValueBytes + 1, 4096]), '\xe9');
     return putting(this.#oneOf(keys), value, this.#oneOf([undefined, undefined, ...leases]));
   }
 

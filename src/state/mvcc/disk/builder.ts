@@ -6,25 +6,39 @@ import type { StoreRevisions, StoreView, VersionedStore } from '../store.js';
 import { checkOrder, follows, StoreTally, type VersionSink } from '../tally.js';
 import { isTombstone, liveBytesOf, type Version } from '../version.js';
 import { putCounters, storeOver } from './counters.js';
-import { IndexEntry } from './key-index.js';
-import { addressOf, after, leasePrefix, numbersIn, putChunk, putNumbers, sections } from './layout.js';
-import { putRecord, putVersion, type StoredVersion } from './record.js';
+import { SpanBuilder } from './key-counts.js';
+import {
+  addressOf,
+  after,
+  leasePrefix,
+  numbersIn,
+  putChunk,
+  putNumbers,
+  sections,
+  type Place,
+} from './layout.js';
+import { putLink, putVersion, type StoredVersion } from './record.js';
 import { StoredVersions } from './stored-versions.js';
 
 /** Writes the content of a `StoreView` into an empty table, in many commits and in bounded memory. */
 export class TableBuilder extends StoreTally implements VersionSink {
   readonly stored: StoredVersions;
   readonly #chunks = [new Chunk(this.historyRevision)];
+  readonly #spans = new SpanBuilder();
   #batch: TableBatch;
   #nextNumber = 0;
   #changeCount = 0;
 
-  /** @param limitBytes of a commit, and of the cache */
+  /**
+   * @param limitBytes of a commit
+   * @param isSummarized see `StateVersion.hasSummarizedKeys`
+   */
   constructor(
     revisions: StoreRevisions,
     leases: Leases,
     table: Table,
     private readonly limitBytes: number,
+    private readonly isSummarized: boolean,
   ) {
     super(revisions, leases);
     const { revision, historyRevision } = revisions;
@@ -35,7 +49,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
       swept: { modRevision: historyRevision, number: 0 },
     };
     this.#batch = new TableBatch(table);
-    this.stored = new StoredVersions(table, progress, historyRevision, limitBytes);
+    this.stored = new StoredVersions(table, progress, historyRevision);
   }
 
   /** Whether the caller should `flush`. */
@@ -47,7 +61,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
     super.add(kind, version);
     if (this.#isChange(version)) this.#changeCount += 1;
     const entry = this.#entryOf(version);
-    putVersion(this.#batch, this.stored.addressOf(entry), version);
+    this.#put(entry, version);
     if (kind === 'newest') this.#index(entry, version);
     else
       putNumbers(this.#batch, sections.unlinked + addressOf(this.versionCount), [
@@ -71,7 +85,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
       const kept =
         before === undefined || (isTombstone(before) && !this.#isChange(before)) ? undefined : before;
       const previous = kept && this.#place('superseded', kept);
-      putVersion(this.#batch, addressOf(change.modRevision, change.index), change, { previous });
+      this.#put(this.#entryOf(change), change, previous);
       this.#chunkOf(change).count(change, kept);
       yield liveBytesOf(change) + liveBytesOf(kept);
     }
@@ -96,6 +110,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
   async complete(slices: TimeSlices): Promise<void> {
     await slices.forEach(this.#chunks, (chunk) => putChunk(this.#batch, chunk));
     this.stored.progress = { ...this.stored.progress, nextNumber: this.#nextNumber };
+    if (this.isSummarized) this.stored.counts = this.#spans.finish(this.#batch);
     putCounters(this.#batch, this, this.stored.progress);
     await this.flush();
   }
@@ -109,21 +124,27 @@ export class TableBuilder extends StoreTally implements VersionSink {
     return modRevision >= this.historyRevision;
   }
 
-  #entryOf(version: Version): IndexEntry {
+  #entryOf(version: Version): Place {
     const number = this.#isChange(version) ? version.index : this.#nextNumber++;
-    return new IndexEntry(version.key, version.modRevision, number, isTombstone(version));
+    return { modRevision: version.modRevision, number };
+  }
+
+  #put(place: Place, version: Version, previous?: Place): void {
+    putVersion(this.#batch, this.stored.addressOf(place), version, this.isSummarized, { previous });
   }
 
   /** Counts a version, and writes it unless it is a change, which is written with its link. */
-  #place(kind: 'newest' | 'superseded', version: Version): IndexEntry {
+  #place(kind: 'newest' | 'superseded', version: Version): Place {
     super.add(kind, version);
     const entry = this.#entryOf(version);
-    if (!this.#isChange(version)) putVersion(this.#batch, this.stored.addressOf(entry), version);
+    if (!this.#isChange(version)) this.#put(entry, version);
     return entry;
   }
 
-  #index(entry: IndexEntry, { key, lease }: Version): void {
-    this.stored.index.put(this.#batch, entry);
+  #index(entry: Place, version: Version): void {
+    const { key, lease } = version;
+    this.stored.index.put(this.#batch, version, entry.number, this.isSummarized);
+    if (!isTombstone(version)) this.#spans.add(key);
     if (lease !== undefined) this.#batch.put(leasePrefix(lease) + this.stored.addressOf(entry), key);
   }
 
@@ -144,7 +165,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
       const previous = follows(change, candidate) ? candidate : undefined;
       this.#chunkOf(change).count(change, previous);
       if (previous !== undefined) {
-        putRecord(this.#batch, this.stored.addressOf(change), change, { previous });
+        putLink(this.#batch, this.stored.addressOf(change), this.stored.recordAt(change), previous);
         candidate = candidates.next().value;
       }
       last = change;

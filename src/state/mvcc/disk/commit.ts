@@ -1,12 +1,13 @@
 import { rowsOf, TableBatch } from '../../../runtime/table.js';
 import type { Chunk } from '../chunk.js';
 import type { VersionedStore } from '../store.js';
-import { isTombstone, liveBytesOf, type Version } from '../version.js';
+import { isTombstone, live, liveBytesOf, type Version } from '../version.js';
 import type { StoreTotals } from '../view.js';
 import { putCounters } from './counters.js';
-import { IndexEntry } from './key-index.js';
+import type { KeyCounts } from './key-counts.js';
 import { addressOf, leasePrefix, putChunk, sections, type Place } from './layout.js';
 import { deleteVersion, putVersion, StoredVersion } from './record.js';
+import { SpanUpdate } from './span-update.js';
 import type { FileProgress, StoredVersions } from './stored-versions.js';
 
 /** The newest version of a key within a commit. */
@@ -15,6 +16,8 @@ interface Head extends Place {
   readonly shortcut: Place | undefined;
   /** A version without history is written only if nothing without history supersedes it. */
   readonly isWritten: boolean;
+  /** Whether the key existed before the commit. */
+  readonly existed: boolean;
 }
 
 /** Brings a state file up to the present revision of its store. The store can change while the batch is encoded and written. */
@@ -24,17 +27,24 @@ export class StoreCommit {
   readonly #chunks: readonly Chunk[];
   readonly #adopted: readonly Version[];
   readonly #heads = new Map<string, Head>();
+  readonly #spans: SpanUpdate | undefined;
+  #counts: KeyCounts | undefined;
   #swept: Place;
   #nextNumber: number;
 
-  /** @param sweepLimit compacted changes to delete beyond the number of new ones */
+  /**
+   * @param upkeepLimit compacted changes to delete, and rows of the index to read for splits, beyond the number of new changes
+   * @param isSummarized see `StateVersion.hasSummarizedKeys`
+   */
   constructor(
     private readonly store: VersionedStore,
     private readonly stored: StoredVersions,
-    private readonly sweepLimit: number,
+    private readonly upkeepLimit: number,
+    private readonly isSummarized: boolean,
   ) {
     this.batch = new TableBatch(stored.table);
     this.#totals = store.totals();
+    this.#spans = isSummarized ? new SpanUpdate(stored, this.batch, this.#totals.keyCount) : undefined;
     // The last chunk goes on growing.
     this.#chunks = store.history
       .chunks()
@@ -50,7 +60,9 @@ export class StoreCommit {
   /** Fills the batch, and yields the bytes of each step. */
   *encode(): Generator<number> {
     const { batch } = this;
-    yield* this.#sweep();
+    const upkeepLimit = this.#chunks.reduce((sum, { changes }) => sum + changes.length, this.upkeepLimit);
+    yield* this.#spans?.split(upkeepLimit) ?? [];
+    yield* this.#sweep(upkeepLimit);
     for (const version of this.#adopted) yield this.#adopt(version);
     for (const chunk of this.#chunks) {
       if (chunk.firstRevision >= this.#totals.historyRevision) putChunk(batch, chunk);
@@ -58,12 +70,13 @@ export class StoreCommit {
         yield this.#change(change, chunk.superseded[position]);
     }
     for (const head of this.#heads.values()) yield this.#index(head);
+    this.#counts = this.#spans?.finish();
     putCounters(batch, this.#totals, this.#progress);
   }
 
   /** To be called when the batch is committed, and not during a draft. */
   complete(): void {
-    this.stored.advance(this.#progress);
+    this.stored.advance(this.#progress, this.#counts);
     this.store.evict(this.stored);
   }
 
@@ -77,7 +90,7 @@ export class StoreCommit {
   }
 
   /** Deletes what the changes below the floor have superseded, and their tombstones. */
-  *#sweep(): Generator<number> {
+  *#sweep(limitChanges: number): Generator<number> {
     const { batch, stored } = this;
     for (const [name] of rowsOf(
       stored,
@@ -87,11 +100,12 @@ export class StoreCommit {
       batch.delete(name);
       yield 0;
     }
-    let rest = this.#chunks.reduce((sum, { changes }) => sum + changes.length, this.sweepLimit);
+    let rest = limitChanges;
     for (const change of stored.changes(this.#swept, stored.floor - 1)) {
       this.#swept = { modRevision: change.modRevision, number: change.number };
       if (rest-- === 0) return;
-      if (change.previous !== undefined) deleteVersion(batch, stored.addressOf(change.previous));
+      const previous = change.links?.previous;
+      if (previous !== undefined) deleteVersion(batch, stored.addressOf(previous));
       if (isTombstone(change)) {
         deleteVersion(batch, stored.addressOf(change));
         const entry = stored.index.get(change.key);
@@ -118,6 +132,7 @@ export class StoreCommit {
       number: this.#nextNumber++,
       shortcut: undefined,
       isWritten: false,
+      existed: entry?.isDeleted === false,
     });
     return key.length;
   }
@@ -137,27 +152,29 @@ export class StoreCommit {
     }
     if (isWritten) {
       if (before !== undefined) this.#keep(before);
-      putVersion(batch, addressOf(modRevision, index), change, { previous, shortcut });
+      putVersion(batch, addressOf(modRevision, index), change, this.isSummarized, { previous, shortcut });
     }
-    this.#heads.set(key, { version: change, modRevision, number: index, shortcut, isWritten });
+    const existed = before?.existed ?? live(superseded) !== undefined;
+    this.#heads.set(key, { version: change, modRevision, number: index, shortcut, isWritten, existed });
     return liveBytesOf(change);
   }
 
   #index(head: Head): number {
     const { batch, stored } = this;
-    const { version, modRevision, number, isWritten } = head;
+    const { version, number, isWritten, existed } = head;
     const { key, lease } = version;
     stored.forget(key);
     this.#keep(head);
     if (isTombstone(version) && !isWritten) stored.index.delete(batch, key);
-    else stored.index.put(batch, new IndexEntry(key, modRevision, number, isTombstone(version)));
+    else stored.index.put(batch, version, number, this.isSummarized);
+    this.#spans?.count(key, Number(!isTombstone(version)) - Number(existed));
     if (lease !== undefined) batch.put(leasePrefix(lease) + stored.addressOf(head), key);
     return isWritten ? key.length : liveBytesOf(version);
   }
 
   #keep(head: Head): void {
     if (!head.isWritten && !isTombstone(head.version))
-      putVersion(this.batch, this.stored.addressOf(head), head.version);
+      putVersion(this.batch, this.stored.addressOf(head), head.version, this.isSummarized);
   }
 
   /** The place of the newest stored version of a key. */

@@ -4,6 +4,7 @@ import { History } from '../history.js';
 import type { Leases } from '../leases.js';
 import { emptyTree, VersionedStore } from '../store.js';
 import type { StoreTotals } from '../view.js';
+import { KeyCounts } from './key-counts.js';
 import { addressOf, after, numbersIn, putNumbers, readChunk, sections } from './layout.js';
 import { StoredVersions, type FileProgress } from './stored-versions.js';
 
@@ -34,8 +35,8 @@ export function storeOver(
   return store;
 }
 
-/** Reads the counters and the list of chunks, but no key. @throws TableDamage */
-export function openStore(table: Table, leases: Leases, cacheBytes: number): VersionedStore {
+/** Reads the counters, the chunks and the spans, but no key. @throws TableDamage */
+export function openStore(table: Table, leases: Leases): VersionedStore {
   const bytes = table.get(sections.counters);
   if (bytes === undefined) throw table.damaged('it has no counters');
   const next = numbersIn(bytes);
@@ -59,5 +60,6 @@ export function openStore(table: Table, leases: Leases, cacheBytes: number): Ver
   const chunks = Array.from(rows, ([, value]) => readChunk(value));
   if (chunks[0]?.firstRevision !== historyRevision)
     throw table.damaged('the start of its history is missing');
-  return storeOver(new StoredVersions(table, progress, historyRevision, cacheBytes), totals, chunks, leases);
+  const counts = KeyCounts.read(table, totals.keyCount);
+  return storeOver(new StoredVersions(table, progress, historyRevision, counts), totals, chunks, leases);
 }

@@ -1,9 +1,11 @@
 import { pagesOf, type Table, type TableBatch } from '../../../runtime/table.js';
 import { compareKeys } from '../key-range.js';
-import { hashBytes } from '../version.js';
+import { hashBytes, isTombstone, type Version } from '../version.js';
 import { addressOf, after, placeBytes, sections, writePlace, type Place } from './layout.js';
+import type { StoredVersion, VersionSource } from './record.js';
+import { putSummary, readSummary } from './summary.js';
 
-/** The newest stored version of a key. */
+/** The place of the newest stored version of a key. Deletions, long keys and rows from before state version 12 have nothing more. */
 export class IndexEntry implements Place {
   constructor(
     readonly key: string,
@@ -12,6 +14,8 @@ export class IndexEntry implements Place {
     readonly isDeleted: boolean,
   ) {}
 }
+
+export type IndexRow = IndexEntry | StoredVersion;
 
 /**
  * Keys can be longer than a table allows. The row of such a key is named by its start, its hash and its place, so that it is unique even
@@ -30,28 +34,20 @@ function hashedPrefix(key: string): string {
   return indexPrefix(key) + addressOf(first >>> 0, second);
 }
 
-const rowKeyOf = ({ key, modRevision, number }: IndexEntry): string =>
+const rowKeyOf = (key: string, { modRevision, number }: Place): string =>
   key.length <= startBytes ? sections.keys + key : hashedPrefix(key) + addressOf(modRevision, number);
 
-const decode = (key: string, value: Buffer): IndexEntry =>
-  new IndexEntry(key, value.readDoubleLE(0), value.readUInt32LE(8), value[placeBytes] === 1);
-
-const decodeRow = (name: string, value: Buffer): IndexEntry =>
-  decode(
-    value.length === tailOffset
-      ? name.slice(1)
-      : name.slice(1, 1 + startBytes) + value.toString('latin1', tailOffset),
-    value,
-  );
+const entryOf = (key: string, row: Buffer): IndexEntry =>
+  new IndexEntry(key, row.readDoubleLE(0), row.readUInt32LE(8), row[placeBytes] === 1);
 
 /** The keys of a state file in their order. */
 export class KeyIndex {
-  constructor(private readonly source: { readonly table: Table }) {}
+  constructor(private readonly source: VersionSource & { readonly table: Table }) {}
 
-  get(key: string): IndexEntry | undefined {
+  get(key: string): IndexRow | undefined {
     if (key.length > startBytes) return this.#longKeys(hashedPrefix(key)).find((entry) => entry.key === key);
-    const value = this.source.table.get(sections.keys + key);
-    return value && decode(key, value);
+    const row = this.source.table.get(sections.keys + key);
+    return row && this.#decode(key, row);
   }
 
   /** See `Table.seemsToHave`. */
@@ -60,12 +56,12 @@ export class KeyIndex {
   }
 
   /** @param end undefined for all keys from `first` on */
-  *pages(first: string, end: string | undefined): Generator<readonly IndexEntry[]> {
+  *pages(first: string, end: string | undefined): Generator<readonly IndexRow[]> {
     const to =
       end === undefined ? after(sections.keys) : indexPrefix(end) + (end.length > startBytes ? highest : '');
-    const isInRange = ({ key }: IndexEntry): boolean => key >= first && (end === undefined || key < end);
+    const isInRange = ({ key }: IndexRow): boolean => key >= first && (end === undefined || key < end);
     let lastGroup = '';
-    for (const page of pagesOf(this.source, indexPrefix(first), to, decodeRow)) {
+    for (const page of pagesOf(this.source, indexPrefix(first), to, this.#decodeRow)) {
       const isPlain = first.length <= startBytes && page.every(({ key }) => key.length <= startBytes);
       if (isPlain) yield page;
       else {
@@ -83,13 +79,22 @@ export class KeyIndex {
     }
   }
 
-  /** At most once for each key in a batch. */
-  put(batch: TableBatch, entry: IndexEntry): void {
-    const tail = entry.key.slice(startBytes);
-    if (tail !== '') this.delete(batch, entry.key);
-    const offset = batch.reserve(rowKeyOf(entry), tailOffset + tail.length);
-    writePlace(batch.view, offset, entry);
-    batch.buffer[offset + placeBytes] = Number(entry.isDeleted);
+  /**
+   * Makes a version the newest of its key. The last call for a key in a batch counts, but a long key can have only one new place there.
+   * @param number see `Place`
+   */
+  put(batch: TableBatch, version: Version, number: number, isSummarized: boolean): void {
+    const { key, modRevision } = version;
+    const tail = key.slice(startBytes);
+    if (isSummarized && tail === '' && !isTombstone(version)) {
+      putSummary(batch, sections.keys + key, version, number);
+      return;
+    }
+    if (tail !== '') this.delete(batch, key);
+    const place = { modRevision, number };
+    const offset = batch.reserve(rowKeyOf(key, place), tailOffset + tail.length);
+    writePlace(batch.view, offset, place);
+    batch.buffer[offset + placeBytes] = Number(isTombstone(version));
     if (tail !== '') batch.buffer.write(tail, offset + tailOffset, 'latin1');
   }
 
@@ -99,10 +104,20 @@ export class KeyIndex {
       return;
     }
     const entry = this.get(key);
-    if (entry !== undefined) batch.delete(rowKeyOf(entry));
+    if (entry !== undefined) batch.delete(rowKeyOf(key, entry));
   }
 
-  #longKeys(prefix: string): IndexEntry[] {
-    return [...pagesOf(this.source, `${prefix}\0`, prefix + highest, decodeRow)].flat();
+  /** A summary is longer than a place. */
+  #decode(key: string, row: Buffer): IndexRow {
+    return row.length === tailOffset ? entryOf(key, row) : readSummary(key, row, this.source);
+  }
+
+  readonly #decodeRow = (name: string, row: Buffer): IndexRow =>
+    name.length <= 1 + startBytes
+      ? this.#decode(name.slice(1), row)
+      : entryOf(name.slice(1, 1 + startBytes) + row.toString('latin1', tailOffset), row);
+
+  #longKeys(prefix: string): IndexRow[] {
+    return [...pagesOf(this.source, `${prefix}\0`, prefix + highest, this.#decodeRow)].flat();
   }
 }

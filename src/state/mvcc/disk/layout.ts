@@ -10,6 +10,7 @@ export const sections = {
   keys: 'k',
   leases: 'l',
   records: 'r',
+  spans: 's',
   unlinked: 't',
   values: 'v',
 } as const;

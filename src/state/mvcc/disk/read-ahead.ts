@@ -9,8 +9,8 @@ const batchValueBytes = 8 * 2 ** 20;
 export class ReadAhead {
   #due: Promise<void> | undefined;
 
-  /** @param needsValues whether the reader uses long values */
-  constructor(private readonly needsValues: boolean) {}
+  /** @param needsValues whether the reader uses the values */
+  constructor(readonly needsValues: boolean) {}
 
   /** Returns a load to wait for, which never rejects. A reader that does so at least every 64 items finds its pages in memory. */
   takeLoad(): Promise<void> | undefined {

@@ -1,9 +1,10 @@
-import { ReadExpired, rowsOf, type Table } from '../../../runtime/table.js';
+import { pagesOf, ReadExpired, rowsOf, type Table, type TableDamage } from '../../../runtime/table.js';
+import { shortValueBytes } from '../chunk.js';
 import { endsVersion, type LeaseId, type Version } from '../version.js';
-import { VersionCache } from './cache.js';
-import { indexPrefix, KeyIndex, type IndexEntry } from './key-index.js';
+import type { KeyCounts } from './key-counts.js';
+import { indexPrefix, KeyIndex, type IndexRow } from './key-index.js';
 import { addressOf, after, leasePrefix, sections, type Place } from './layout.js';
-import { longValueBytesIn, StoredVersion, type LongValues } from './record.js';
+import { linksIn, longValueBytesIn, StoredVersion, type VersionSource } from './record.js';
 
 /** What each commit records about the file itself. It differs between replicas. */
 export interface FileProgress {
@@ -20,9 +21,8 @@ export interface FileProgress {
  * Reads the versions in a state file. Long reads hold no snapshot of the table, which would keep every page that is rewritten meanwhile.
  * They follow the links of a key back to their revision instead, and delay only the deletion of compacted records.
  */
-export class StoredVersions implements LongValues {
+export class StoredVersions implements VersionSource {
   readonly index = new KeyIndex(this);
-  readonly cache: VersionCache;
   /** What was superseded before this revision may be deleted. */
   floor: number;
   /** Counts the commits that have replaced keys without history, which no earlier reader survives. */
@@ -40,10 +40,10 @@ export class StoredVersions implements LongValues {
     public table: Table,
     public progress: FileProgress,
     historyRevision: number,
-    cacheBytes: number,
+    /** Of the revision in `progress`. Undefined until the first commit under state version 12. */
+    public counts?: KeyCounts,
   ) {
     this.floor = historyRevision;
-    this.cache = new VersionCache(cacheBytes);
   }
 
   /** Keeps the history from a revision on until the second call of `expireHolds`. Returns false if it is too late. */
@@ -51,6 +51,12 @@ export class StoredVersions implements LongValues {
     if (revision < this.floor) return false;
     if (revision < this.#held) this.#held = revision;
     return true;
+  }
+
+  holdPresent(): number {
+    const revision = Math.max(this.floor, this.neededRevision());
+    this.hold(revision);
+    return revision;
   }
 
   /** Takes a view of which only the counters will be used. */
@@ -62,7 +68,7 @@ export class StoredVersions implements LongValues {
   }
 
   expireHolds(): void {
-    // A version holds its long value from the time of its lookup.
+    // A version holds its value from the time of its lookup.
     this.#last = undefined;
     [this.#heldBefore, this.#held] = [this.#held, Infinity];
   }
@@ -85,15 +91,15 @@ export class StoredVersions implements LongValues {
   }
 
   /** To be called after each commit. */
-  advance(progress: FileProgress): void {
+  advance(progress: FileProgress, counts: KeyCounts | undefined): void {
     this.progress = progress;
+    this.counts = counts;
     for (const revision of this.#unsweptBytes.keys())
       if (revision <= progress.swept.modRevision) this.#unsweptBytes.delete(revision);
   }
 
   /** Must be called for each key of a commit, while its version in memory still hides the stored one. */
   forget(key: string): void {
-    this.cache.delete(key);
     if (key === this.#last?.key) this.#last = undefined;
   }
 
@@ -101,30 +107,30 @@ export class StoredVersions implements LongValues {
     return addressOf(modRevision < this.progress.baseRevision ? 0 : modRevision, number);
   }
 
-  /** Can return a tombstone. @param needsValue the result is cached, with its value in memory */
-  newest(key: string, needsValue: boolean): Version | undefined {
-    const cached = this.cache.get(key);
-    if (cached !== undefined) return cached;
+  /** Can return a tombstone. */
+  newest(key: string): Version | undefined {
     if (key !== this.#last?.key) {
       const entry = this.index.get(key);
       this.#last = { key, version: entry && this.of(entry) };
     }
-    const stored = this.#last.version;
-    if (stored === undefined || !needsValue) return stored;
-    const version = stored.inMemory();
-    this.cache.add(version);
-    return version;
+    return this.#last.version;
   }
 
   /** Returns undefined for a tombstone below the floor. */
-  of(entry: IndexEntry): StoredVersion | undefined {
+  of(entry: IndexRow): StoredVersion | undefined {
+    if (entry instanceof StoredVersion) return entry;
     return entry.isDeleted && entry.modRevision < this.floor ? undefined : this.at(entry);
   }
 
   at(place: Place): StoredVersion {
-    const bytes = this.table.get(sections.records + this.addressOf(place));
-    if (bytes === undefined) throw this.table.damaged(`a record of revision ${place.modRevision} is missing`);
-    return new StoredVersion(bytes, this, place.number);
+    return StoredVersion.ofRecord(this.recordAt(place), this, place.number);
+  }
+
+  /** The result is valid until the next read. */
+  recordAt(place: Place): Buffer {
+    const record = this.table.get(sections.records + this.addressOf(place));
+    if (record === undefined) throw this.#missing('record', place);
+    return record;
   }
 
   /** The preceding version of the same key, or an earlier one that is still above `revision`. */
@@ -132,7 +138,9 @@ export class StoredVersions implements LongValues {
     const { modRevision, index } = version;
     if (modRevision < this.floor) return undefined;
     const { previous, shortcut } =
-      version instanceof StoredVersion ? version : this.at({ modRevision, number: index });
+      version instanceof StoredVersion
+        ? (version.links ?? linksIn(this.recordAt(version)))
+        : linksIn(this.recordAt({ modRevision, number: index }));
     if (shortcut !== undefined && shortcut.modRevision > revision) return this.at(shortcut);
     if (previous === undefined) return undefined;
     const isDroppedTombstone = !endsVersion(version) && previous.modRevision < this.floor;
@@ -143,8 +151,9 @@ export class StoredVersions implements LongValues {
   *changes(from: Place, through: number): Generator<StoredVersion> {
     // The addresses of revision 0 belong to the numbered versions.
     const first = addressOf(Math.max(1, from.modRevision), from.number);
-    for (const [, bytes] of rowsOf(this, sections.records + first, sections.records + addressOf(through + 1)))
-      yield new StoredVersion(bytes, this);
+    const end = addressOf(through + 1);
+    const decode = (_name: string, record: Buffer): StoredVersion => StoredVersion.ofRecord(record, this);
+    for (const page of pagesOf(this, sections.records + first, sections.records + end, decode)) yield* page;
   }
 
   /** @param id undefined for all leases */
@@ -153,26 +162,33 @@ export class StoredVersions implements LongValues {
     for (const [, key] of rowsOf(this, prefix, after(prefix))) yield key.toString('latin1');
   }
 
-  longValue(place: Place): () => string {
-    const revision = Math.max(this.floor, this.neededRevision());
-    this.hold(revision);
-    return () => {
-      this.hold(revision);
-      const bytes = this.table.get(sections.values + this.addressOf(place));
-      if (bytes !== undefined) return bytes.toString('latin1');
-      if (this.table.get(sections.records + this.addressOf(place)) === undefined) throw new ReadExpired();
-      throw this.table.damaged(`a value of revision ${place.modRevision} is missing`);
-    };
+  heldRecord(version: StoredVersion, heldRevision: number): Buffer {
+    this.hold(heldRevision);
+    const record = this.table.get(sections.records + this.addressOf(version));
+    if (record !== undefined) return record;
+    // The commit that deletes a record also replaces the row of the index that names it.
+    const newest = this.index.get(version.key);
+    const isNewest = newest?.modRevision === version.modRevision && newest.number === version.number;
+    throw isNewest ? this.#missing('record', version) : new ReadExpired();
   }
 
-  /** Loads the pages that `newest` will need, on another thread. */
+  longRow(place: Place, bytes: number): Buffer {
+    const row = this.table.get(sections.values + this.addressOf(place));
+    if (row?.length !== bytes) throw this.#missing('value', place);
+    return row;
+  }
+
+  /** Loads the pages that `newest` will need, and those of its value, on another thread. */
   async prefetch(key: string, needsValue: boolean): Promise<void> {
     await this.table.prefetch(indexPrefix(key));
+    if (!needsValue && this.counts?.isSummarized === true) return;
     const entry = this.index.seemsToHave(key) ? this.index.get(key) : undefined;
     if (entry === undefined) return;
     const address = this.addressOf(entry);
-    await this.table.prefetch(sections.records + address);
-    if (needsValue && this.#longValueBytes(address) > 0) await this.table.prefetch(sections.values + address);
+    await Promise.all([
+      this.table.prefetch(sections.records + address),
+      needsValue && this.table.prefetch(sections.values + address),
+    ]);
   }
 
   /** Loads records on another thread, and their long values as far as the limit reaches. */
@@ -181,16 +197,21 @@ export class StoredVersions implements LongValues {
     await this.table.readAhead(addresses.map((address) => sections.records + address));
     const values: string[] = [];
     let restBytes = limitBytes;
-    for (const address of addresses) {
-      const bytes = restBytes > 0 ? this.#longValueBytes(address) : 0;
-      if (bytes > 0) values.push(sections.values + address);
+    for (const place of places) {
+      const bytes = restBytes > 0 ? this.#longValueBytes(place) : 0;
+      if (bytes > 0) values.push(sections.values + this.addressOf(place));
       restBytes -= bytes;
     }
     if (values.length > 0) await this.table.readAhead(values);
   }
 
-  #longValueBytes(address: string): number {
-    const record = this.table.get(sections.records + address);
+  #longValueBytes(place: Place): number {
+    if (place instanceof StoredVersion) return place.valueBytes > shortValueBytes ? place.valueBytes : 0;
+    const record = this.table.get(sections.records + this.addressOf(place));
     return record === undefined ? 0 : longValueBytesIn(record);
+  }
+
+  #missing(part: 'record' | 'value', { modRevision }: Place): TableDamage {
+    return this.table.damaged(`a ${part} of revision ${modRevision} is missing`);
   }
 }

@@ -1,0 +1,110 @@
+import { expect } from 'chai';
+import { RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { internalCall } from '../../../src/api/call/call.js';
+import { taskRunner } from '../../../src/api/call/pipeline.js';
+import type { Task } from '../../../src/api/call/task.js';
+import { KeyValueApi } from '../../../src/api/etcd/kv.js';
+import type { EncodedReply } from '../../../src/api/etcd/range-encoding.js';
+import { replicaId } from '../../../src/replicated-log/ids.js';
+import { Cancellation } from '../../../src/runtime/cancellation.js';
+import { seededRandom } from '../../../src/runtime/random.js';
+import { ReadExpired } from '../../../src/runtime/table.js';
+import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
+import { ReadView } from '../../../src/state/read-view.js';
+import { MemoryBudget } from '../../../src/state/request-memory.js';
+import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
+import { putting, transaction } from '../../state/driven-state.js';
+import { FakeClock, turns } from '../../support/fake-clock.js';
+import { range, reads, remove, txn } from '../etcd/etcd-client.js';
+
+const keyCount = 6000;
+
+/** A replica whose requests can hold all keys once, but not twice. */
+async function smallReplica() {
+  const pair = new PairedStates(new SimulatedDisk(seededRandom(1)), 100_000);
+  pair.run(transaction(...Array.from({ length: keyCount }, (_, at) => putting(`key ${at}`, 'value'))));
+  await pair.keeper.commit();
+  const clock = new FakeClock();
+  const budget = new MemoryBudget(200 * keyCount, clock);
+  const view = () => new ReadView(pair.state, instantClock, budget);
+  const identity = { clusterId: 'test', replica: replicaId(1), round: 1 };
+  const proposals: unknown[] = [];
+  const frontend = {
+    read: () => Promise.resolve(view()),
+    propose: (proposal: unknown) => {
+      proposals.push(proposal);
+      return Promise.resolve({ kind: 'stored', outcome: { revision: 3, changes: 0, succeeded: [true] } });
+    },
+  };
+  const { administration } = pair.state;
+  const requestLimits = { bytes: 2 ** 20, operations: 128 };
+  const tasks = taskRunner({ frontend, view, administration, requestLimits, group: {} } as never);
+  const api = new KeyValueApi({ view, identity }, instantClock);
+  async function start(task: Task<unknown>) {
+    const signal = new Cancellation();
+    const call = { signal, outcome: undefined as unknown };
+    void tasks.run(task, { ...internalCall(), signal }).then(
+      (response) => (call.outcome = response),
+      (error: unknown) => (call.outcome = error),
+    );
+    await pass(0);
+    return call;
+  }
+  async function pass(ms: number) {
+    clock.advance(ms);
+    for (let round = 0; round < 5; round += 1) await turns();
+  }
+  return { api, budget, proposals, start, pass, list: () => start(api.range(range('k', 'l'))) };
+}
+
+const bytesOf = ({ outcome }: { outcome: unknown }) => Buffer.concat([...(outcome as EncodedReply).parts]);
+const keysOf = (call: { outcome: unknown }) => RangeResponse.decode(bytesOf(call)).kvs.length;
+
+describe('the memory of large requests', () => {
+  it('lets a list wait until the one before is sent, but not a page', async () => {
+    const { api, budget, start, list, pass } = await smallReplica();
+    const [first, second] = [await list(), await list()];
+    expect(keysOf(await start(api.range(range('k', 'l', { limit: 500n }))))).to.equal(500);
+    await pass(1000);
+    expect(second.outcome).to.equal(undefined);
+    expect(keysOf(first)).to.equal(keyCount);
+    await pass(100);
+    expect([keysOf(second), budget.holders.size]).to.deep.equal([keyCount, 0]);
+  });
+
+  it('lets a deletion wait for the response of a transaction, before it is proposed', async () => {
+    const { api, budget, proposals, start, pass } = await smallReplica();
+    const read = await start(api.txn(txn([], [reads('k', 'l')]), 128));
+    await start(api.deleteRange(remove('k', 'l')));
+    await pass(1000);
+    expect(proposals).to.have.lengthOf(0);
+    bytesOf(read);
+    await pass(100);
+    expect([proposals.length, budget.holders.size]).to.deep.equal([1, 0]);
+  });
+
+  it('is freed when a client cancels, also while it waits', async () => {
+    const { budget, list, pass } = await smallReplica();
+    const [first, second, third] = [await list(), await list(), await list()];
+    second.signal.abort();
+    first.signal.abort();
+    await pass(100);
+    expect(second.outcome).to.include({ code: 'RESOURCE_EXHAUSTED' });
+    expect([keysOf(third), budget.holders.size]).to.deep.equal([keyCount, 0]);
+  });
+
+  it('is taken from a client that has not read for 30 s', async () => {
+    const { list, pass } = await smallReplica();
+    const [first, second] = [await list(), await list()];
+    await pass(20_000);
+    const parts = (first.outcome as EncodedReply).parts[Symbol.iterator]();
+    parts.next();
+    await pass(20_000);
+    await pass(100);
+    expect(second.outcome).to.equal(undefined);
+    await pass(20_000);
+    await pass(100);
+    expect(keysOf(second)).to.equal(keyCount);
+    expect(() => parts.next()).to.throw(ReadExpired);
+  });
+});
