@@ -85,6 +85,7 @@ const spendOn = ({ batch, bytes }: SizedBatch, budget: SliceBudget): void =>
 interface LongSlot<Result> {
   readonly batch: Batch;
   readonly work: Sliced<Result[]>;
+  hasBegun: boolean;
 }
 
 /**
@@ -102,6 +103,8 @@ export class ApplyLoop<Result> {
   #applied: Slot | undefined;
   /** The batches from `nextSlot` on whose keys are loaded, or being loaded. */
   readonly #prefetched = new Map<Slot, SizedBatch>();
+  /** Decided values that the engine does not have. */
+  readonly #fetched = new Map<Slot, Uint8Array>();
   #awaitsReplay: boolean;
   #closed = false;
 
@@ -162,6 +165,21 @@ export class ApplyLoop<Result> {
     this.#guarded(() => this.#install(through, install));
   }
 
+  /** See `ReplicatedLog.applyFetched`. */
+  async applyFetched(firstSlot: Slot, values: readonly Uint8Array[]): Promise<void> {
+    if (firstSlot > this.nextSlot) throw new RangeError(`slot ${firstSlot} cannot follow ${this.#applied}`);
+    for (const [position, value] of values.entries()) this.#fetched.set(firstSlot + position, value);
+    this.advance();
+    await this.whenApplied(firstSlot + values.length - 1);
+    this.#fetched.clear();
+  }
+
+  /** To be called when the engine has moved past fetched slots. */
+  resume(): void {
+    if (!this.#closed) this.#guarded(this.#options.onProgress);
+    this.advance();
+  }
+
   /** Stops applying and resolves all waiters. */
   close(): void {
     this.#closed = true;
@@ -220,13 +238,17 @@ export class ApplyLoop<Result> {
   }
 
   #isCongested(): boolean {
-    return this.#longSlot === undefined && this.#options.stateMachine.isCongested?.() === true;
+    const longSlot = this.#longSlot;
+    return (
+      longSlot?.hasBegun !== true && this.#options.stateMachine.isCongested?.(longSlot !== undefined) === true
+    );
   }
 
   /** Applies the next slot or a part of it. Returns false if it is not decided, or waits for its keys. */
   #step(): boolean {
     if (this.#longSlot !== undefined) {
       const { batch, work } = this.#longSlot;
+      this.#longSlot.hasBegun = true;
       const step = work.next();
       if (step.done === true) this.#complete(batch, step.value);
       return true;
@@ -242,12 +264,12 @@ export class ApplyLoop<Result> {
     const work =
       stateMachine.applyInSlices?.(slot, commands, this.#budget) ?? stateMachine.apply(slot, commands);
     if (Array.isArray(work)) this.#complete(batch, work);
-    else this.#longSlot = { batch, work };
+    else this.#longSlot = { batch, work, hasBegun: false };
     return true;
   }
 
   #decided(slot: Slot): SizedBatch | undefined {
-    const value = this.#options.decidedValue(slot);
+    const value = this.#options.decidedValue(slot) ?? this.#fetched.get(slot);
     return value && { batch: decodeBatch(value), bytes: value.length };
   }
 

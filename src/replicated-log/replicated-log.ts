@@ -71,6 +71,16 @@ export interface ReplicatedLog<Result> {
    * if `through` is already applied.
    */
   installSnapshot(through: Slot, install: () => void): Promise<void>;
+  /** The value of a slot that is applied, and decided in this log; undefined if it is truncated. */
+  appliedValue(slot: Slot): Uint8Array | undefined;
+  /**
+   * Applies decided values that a peer has truncated, without adding them to this log (R24). Resolves when they are applied, or on
+   * `close`. The log must not be truncated until `continueAfter`.
+   * @param firstSlot at most the next one to apply
+   */
+  applyFetched(firstSlot: Slot, values: readonly Uint8Array[]): Promise<void>;
+  /** As `installSnapshot`, for slots that are applied already, and covered by a durable snapshot of the caller. */
+  continueAfter(through: Slot): Promise<void>;
   status(): LogStatus;
   close(): Promise<void>;
 }

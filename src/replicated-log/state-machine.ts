@@ -18,8 +18,8 @@ export interface StateMachine<Result> {
   applyInSlices?(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result>;
   /** If applying these commands is likely to wait for the disk, returns a promise after which it will not. Changes nothing, and never rejects. */
   prefetch?(commands: readonly Uint8Array[]): Promise<unknown> | undefined;
-  /** Whether the next slot must wait until earlier changes are on disk. */
-  isCongested?: () => boolean;
+  /** Whether the next slot must wait until earlier changes are on disk. @param isLong the slot needs more than one slice */
+  isCongested?: (isLong: boolean) => boolean;
   /**
    * Returns the recorded result of a command that has already executed. Answers commands that were in flight when a
    * snapshot replaced the state (R12).

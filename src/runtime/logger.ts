@@ -54,6 +54,8 @@ export type LogEvent =
   | 'snapshot-unusable'
   | 'snapshot-transfer-failed'
   | 'snapshot-uses-reserve'
+  | 'backlog-applied'
+  | 'backlog-dropped'
   | 'log-truncation-no-space'
   | 'view-changed'
   | 'view-unavailable'

@@ -36,7 +36,7 @@ const successorDraft = '.synod-new-cluster.tmp';
 
 /** The names of docs/internals/storage-format.md, with their suffixes. */
 const isReplicaFile = (name: string): boolean =>
-  /^(identity|suspect|forced|log-\d{10}\.segment|reserve-\d+|snapshot-\d{16}|state-\d{16})(\.\d+)?(\.tmp)?(-lock|\.damaged)?$/.test(
+  /^(identity|suspect|forced|log-\d{10}\.segment|reserve-\d+|backlog-\d+|snapshot-\d{16}|state-\d{16})(\.\d+)?(\.tmp)?(-lock|\.damaged)?$/.test(
     name,
   );
 

@@ -173,6 +173,7 @@ export const counterGroups: readonly CounterGroup[] = [
       'snapshot-fetched',
       'snapshot-installed',
       'snapshot-transfer-failed',
+      'backlog-applied',
       'idle sessions opened',
       'sessions expired',
       'quotas reached',

@@ -57,7 +57,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   /** Emits in the turn in which the state has changed: after each applied slot, and after the installation of a snapshot. */
   readonly changed = new Listeners<[]>();
   readonly loggedIn = new Listeners<[Login]>();
-  isCongested?: () => boolean;
+  isCongested?: (isLong: boolean) => boolean;
   readonly #state: State;
   readonly #options: KeyValueStateOptions;
   readonly #schedule: CheckpointSchedule;

@@ -5,6 +5,7 @@ import { durabilityMutants } from './durability.js';
 import { fastPathMutants } from './fast-paths.js';
 import { logMutants } from './log.js';
 import { membershipMutants } from './membership.js';
+import { largeStoreMutants } from './large-stores.js';
 import type { Mutant } from './mutant.js';
 import { omnipaxosMutants } from './omnipaxos.js';
 import { peerMessageMutants } from './peer-messages.js';
@@ -27,6 +28,7 @@ export const mutants: readonly Mutant[] = [
   ...primaryBackupMutants,
   ...versionedStoreMutants,
   ...stateFileMutants,
+  ...largeStoreMutants,
   ...apiMutants,
   ...upgradeMutants,
   ...membershipMutants,

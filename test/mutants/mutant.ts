@@ -15,7 +15,7 @@ export interface Edit {
 export interface Mutant {
   /** Unique name in words and dashes. */
   readonly name: string;
-  /** The invariant it violates: one of R1 to R23, or a property from the engine's paper, in one sentence. */
+  /** The invariant it violates: one of R1 to R24, or a property from the engine's paper, in one sentence. */
   readonly rule: string;
   /** Engine to simulate. */
   readonly engine: AnyEngineName;

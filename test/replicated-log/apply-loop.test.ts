@@ -61,6 +61,28 @@ describe('ApplyLoop', () => {
     expect(loop.applied).to.equal(4);
   });
 
+  it('begins a long slot only when the state has room for it, and then completes it', () => {
+    const clock = new FakeClock();
+    let hasRoom = false;
+    const stateMachine = {
+      apply: () => [''],
+      *applyInSlices() {
+        hasRoom = false;
+        yield;
+        return [''];
+      },
+      isCongested: (isLong: boolean) => isLong && !hasRoom,
+      recordedResult: () => undefined,
+    };
+    const { loop } = loopOver(2, { clock, stateMachine });
+    loop.advance();
+    clock.advance(100);
+    expect(loop.applied).to.equal(undefined);
+    hasRoom = true;
+    clock.advance(100);
+    expect(loop.applied).to.equal(0);
+  });
+
   it('applies a slot when its keys are loaded, or when that takes too long', async () => {
     const clock = new FakeClock();
     const loads: ((value: unknown) => void)[] = [];

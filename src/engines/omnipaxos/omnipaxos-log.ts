@@ -177,6 +177,20 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     await this.#peer.installSnapshot(through, () => this.#loop.installSnapshot(through, install));
   }
 
+  appliedValue(slot: Slot): Uint8Array | undefined {
+    return slot >= this.#peer.floor && slot < this.#loop.nextSlot ? this.#peer.decided(slot) : undefined;
+  }
+
+  applyFetched(firstSlot: Slot, values: readonly Uint8Array[]): Promise<void> {
+    return this.#loop.applyFetched(firstSlot, values);
+  }
+
+  async continueAfter(through: Slot): Promise<void> {
+    this.#loop.checkApplied(through);
+    if (through >= this.#peer.decidedEnd) await this.#peer.installSnapshot(through);
+    this.#loop.resume();
+  }
+
   get lastSlot(): Slot | undefined {
     const { acceptedEnd } = this.#peer;
     return acceptedEnd === 0 ? undefined : acceptedEnd - 1;

@@ -205,6 +205,21 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     for (const proposal of this.#queue.drain()) proposal.settle({ failure: noSpace });
   }
 
+  appliedValue(slot: Slot): Uint8Array | undefined {
+    const status = slot < this.#loop.nextSlot ? this.#peer.status(slot) : undefined;
+    return status?.kind === 'decided' ? status.value : undefined;
+  }
+
+  applyFetched(firstSlot: Slot, values: readonly Uint8Array[]): Promise<void> {
+    return this.#loop.applyFetched(firstSlot, values);
+  }
+
+  async continueAfter(through: Slot): Promise<void> {
+    this.#loop.checkApplied(through);
+    if (through > (this.#peer.registry.decidedThrough ?? -1)) await this.#peer.installSnapshot(through);
+    this.#loop.resume();
+  }
+
   get lastSlot(): Slot | undefined {
     return this.#peer.highestAccepted;
   }

@@ -3,6 +3,7 @@ import { incarnation, type Incarnation } from '../../replicated-log/ids.js';
 import type { StateSnapshot } from '../../replicated-log/state-machine.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
+import { BacklogFiles } from '../../storage/backlog-files.js';
 import { writeChecksummedFile } from '../../storage/checksummed-file.js';
 import type { Disk } from '../../storage/disk.js';
 import { StorageDamage, type StorageFailure } from '../../storage/errors.js';
@@ -54,6 +55,7 @@ export interface DataDirectory extends Pick<
   recovered: RecoveredLog;
   readonly snapshots: SnapshotFiles;
   readonly stateFiles: StateFiles;
+  readonly backlog: BacklogFiles;
   readonly quarantine: QuarantineMarker;
 }
 
@@ -144,7 +146,18 @@ async function openedDirectory(
   const snapshots = await SnapshotFiles.open(disk, trace, names);
   const stateFiles = new StateFiles(disk, names, trace);
   const quarantine = await QuarantineMarker.read(disk);
-  return { clusterId, directoryId, initialStateVersion, log, recovered, snapshots, stateFiles, quarantine };
+  const backlog = new BacklogFiles(disk, names);
+  return {
+    clusterId,
+    directoryId,
+    initialStateVersion,
+    log,
+    recovered,
+    snapshots,
+    stateFiles,
+    backlog,
+    quarantine,
+  };
 }
 
 const logOptions = (

@@ -9,8 +9,9 @@ import type { SnapshotFiles } from '../../storage/snapshots/files.js';
 import type { LogRecord } from '../../storage/wal/record.js';
 import type { WriteAheadLog } from '../../storage/wal/write-ahead-log.js';
 import type { StateKeeper } from '../state-file/keeper.js';
+import type { Backlog } from './backlog.js';
 
-/** A log larger than either limit is truncated even if a peer is down. That peer then needs a snapshot. */
+/** A log larger than either limit is truncated even if a peer is down. That peer then needs the backlog or a snapshot. */
 export interface LogLimits {
   readonly slots: number;
   readonly bytes: number;
@@ -29,7 +30,7 @@ const pausePerWork = 2;
 const maxOverrun = 4;
 /** A reader of a state file can pause for at least this long, even if its revision is compacted meanwhile. */
 const holdMs = 30_000;
-/** Between commits that only delete compacted records. */
+/** Between commits that only delete compacted records, or convert the file. */
 const sweepIntervalMs = 1000;
 
 export interface CompactorStorage {
@@ -60,6 +61,9 @@ export interface LogCompactorOptions {
   readonly livePeerProgress: () => readonly (Slot | undefined)[];
   /** The slots of the snapshots that are being transferred to peers. */
   readonly activeTransferSlots: () => readonly Slot[];
+  readonly backlog?: Pick<Backlog, 'keep' | 'trim' | 'drop'> | undefined;
+  /** Whether the state has slots from the backlog of a peer, which the log does not know as decided (R24). */
+  readonly isAheadOfLog?: () => boolean;
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -78,6 +82,7 @@ export class LogCompactor {
   #checkedSlot: Slot | undefined;
   #idleChecks = 0;
   #work: Promise<void> = Promise.resolve();
+  #wanted: { readonly through: Slot; readonly resolve: (isCovered: boolean) => void } | undefined;
 
   constructor(options: LogCompactorOptions) {
     this.#options = options;
@@ -92,15 +97,26 @@ export class LogCompactor {
    * On a full disk, the next commit may not fit, or may follow a truncation that waits for space. Waiting for it would block reads, and the
    * deletions that make room. The full disk bounds the log then.
    */
-  get isCongested(): boolean {
+  isCongested(isLong = false): boolean {
     const { keeper, storage } = this.#options;
-    return keeper?.isCongested === true && !this.#lacksSpace && storage?.log.hasSpace === true;
+    const mustWait = keeper !== undefined && (keeper.isCongested || (isLong && keeper.isMemoryFull));
+    const isCongested = mustWait && !this.#lacksSpace && storage?.log.hasSpace === true;
+    if (isCongested) this.#hurry();
+    return isCongested;
+  }
+
+  /** Writes the state unless a slot is covered already. Resolves with false if `close` comes first. Calls must not overlap. */
+  cover(through: Slot): Promise<boolean> {
+    if (this.#closed || this.#options.storage === undefined) return Promise.resolve(!this.#closed);
+    if (!this.#lacksSpace) this.#hurry();
+    return new Promise((resolve) => (this.#wanted = { through, resolve }));
   }
 
   /** Resolves when no write is in progress. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#timer?.cancel();
+    this.#wanted?.resolve(false);
     await this.#work;
   }
 
@@ -110,6 +126,7 @@ export class LogCompactor {
     const sleeps = ms === checkIntervalMs && this.#countIdleCheck() * checkIntervalMs > idleIntervalMs;
     if (sleeps) state.changed.add(this.#wake);
     this.#timer = clock.timer(sleeps ? idleIntervalMs : ms, () => {
+      this.#timer = undefined;
       state.changed.remove(this.#wake);
       this.#work = this.#compact().then(
         (waitMs) => this.#schedule(waitMs),
@@ -125,11 +142,23 @@ export class LogCompactor {
     const { log, keeper, storage } = this.#options;
     const isIdle =
       log.applied === this.#checkedSlot &&
-      keeper?.hasGarbage !== true &&
+      keeper?.needsUpkeep !== true &&
       storage?.log.hasSpace !== false &&
       !this.#isOverLimit();
     this.#checkedSlot = log.applied;
     return (this.#idleChecks = isIdle ? this.#idleChecks + 1 : 0);
+  }
+
+  /** Starts the next run now, unless one is in progress. */
+  #hurry(): void {
+    if (this.#timer === undefined) return;
+    this.#options.state.changed.remove(this.#wake);
+    this.#timer.cancel();
+    this.#schedule(0);
+  }
+
+  get #isWanted(): boolean {
+    return this.#wanted !== undefined && this.#wanted.through > (this.#covered ?? -1);
   }
 
   readonly #wake = (): void => {
@@ -141,17 +170,22 @@ export class LogCompactor {
 
   /** Returns the delay until the next run. */
   async #compact(): Promise<number> {
-    const { keeper } = this.#options;
+    const { keeper, backlog } = this.#options;
     const isCovered =
       keeper?.isInCharge === true
         ? await this.#commitIfDue(keeper)
         : !this.#snapshotIsDue() || (await this.#writeSnapshot());
     this.#lacksSpace = !isCovered;
+    if (!this.#isWanted) {
+      this.#wanted?.resolve(true);
+      this.#wanted = undefined;
+    }
+    await backlog?.trim();
     // Also after a snapshot that did not fit on the disk: deleted segments free space.
     await this.#truncate();
     await this.#deleteSegments();
     if (!isCovered) return retryIntervalMs;
-    return keeper?.isDue === true ? 0 : checkIntervalMs;
+    return keeper?.isDue === true || this.#wanted !== undefined ? 0 : checkIntervalMs;
   }
 
   /** The last slot of the durable state. */
@@ -181,7 +215,8 @@ export class LogCompactor {
       grownSlots > limits.slots ||
       (grownSlots > 0 &&
         storage.log.bytesAppended - this.#loggedBytes > Math.max(limits.bytes, keeper.restBytes));
-    if (!keeper.isDue && !isLogLong && !(keeper.hasGarbage && clock.now() >= this.#nextSweepMs)) return true;
+    const isUpkeepDue = keeper.needsUpkeep && clock.now() >= this.#nextSweepMs;
+    if (!keeper.isDue && !isLogLong && !isUpkeepDue && !this.#isWanted) return true;
     if (!(await this.#save(storage, log.applied, () => keeper.commit()))) return false;
     this.#nextSweepMs = clock.now() + sweepIntervalMs;
     if (stored === undefined)
@@ -198,6 +233,7 @@ export class LogCompactor {
     if (storage === undefined || log.applied === undefined) return false;
     const [newest] = storage.snapshots.list();
     if (newest?.through === log.applied) return false;
+    if (this.#isWanted) return true;
     const grownBytes = storage.log.bytesAppended - this.#loggedBytes;
     const grownSlots = log.applied - (newest?.through ?? -1);
     // While the state holds all changes of the log, a snapshot would only copy them. Current values count only up to the limit, because
@@ -239,6 +275,7 @@ export class LogCompactor {
         'disk is full: using the reserved space for a snapshot',
         { through },
       );
+      await this.#options.backlog?.drop('the disk is full');
       await log.releaseReserve();
       try {
         await write();
@@ -271,16 +308,19 @@ export class LogCompactor {
 
   /** Truncates a log that exceeds its limit, as far as the last snapshot and the agreed checkpoint allow. */
   async #truncate(): Promise<void> {
-    const { log, storage, agreedThrough, limits } = this.#options;
-    if (!this.#isOverLimit() || storage?.log.hasSpace === false) return;
+    const { log, storage, agreedThrough, limits, backlog, activeTransferSlots, isAheadOfLog } = this.#options;
+    if (!this.#isOverLimit() || storage?.log.hasSpace === false || isAheadOfLog?.() === true) return;
     const covered = storage === undefined ? log.applied : this.#covered;
     const agreed = agreedThrough();
     if (covered === undefined || agreed === undefined) return;
     const { held, heldBytes } = log.status();
     const waitsForPeers = held <= maxOverrun * limits.slots && heldBytes <= maxOverrun * limits.bytes;
     const needed = waitsForPeers ? this.#options.livePeerProgress().map((through) => through ?? -1) : [];
-    const through = Math.min(covered, agreed, ...needed, ...this.#options.activeTransferSlots());
-    if (through >= log.status().floor) await log.truncate(through);
+    const wanted = Math.min(covered, agreed, ...needed);
+    // Without a backlog, the slots that a transfer needs stay in memory.
+    const isKept = wanted >= log.status().floor && (await backlog?.keep(wanted)) === true;
+    const through = isKept ? wanted : Math.min(wanted, ...activeTransferSlots());
+    if (through >= log.status().floor && !this.#closed) await log.truncate(through);
   }
 
   /** Deletes segments that are truncated and covered by a durable snapshot. Retried later if the disk is full. */

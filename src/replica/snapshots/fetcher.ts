@@ -11,7 +11,8 @@ import { NoSpaceError } from '../../storage/disk.js';
 import type { SnapshotFiles, SnapshotFileWriter } from '../../storage/snapshots/files.js';
 import { IncomingState } from '../state-file/incoming.js';
 import type { StateKeeper } from '../state-file/keeper.js';
-import type { SnapshotLink } from './transfer.js';
+import type { LogReceiver } from './log-receiver.js';
+import type { PullRequest, SnapshotLink } from './transfer.js';
 
 /** A transfer without a chunk for this long is cancelled. */
 const stallLimitMs = 5000;
@@ -27,6 +28,8 @@ export interface SnapshotFetcherOptions {
   readonly state: Pick<KeyValueStateMachine, 'builder'>;
   readonly keeper?: StateKeeper | undefined;
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'installSnapshot'>;
+  /** Without it, only snapshots are requested. */
+  readonly logReceiver?: Pick<LogReceiver, 'take' | 'finish'>;
   /** Undefined if the replica runs in memory. */
   readonly snapshots: SnapshotFiles | undefined;
   readonly clock: Clock;
@@ -69,7 +72,7 @@ class NoSpaceForSnapshot extends UnusableSnapshot {}
 /**
  * Fetches the state from a peer when the missing log entries are compacted (R12). The chunks are verified, written to disk
  * and built into a new state, which then replaces the current one in one turn. An interrupted transfer resumes, or starts
- * again if the peer has a newer snapshot.
+ * again if the peer has a newer snapshot. A peer that has the missing entries in its backlog sends these instead (R24).
  */
 export class SnapshotFetcher {
   readonly #options: SnapshotFetcherOptions;
@@ -120,6 +123,7 @@ export class SnapshotFetcher {
       for (let attempt = 0; this.#isNeeded() && peers().length > 0;) {
         const peer = peers()[attempt % peers().length];
         if (peer !== undefined) download = await this.#fetchFrom(peer, download);
+        await this.#options.logReceiver?.finish();
         if (!this.#isNeeded()) break;
         if (download?.incoming.isOnDisk !== true || (download.failures += 1) >= resumeAttempts) attempt += 1;
         await clock.sleep(backoffMs, this.#closing.signal);
@@ -141,7 +145,7 @@ export class SnapshotFetcher {
 
   /** Returns the partial snapshot if the transfer was interrupted, for the next attempt. */
   async #fetchFrom(peer: ReplicaId, before: Download | undefined): Promise<Download | undefined> {
-    const { registry, links, logger, clock } = this.#options;
+    const { registry, links, logReceiver, logger, clock } = this.#options;
     const link = links.get(peer);
     if (link === undefined) return before;
     let download = before;
@@ -150,11 +154,18 @@ export class SnapshotFetcher {
     this.#closing.signal.addEventListener('abort', stop, { once: true });
     let timer = clock.timer(stallLimitMs, stop);
     try {
-      const request = { through: download?.through, firstChunk: download?.nextChunk ?? 0 };
+      const request = this.#requestFor(download);
       const chunks = link.pullSnapshot(registry.envelope(peer, request), { signal: stalled.signal });
       for await (const { header, body } of chunks) {
         registry.acceptHeader(header);
         timer.cancel();
+        const { firstSlot, through, chunk } = body;
+        if (firstSlot !== undefined) {
+          if (request.nextSlot === undefined) throw new Error('a part of the log was not requested');
+          await logReceiver?.take({ firstSlot, through, content: chunk.content, crc: chunk.crc });
+          timer = clock.timer(stallLimitMs, stop);
+          continue;
+        }
         // A replica that was only slow to apply its log can catch up long before a large state has arrived.
         if (!this.#isNeeded()) {
           stop();
@@ -189,6 +200,15 @@ export class SnapshotFetcher {
       this.#closing.signal.removeEventListener('abort', stop);
     }
     return download;
+  }
+
+  /** The log is of no use to a replica that has lost its state, or has begun with a snapshot. */
+  #requestFor(download: Download | undefined): PullRequest {
+    if (download !== undefined) return { through: download.through, firstChunk: download.nextChunk };
+    const { log, logReceiver } = this.#options;
+    const { applied } = log;
+    const takesLog = logReceiver !== undefined && applied !== undefined && applied >= this.#missingThrough;
+    return { through: undefined, firstChunk: 0, ...(takesLog && { nextSlot: applied + 1 }) };
   }
 
   async #receive(download: Download, chunk: SnapshotChunk): Promise<void> {

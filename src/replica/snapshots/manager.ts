@@ -12,8 +12,10 @@ import type { Hello } from '../membership/handshake.js';
 import { defaultStateMemoryBytes } from '../state-file/incoming.js';
 import { StateKeeper } from '../state-file/keeper.js';
 import { scrubRegularly } from '../state-file/scrub.js';
+import { Backlog } from './backlog.js';
 import { LogCompactor, type CompactorStorage, type LogLimits } from './compactor.js';
 import { SnapshotFetcher } from './fetcher.js';
+import { LogReceiver } from './log-receiver.js';
 import { SnapshotProvider } from './provider.js';
 import type { SnapshotLink } from './transfer.js';
 
@@ -66,10 +68,14 @@ export class SnapshotManager {
       ),
     );
     directory?.stateFiles.failed.add(options.onFailure);
-    this.provider = new SnapshotProvider({ ...options, refusalReason: () => this.#refusalReason() });
+    const activeTransferSlots = (): Slot[] => this.provider.activeTransferSlots();
+    const backlog = directory && new Backlog({ ...options, files: directory.backlog, activeTransferSlots });
+    const logReceiver = new LogReceiver({ ...options, cover: (through) => this.#compactor.cover(through) });
+    this.provider = new SnapshotProvider({ ...options, backlog, refusalReason: () => this.#refusalReason() });
     this.#fetcher = new SnapshotFetcher({
       ...options,
       keeper,
+      logReceiver,
       snapshots: directory?.snapshots,
       releaseReserve: async () => directory?.log.releaseReserve(),
       onInstalled: async () => directory?.quarantine.clear(),
@@ -79,13 +85,15 @@ export class SnapshotManager {
       keeper,
       agreedThrough: () => divergenceDetector.agreed?.slot,
       livePeerProgress: () => this.#livePeerProgress(),
-      activeTransferSlots: () => this.provider.activeTransferSlots(),
+      activeTransferSlots,
+      backlog,
+      isAheadOfLog: () => logReceiver.isAhead,
     });
   }
 
   start(): void {
     const { missingThrough, state, clock, logger, onFailure } = this.#options;
-    state.isCongested = () => this.#compactor.isCongested;
+    state.isCongested = (isLong) => this.#compactor.isCongested(isLong);
     if (this.keeper !== undefined)
       scrubRegularly(state, clock, logger, this.#closing.signal).catch(onFailure);
     this.#compactor.start();

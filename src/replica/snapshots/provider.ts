@@ -9,6 +9,7 @@ import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { ProposableLog } from '../frontend.js';
+import type { Backlog } from './backlog.js';
 import type { PullRequest, TransferChunk } from './transfer.js';
 
 /** A transfer holds back log truncation for at most 10 minutes; then it must restart with a newer snapshot (R12). */
@@ -60,7 +61,7 @@ class Transfer {
   }
 }
 
-/** A peer that has installed a state file, and receives the log that was written meanwhile. */
+/** A peer that receives the backlog, or has installed a state file and receives the log that was written meanwhile. */
 interface CatchUp {
   readonly through: Slot;
   readonly target: Slot;
@@ -75,6 +76,7 @@ export interface SnapshotProviderOptions {
   readonly clock: Clock;
   /** Why this replica must not serve its state (R13); undefined if it may. */
   readonly refusalReason: () => string | undefined;
+  readonly backlog?: Pick<Backlog, 'read'> | undefined;
 }
 
 const unavailable = (message: string): CallError =>
@@ -162,6 +164,7 @@ export class SnapshotProvider {
     registry.acceptHeader(header);
     const reason = refusalReason();
     if (reason !== undefined) throw new PeerRefusal('closed', reason);
+    if (body.nextSlot !== undefined && (yield* this.#sendLog(header.from, body.nextSlot, signal))) return;
     const transfer = this.#transferTo(header.from, body.through);
     let next = transfer.through === body.through ? body.firstChunk : 0;
     let sentMs = clock.now();
@@ -186,6 +189,29 @@ export class SnapshotProvider {
   chunks(): AsyncIterable<TransferChunk> {
     const { state, clock } = this.#options;
     return snapshotChunks(state, clock);
+  }
+
+  /** Sends the applied slots from one on, until none is left. Returns false if the first one is not there. */
+  async *#sendLog(
+    peer: ReplicaId,
+    firstSlot: Slot,
+    signal: CancelSignal,
+  ): AsyncGenerator<Envelope<TransferChunk>, boolean> {
+    const { registry, state, clock, backlog } = this.#options;
+    let number = 0;
+    for (let slot = firstSlot; !signal.aborted; number += 1) {
+      const part = await backlog?.read(slot);
+      if (part === undefined) break;
+      const { through, content, crc } = part;
+      const endMs = clock.now() + catchUpStallMs;
+      this.#transfers.delete(peer);
+      this.#catchUps.set(peer, { through: firstSlot - 1, target: state.applied ?? through, endMs });
+      const chunk = { number, content, crc, last: false };
+      yield registry.envelope(peer, { firstSlot: part.firstSlot, through, chunk });
+      await clock.sleep(0);
+      slot = through + 1;
+    }
+    return number > 0;
   }
 
   #transferTo(peer: ReplicaId, requested: Slot | undefined): Transfer {

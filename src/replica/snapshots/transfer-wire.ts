@@ -5,9 +5,9 @@ import type { PullRequest, TransferChunk } from './transfer.js';
 
 export const pullRequestCodec: Codec<PullRequest, PullSnapshotRequest> = {
   write: ({ header, body }) => ({ header: headerToWire(header), ...body }),
-  read: ({ header, through, firstChunk }) => ({
+  read: ({ header, through, firstChunk, nextSlot }) => ({
     header: headerFromWire(header),
-    body: { through, firstChunk },
+    body: { through, firstChunk, nextSlot },
   }),
 };
 
@@ -16,9 +16,10 @@ export const transferChunkCodec: Codec<TransferChunk, PullSnapshotResponse> = {
     header: headerToWire(header),
     through: body.through,
     chunk: chunkToWire(body.chunk),
+    firstSlot: body.firstSlot,
   }),
   read: (message) => ({
     header: headerFromWire(message.header),
-    body: { through: message.through, chunk: chunkFromWire(message.chunk) },
+    body: { through: message.through, chunk: chunkFromWire(message.chunk), firstSlot: message.firstSlot },
   }),
 };

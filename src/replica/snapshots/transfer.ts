@@ -9,12 +9,16 @@ export interface PullRequest {
   readonly through: Slot | undefined;
   /** The first missing chunk. */
   readonly firstChunk: number;
+  /** Set if the log from this slot on would do in place of a snapshot. */
+  readonly nextSlot?: Slot | undefined;
 }
 
 /** One chunk of the snapshot of slot `through`. */
 export interface TransferChunk {
   readonly through: Slot;
   readonly chunk: SnapshotChunk;
+  /** Set if the chunk is no part of a snapshot, but a `LogPart` from this slot on. */
+  readonly firstSlot?: Slot | undefined;
 }
 
 export interface SnapshotLink {

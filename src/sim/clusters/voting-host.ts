@@ -68,7 +68,7 @@ export function hostLogger(
 ): Logger {
   const { id, machine } = host;
   const record = (event: LogEvent) => {
-    if (event === 'snapshot-installed') host.checksUntilStateCheck = 0;
+    if (event === 'snapshot-installed' || event === 'backlog-applied') host.checksUntilStateCheck = 0;
     if (event === 'replica-suspended') onSuspended();
     counters.add(event);
     trace?.add(`${machine.host} logs ${event}`);

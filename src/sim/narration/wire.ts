@@ -155,6 +155,12 @@ export function logNotes(
       return local('leaders', 'has copied the primary’s state', transferRule);
     case 'snapshot-installed':
       return local('recovery', `installs a snapshot of the slots up to ${String(through)}`, snapshotRule);
+    case 'backlog-applied':
+      return local(
+        'recovery',
+        `has applied the slots up to ${String(through)} from the backlog of a peer`,
+        snapshotRule,
+      );
     case 'replica-stopped':
     case 'replica-suspended':
       return local('faults', `stops participating (${error.replace(/\. .*/s, '')})`, stopRule);

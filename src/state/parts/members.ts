@@ -9,6 +9,7 @@ import {
   type Membership,
 } from '../../replicated-log/membership.js';
 import { Hasher, type Hash64 } from '../../runtime/hash.js';
+import type { Command } from '../operation.js';
 import { stateVersionOf } from '../versions.js';
 import type { Rule, Part, WireKind } from './part.js';
 
@@ -40,6 +41,8 @@ export const membersPart: Part<MemberCommand['kind']> = {
   },
   fromWire,
 };
+
+export const changesMembers = ({ kind }: Command): boolean => kind in membersPart.rules;
 
 function toWire(command: MemberCommand): WireKind {
   switch (command.kind) {

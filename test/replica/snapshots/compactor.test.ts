@@ -117,9 +117,9 @@ describe('the log compactor', () => {
 
   it('does not pause applying while the log is full, because the next commit may wait for a truncation', async () => {
     const compactor = await fixture.open({ keeper: { isCongested: true } });
-    expect(compactor.isCongested).to.equal(true);
+    expect(compactor.isCongested()).to.equal(true);
     fixture.writeAheadLog.hasSpace = false;
-    expect(compactor.isCongested).to.equal(false);
+    expect(compactor.isCongested()).to.equal(false);
   });
 
   describe('writes a snapshot', () => {

@@ -65,19 +65,31 @@ export interface PullSnapshotRequest {
     | undefined;
   /** First missing chunk of the resumed transfer. */
   firstChunk: number;
+  /**
+   * Next slot that the caller would apply. From state version 12 on, a peer that
+   * has the log from there on may send it instead of a snapshot.
+   */
+  nextSlot?: number | undefined;
 }
 
 export interface PullSnapshotResponse {
   header:
     | Header
     | undefined;
-  /** Last slot that the snapshot covers. */
+  /** Last slot that the snapshot, or this part of the log, covers. */
   through: number;
   /** From state version 8 on, a chunk without content is a keepalive, and its number is sent again. */
-  chunk: SnapshotChunk | undefined;
+  chunk:
+    | SnapshotChunk
+    | undefined;
+  /**
+   * Set if the chunk is a part of the log: the values of the slots from this one
+   * on, each after its length in four little-endian bytes.
+   */
+  firstSlot?: number | undefined;
 }
 
-/** SnapshotChunk is one chunk of a snapshot, at most 256 KiB. */
+/** SnapshotChunk is one chunk of a snapshot, at most 256 KiB, or a part of the log. */
 export interface SnapshotChunk {
   /** Chunk number, from 0. */
   number: number;
@@ -431,7 +443,7 @@ export const JoinResponse: MessageFns<JoinResponse> = {
 };
 
 function createBasePullSnapshotRequest(): PullSnapshotRequest {
-  return { header: undefined, through: undefined, firstChunk: 0 };
+  return { header: undefined, through: undefined, firstChunk: 0, nextSlot: undefined };
 }
 
 export const PullSnapshotRequest: MessageFns<PullSnapshotRequest> = {
@@ -444,6 +456,9 @@ export const PullSnapshotRequest: MessageFns<PullSnapshotRequest> = {
     }
     if (message.firstChunk !== 0) {
       writer.uint32(24).uint64(message.firstChunk);
+    }
+    if (message.nextSlot !== undefined) {
+      writer.uint32(32).uint64(message.nextSlot);
     }
     return writer;
   },
@@ -485,6 +500,14 @@ export const PullSnapshotRequest: MessageFns<PullSnapshotRequest> = {
             message.firstChunk = longToNumber(reader.uint64());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.nextSlot = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -499,7 +522,7 @@ export const PullSnapshotRequest: MessageFns<PullSnapshotRequest> = {
 };
 
 function createBasePullSnapshotResponse(): PullSnapshotResponse {
-  return { header: undefined, through: 0, chunk: undefined };
+  return { header: undefined, through: 0, chunk: undefined, firstSlot: undefined };
 }
 
 export const PullSnapshotResponse: MessageFns<PullSnapshotResponse> = {
@@ -512,6 +535,9 @@ export const PullSnapshotResponse: MessageFns<PullSnapshotResponse> = {
     }
     if (message.chunk !== undefined) {
       SnapshotChunk.encode(message.chunk, writer.uint32(26).fork()).join();
+    }
+    if (message.firstSlot !== undefined) {
+      writer.uint32(32).uint64(message.firstSlot);
     }
     return writer;
   },
@@ -551,6 +577,14 @@ export const PullSnapshotResponse: MessageFns<PullSnapshotResponse> = {
             }
 
             message.chunk = SnapshotChunk.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.firstSlot = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -1,0 +1,197 @@
+import type { Mutant } from './mutant.js';
+
+const engine = 'omnipaxos';
+
+/** Key counts, the memory of requests, sparse segments and the backlog. */
+export const largeStoreMutants: readonly Mutant[] = [
+  {
+    name: 'count-ignores-recent-changes',
+    rule: 'Lists: a count of the file is corrected by the changes since',
+    engine,
+    detectedBy: 'replica/state-file/summarized-keys',
+    edits: [{ file: 'state/mvcc/reader.js', find: 'count += addedKeys *', replace: 'count += 0 *' }],
+  },
+  {
+    name: 'count-ignores-moved-versions',
+    rule: 'Lists: a moved version counts at the revision of its write',
+    engine,
+    detectedBy: 'replica/state-file/summarized-keys',
+    edits: [
+      {
+        file: 'state/mvcc/reader.js',
+        find: 'if (change.origin !== undefined) return undefined;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'wrong-key-counts-believed',
+    rule: 'R13: the counts of a state file add up to its keys',
+    engine,
+    detectedBy: 'replica/state-file/summarized-keys',
+    edits: [{ file: 'state/mvcc/disk/key-counts.js', find: '|| keysIn(spans) !== keyCount', replace: '' }],
+  },
+  {
+    name: 'file-converted-under-a-held-version',
+    rule: 'R14: a state file keeps its form until the state version is raised',
+    engine,
+    detectedBy: 'replica/state-file/summarized-keys',
+    edits: [
+      {
+        file: 'replica/state-file/keeper.js',
+        find: 'upkeepLimit, state.version.hasSummarizedKeys',
+        replace: 'upkeepLimit, true',
+      },
+    ],
+  },
+  {
+    name: 'conversion-skips-the-index',
+    rule: 'Limits: a converted span has the summaries of its keys',
+    engine,
+    detectedBy: 'replica/state-file/summarized-keys',
+    edits: [
+      {
+        file: 'state/mvcc/disk/span-update.js',
+        find: 'stored.index.put(this.batch, stored.at(entry), entry.number, true);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'missing-record-taken-for-compacted',
+    rule: 'R13: a current key without its record is damage',
+    engine,
+    detectedBy: 'replica/state-file/summarized-keys',
+    edits: [
+      { file: 'state/mvcc/disk/stored-versions.js', find: 'throw isNewest ?', replace: 'throw false ?' },
+    ],
+  },
+  {
+    name: 'value-takes-a-further-page',
+    rule: 'Limits: a long value fills whole pages',
+    engine,
+    detectedBy: 'replica/state-file/summarized-keys',
+    edits: [{ file: 'state/mvcc/disk/record.js', find: 'return fillsPages &&', replace: 'return false &&' }],
+  },
+  {
+    name: 'writes-wait-for-a-large-commit',
+    rule: 'Limits: short writes go on during the commit of a large deletion',
+    engine,
+    detectedBy: 'replica/state-file/commit-pace',
+    edits: [{ file: 'replica/state-file/keeper.js', find: '- (this.#running?.commits ?? 0)', replace: '' }],
+  },
+  {
+    name: 'long-slot-begins-without-room',
+    rule: 'Limits: a large command waits until memory has room',
+    engine,
+    detectedBy: 'replicated-log/apply-loop',
+    edits: [
+      {
+        file: 'replicated-log/apply-loop.js',
+        find: 'longSlot?.hasBegun !== true',
+        replace: 'longSlot === undefined',
+      },
+    ],
+  },
+  {
+    name: 'large-requests-not-added-up',
+    rule: 'Limits: large requests share one budget',
+    engine,
+    detectedBy: 'api/call/memory',
+    edits: [{ file: 'state/request-memory.js', find: 'usedBytes += sharedBytes;', replace: ';' }],
+  },
+  {
+    name: 'memory-of-a-cancelled-list-kept',
+    rule: 'Limits: a cancelled response frees its memory',
+    engine,
+    detectedBy: 'api/call/memory',
+    edits: [{ file: 'api/call/memory.js', find: '() => memory.release()', replace: '() => {}' }],
+  },
+  {
+    name: 'stalled-list-keeps-its-memory',
+    rule: 'Limits: a client that does not read blocks no other',
+    engine,
+    detectedBy: 'api/call/memory',
+    edits: [{ file: 'state/request-memory.js', find: '< stalledMs', replace: '< -Infinity' }],
+  },
+  {
+    name: 'sparse-segment-on-a-full-disk',
+    rule: 'R15: segments are allocated if the disk may soon be full',
+    engine,
+    detectedBy: 'storage/wal/sparse-segments',
+    edits: [{ file: 'storage/wal/segment-allocator.js', find: '>= sparse.leastFreeBytes', replace: '>= 0' }],
+  },
+  {
+    name: 'zeros-before-long-frames',
+    rule: 'Limits: long frames are written once',
+    engine,
+    detectedBy: 'storage/wal/sparse-segments',
+    edits: [{ file: 'storage/wal/segment-files.js', find: 'if (isSparse)', replace: 'if (false)' }],
+  },
+  {
+    name: 'floor-raised-before-the-state-is-durable',
+    rule: 'R24: the engine moves past fetched slots only when the state is durable',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [{ file: 'replica/snapshots/log-receiver.js', find: '|| !(await cover(through))', replace: '' }],
+  },
+  {
+    name: 'voters-forgotten-ahead-of-the-engine',
+    rule: 'R24: the engine reaches a change of the members before the state applies it',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [{ file: 'replica/snapshots/log-receiver.js', find: 'await this.finish();', replace: '' }],
+  },
+  {
+    name: 'backlog-without-a-limit',
+    rule: 'Limits: a backlog ends at the size of a snapshot',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [{ file: 'replica/snapshots/backlog.js', find: '<= snapshotBytes', replace: '<= Infinity' }],
+  },
+  {
+    name: 'transfer-keeps-the-log-in-memory',
+    rule: 'Limits: the writes during a transfer go to the backlog',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [
+      { file: 'replica/snapshots/compactor.js', find: 'isKept ? wanted :', replace: 'false ? wanted :' },
+    ],
+  },
+  {
+    name: 'backlog-crowds-the-disk',
+    rule: 'R15: a backlog leaves room on the disk',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [
+      {
+        file: 'replica/snapshots/backlog.js',
+        find: 'freeBytes >= leastFreeBytes + files.bytesFrom(0)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'damaged-backlog-sent-again',
+    rule: 'R24: a damaged backlog gives way to a snapshot',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [{ file: 'storage/backlog-files.js', find: 'crc32(content) !== crc', replace: 'false' }],
+  },
+  {
+    name: 'backlog-under-a-held-version',
+    rule: 'R14: a backlog needs state version 12',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [{ file: 'replica/snapshots/backlog.js', find: 'version.hasBacklog &&', replace: '' }],
+  },
+  {
+    name: 'fetched-command-not-checked',
+    rule: 'R24: fetched commands are checked before any is applied',
+    engine,
+    detectedBy: 'replica/snapshots/log-part',
+    edits: [
+      { file: 'replica/snapshots/log-receiver.js', find: 'values.forEach(batchCheck(state));', replace: '' },
+    ],
+  },
+];

@@ -1,0 +1,158 @@
+import { expect } from 'chai';
+import type { EngineName } from '../../src/replica/engine.js';
+import { isExhaustive, seed } from '../support/run-settings.js';
+import { SimulatedCluster, type SimulatedClusterOptions } from '../support/simulated-cluster.js';
+import { change, settled } from './member-scenarios.js';
+
+const limitSlots = 16;
+
+/** A cluster with 40 KB in state files, which a snapshot sends in several chunks. */
+async function largeCluster(engine: EngineName, options: Partial<SimulatedClusterOptions> = {}) {
+  const cluster = await SimulatedCluster.start({
+    engine,
+    seed,
+    stateMemoryBytes: 4000,
+    logLimits: { slots: limitSlots, bytes: 64 * 1024 },
+    checkpointIntervalSlots: 4,
+    diskLatency: { syncLimitMs: 10, slowFraction: 0, slowSyncLimitMs: 10 },
+    ...options,
+  });
+  const clerk = cluster.clerk();
+  for (let key = 0; key < 10; key += 1) await cluster.run(clerk.put(`large ${key}`, 'x'.repeat(4000)));
+  await cluster.pass(2000);
+  let appended = 0;
+  const count = (event: string) => cluster.simulation.counters.of(event);
+  const snapshotsBefore = count('snapshot-fetched');
+  return Object.assign(cluster, {
+    count,
+    snapshots: () => count('snapshot-fetched') - snapshotsBefore,
+    backlogFiles: (id: number) =>
+      cluster
+        .machine(id)
+        .disk.fileNames()
+        .filter((name) => name.startsWith('backlog')),
+    /** Returns the most slots that replica 1 or 2 has held in memory. */
+    async write(writes: number, valueBytes = 0) {
+      let held = 0;
+      for (const end = appended + writes; appended < end; appended += 1) {
+        await cluster.run(clerk.append('counter', '.'));
+        if (valueBytes > 0) await cluster.run(clerk.put('filler', 'y'.repeat(valueBytes)));
+        held = Math.max(held, ...[1, 2].map((id) => cluster.replica(id).engine.log.status().held));
+      }
+      await cluster.pass(300);
+      return held;
+    },
+    async expectCaughtUp() {
+      const [first, last] = [() => cluster.replica(1), () => cluster.cluster.replicaOn(cluster.machine(3))];
+      await cluster.until(() => last()?.serving === true && last()?.digest === first().digest);
+      expect(last()!.versions!.get('counter')?.value).to.have.lengthOf(appended);
+    },
+  });
+}
+
+for (const engine of ['omnipaxos', 'paxos'] as const) {
+  describe(`The backlog of a simulated cluster of ${engine} (seed ${seed})`, () => {
+    async function afterAbsence(options: Partial<SimulatedClusterOptions> = {}) {
+      const cluster = await largeCluster(engine, options);
+      cluster.crash(3);
+      expect(await cluster.write(80), 'slots in memory').to.be.below(4 * limitSlots);
+      return cluster;
+    }
+
+    it('replaces the snapshot for a replica that was away, which then votes, and is removed', async () => {
+      const cluster = await afterAbsence();
+      expect(cluster.backlogFiles(1)).to.have.lengthOf(1);
+      cluster.boot(3);
+      await cluster.expectCaughtUp();
+      await cluster.write(2);
+      await cluster.pass(5000);
+      expect([cluster.snapshots(), cluster.ids.flatMap(cluster.backlogFiles)]).to.deep.equal([0, []]);
+      cluster.crash(2);
+      await cluster.run(cluster.clerk().put('with', 'the votes of 1 and 3'));
+    });
+
+    it('is needed no more than once, whenever the power fails while it is applied', async () => {
+      for (let delayMs = 0; delayMs < 60; delayMs += isExhaustive ? 2 : 15) {
+        const cluster = await afterAbsence({ seed: seed + delayMs });
+        cluster.boot(3);
+        const status = () => cluster.cluster.replicaOn(cluster.machine(3))?.engine.log.status();
+        await cluster.until(() => (status()?.applied ?? 0) > 40);
+        await cluster.pass(delayMs);
+        cluster.crash(3);
+        cluster.boot(3);
+        await cluster.expectCaughtUp();
+        expect(cluster.snapshots(), `snapshots after ${delayMs} ms`).to.equal(0);
+      }
+    });
+
+    it('ends at the size of a snapshot', async () => {
+      const cluster = await afterAbsence();
+      await cluster.write(60, 2000);
+      expect(cluster.backlogFiles(1)).to.deep.equal([]);
+      cluster.boot(3);
+      await cluster.expectCaughtUp();
+      expect(cluster.snapshots()).to.be.above(0);
+    });
+
+    it('holds the writes during a transfer, however many they are', async () => {
+      const cluster = await afterAbsence();
+      await cluster.write(60, 2000);
+      cluster.boot(3);
+      await cluster.until(() => cluster.snapshots() > 0);
+      cluster.isolate(3);
+      expect(await cluster.write(60, 2000), 'slots in memory').to.be.below(5 * limitSlots);
+      cluster.heal();
+      // The other peer would begin a new transfer.
+      for (const id of [1, 2]) if (cluster.backlogFiles(id).length === 0) cluster.cut(3, id);
+      await cluster.expectCaughtUp();
+      await cluster.until(() => cluster.count('backlog-applied') > 0);
+      expect(cluster.snapshots()).to.equal(1);
+    });
+
+    const failures: Record<string, (cluster: Awaited<ReturnType<typeof largeCluster>>, id: number) => void> =
+      {
+        'is damaged': (cluster, id) => cluster.machine(id).disk.flipBit(cluster.backlogFiles(id)[0]!, 40, 1),
+        'would crowd the disk': (cluster, id) =>
+          void (cluster.machine(id).disk.capacityBytes = 100 * 2 ** 20),
+        'is from an earlier start': (cluster, id) => {
+          cluster.crash(id, 'kill');
+          cluster.boot(id);
+        },
+      };
+    for (const [name, fail] of Object.entries(failures)) {
+      it(`gives way to a snapshot if it ${name}`, async () => {
+        const cluster = await afterAbsence();
+        for (const id of [1, 2]) fail(cluster, id);
+        await cluster.pass(3000);
+        cluster.boot(3);
+        await cluster.expectCaughtUp();
+        await cluster.write(2);
+        await cluster.pass(5000);
+        expect(cluster.snapshots()).to.be.above(0);
+        expect(cluster.ids.flatMap(cluster.backlogFiles)).to.deep.equal([]);
+      });
+    }
+
+    it('lets the engine leave an epoch before the state forgets its voters', async () => {
+      const cluster = await largeCluster(engine, { replicaCount: 5 });
+      const epoch = await change(cluster, 1, [], [5]);
+      cluster.crash(3);
+      await settled(cluster, 1, epoch);
+      await cluster.write(40);
+      cluster.boot(3);
+      await cluster.until(() => {
+        const replica = cluster.cluster.replicaOn(cluster.machine(3));
+        const decidedEnd = (replica?.registry.decidedThrough ?? Infinity) + 1;
+        expect(replica?.membership.epochs[0]?.firstSlot ?? 0).to.be.at.most(decidedEnd);
+        return replica?.digest === cluster.replica(1).digest;
+      });
+      await cluster.expectCaughtUp();
+      expect(cluster.snapshots()).to.equal(0);
+    });
+
+    it('does not exist before state version 12', async () => {
+      const cluster = await afterAbsence({ earlierStateVersion: 11 });
+      expect(cluster.backlogFiles(1)).to.deep.equal([]);
+    });
+  });
+}
