@@ -8,7 +8,7 @@ import { usableHeapBytes } from '../nodejs/memory.js';
 import { defaultStateMemoryBytes, type StateFileOptions } from '../replica/state-file/incoming.js';
 import { StateFiles } from '../storage/state-files.js';
 
-/** Up to three times as much can be in memory, between waiting changes and the cache. */
+/** Up to three times as much can be in memory, in waiting changes and their commit. */
 export const fittingStateMemoryBytes = (): number =>
   Math.min(defaultStateMemoryBytes, Math.ceil(usableHeapBytes() / 16));
 

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { valueLimitBytes } from '../../src/state/limits.js';
 import { stateVersionOf } from '../../src/state/versions.js';
@@ -101,6 +102,10 @@ export async function catchUpBySnapshot(
   await cluster.stop('SIGKILL', [id]);
   const slot = (await lastApplied(cluster)) + 64;
   await writeUntil(cluster, software, contents, ({ floor }) => floor > slot);
+  // A peer with a backlog would send that instead.
+  for (const directory of cluster.ids.map((peer) => cluster.dataOf(peer)))
+    for (const name of await readdir(directory))
+      if (name.startsWith('backlog-')) await rm(join(directory, name), { force: true });
   await cluster.start(software, [id], ...flags);
   await cluster.until('a snapshot is installed', () =>
     /a snapshot is installed|snapshot-installed/.test(cluster.processOf(id).stderr),

@@ -1,5 +1,14 @@
 import { expect } from 'chai';
-import { closeSync, linkSync, mkdtempSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  linkSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Clerk, ClerkError } from '../../src/index.js';
@@ -172,6 +181,47 @@ describe('a cluster on a full disk', () => {
       },
       { engine: 'omnipaxos', electionTimeoutMs: 2000, stateMemoryBytes: 400_000 },
     ));
+
+  it('loses nothing if it fills under sparse segments and a backlog', () => {
+    run('mount', '-o', 'remount,size=1400m', mount);
+    return inCluster(
+      async (cluster, clerk) => {
+        const written = new Map<string, string>();
+        const write = async (options = limits) => {
+          const [key, value] = [`key ${written.size}`, String(written.size).padEnd(100_000, '.')];
+          await clerk.put(key, value, options);
+          written.set(key, value);
+        };
+        const filesOf = (id: number, prefix: string) =>
+          readdirSync(cluster.dataDirectory(id))
+            .filter((name) => name.startsWith(prefix))
+            .flatMap(
+              (name) => statSync(join(cluster.dataDirectory(id), name), { throwIfNoEntry: false }) ?? [],
+            );
+        while (written.size < 100) await write();
+        await cluster.kill(3);
+        await until('there is a backlog', hangLimitMs, () => write().then(() => filesOf(1, 'backlog-')[0]));
+        expect(filesOf(1, 'log-').some(({ blocks, size }) => 512 * blocks < size / 2)).to.equal(true);
+
+        // The replicas free their backlogs and their reserves, which the next round takes.
+        const writeMany = async () => {
+          for (let count = 0; count < 2000; count += 1) {
+            fill(join(mount, 'filler'));
+            await write({ timeoutMs: 5000 });
+          }
+        };
+        await rejection(writeMany(), ClerkError);
+        cluster.expectRunning();
+        await cluster.kill(1, 2);
+        rmSync(join(mount, 'filler'));
+        for (const id of cluster.ids) cluster.start(id);
+        await clerk.put('after', 'accepted', limits);
+        await expectAll(clerk, written);
+        await cluster.waitForSameState();
+      },
+      { engine: 'omnipaxos', electionTimeoutMs: 2000, stateMemoryBytes: 400_000, logLimitBytes: mebibyte },
+    );
+  });
 
   it('refuses writes, serves reads, can restart, and accepts writes again once there is space', () =>
     inCluster(async (cluster, clerk) => {

@@ -147,7 +147,14 @@ export const largeStoreMutants: readonly Mutant[] = [
     rule: 'Limits: a backlog ends at the size of a snapshot',
     engine,
     detectedBy: 'sim/backlog',
-    edits: [{ file: 'replica/snapshots/backlog.js', find: '<= snapshotBytes', replace: '<= Infinity' }],
+    edits: [{ file: 'replica/snapshots/backlog.js', find: '> snapshotBytes', replace: '> Infinity' }],
+  },
+  {
+    name: 'backlog-for-members-that-follow',
+    rule: 'Limits: only a member that lacks truncated slots gets a backlog',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [{ file: 'replica/snapshots/backlog.js', find: '|| decidedEnd > through', replace: '' }],
   },
   {
     name: 'transfer-keeps-the-log-in-memory',

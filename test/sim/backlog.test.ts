@@ -85,6 +85,20 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
       }
     });
 
+    it('is not written while all members follow', async () => {
+      const cluster = await largeCluster(engine);
+      let writes = 0;
+      for (const { disk } of cluster.machines) {
+        const { beforeOperation } = disk;
+        disk.beforeOperation = (operation) => {
+          if (operation.file.startsWith('backlog')) writes += 1;
+          return beforeOperation?.(operation);
+        };
+      }
+      await cluster.write(80);
+      expect([writes, cluster.replica(1).engine.log.status().floor > 60]).to.deep.equal([0, true]);
+    });
+
     it('ends at the size of a snapshot', async () => {
       const cluster = await afterAbsence();
       await cluster.write(60, 2000);

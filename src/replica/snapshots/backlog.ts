@@ -22,7 +22,7 @@ const leastFreeBytes = 256 * 2 ** 20;
 
 export interface BacklogOptions {
   readonly files: BacklogFiles;
-  readonly registry: Pick<PeerRegistry, 'peers' | 'watermarks'>;
+  readonly registry: Pick<PeerRegistry, 'peers' | 'peer' | 'watermarks'>;
   readonly state: Pick<KeyValueStateMachine, 'versions' | 'version'>;
   readonly log: Pick<ReplicatedLog<unknown>, 'appliedValue' | 'status'>;
   /** Running transfers need the slots after these, however many they are. */
@@ -43,7 +43,7 @@ export class Backlog {
     const { files } = this.options;
     if (!this.#isEnabled) return false;
     try {
-      const needed = await this.#dropUnneeded();
+      const needed = await this.#dropUnneeded(through);
       if (needed === undefined) return false;
       for (let next = Math.max(needed, (files.lastSlot ?? -1) + 1); next <= through;) {
         const part = this.#partInMemory(next, through);
@@ -62,7 +62,7 @@ export class Backlog {
   /** Frees what is no longer needed. */
   async trim(): Promise<void> {
     if (!this.options.files.hasFiles) return;
-    await this.#dropUnneeded().catch((error: unknown) => this.drop(errorMessage(error)));
+    await this.#dropUnneeded(-1).catch((error: unknown) => this.drop(errorMessage(error)));
   }
 
   async drop(why: string): Promise<void> {
@@ -91,15 +91,15 @@ export class Backlog {
     return version.hasBacklog && versions?.stored !== undefined;
   }
 
-  /** Returns the first slot that is needed, or undefined if the disk has no room for a backlog. */
-  async #dropUnneeded(): Promise<Slot | undefined> {
+  /** Returns the first slot that is needed if the log is truncated through one, or undefined if the disk has no room for a backlog. */
+  async #dropUnneeded(through: Slot): Promise<Slot | undefined> {
     const { files, log } = this.options;
     if (this.#isDamaged) await this.drop('it cannot be read');
     this.#isDamaged = false;
     // The log can be truncated without a copy, which leaves a gap.
     const hasGap = (files.lastSlot ?? Infinity) + 1 < log.status().floor;
     if (hasGap) await files.dropBelow(Infinity);
-    const needed = this.#firstNeeded();
+    const needed = this.#firstNeeded(Math.max(through, files.lastSlot ?? -1));
     await files.dropBelow(needed);
     if (needed === Infinity) return needed;
     const freeBytes = (await files.disk.freeBytes?.()) ?? 0;
@@ -108,17 +108,23 @@ export class Backlog {
     return undefined;
   }
 
-  #firstNeeded(): Slot {
+  #firstNeeded(through: Slot): Slot {
     const { files, registry, state, log, activeTransferSlots } = this.options;
     const { liveBytes = 0, historyBytes = 0, keyCount = 0 } = state.versions ?? {};
     const snapshotBytes = liveBytes + historyBytes + entryBytes * keyCount;
-    // A member can rebuild its state through the slot that it has reported as done (R10).
-    const done = registry.peers
-      .flatMap((peer) => registry.watermarks.throughOf(peer) ?? [])
-      .filter((through) => files.bytesFrom(through + 1) <= snapshotBytes);
     const available = files.firstSlot ?? log.status().floor;
-    const needed = [...done, ...activeTransferSlots()].map((through) => through + 1);
-    return Math.min(...needed.filter((slot) => slot >= available));
+    const needed = activeTransferSlots()
+      .map((slot) => slot + 1)
+      .filter((slot) => slot >= available);
+    for (const peer of registry.peers) {
+      const doneEnd = (registry.watermarks.throughOf(peer) ?? -1) + 1;
+      const decidedEnd = Math.max(doneEnd, (registry.peer(peer).decidedThrough ?? -1) + 1);
+      if (decidedEnd < available || decidedEnd > through || files.bytesFrom(decidedEnd) > snapshotBytes)
+        continue;
+      // A crash can cost the member its last decisions, but none that it has reported as done (R10).
+      needed.push(Math.max(available, doneEnd));
+    }
+    return Math.min(...needed);
   }
 
   #partInMemory(firstSlot: Slot, through: Slot): LogPart | undefined {
