@@ -429,7 +429,7 @@ export class Replica<Opened extends Engine = Engine> {
     if (directory?.log.hasSpace === false)
       return 'the disk is full: writes are rejected until space is freed';
     if (this.#snapshots.isFetching)
-      return 'needs log entries that its peers have compacted, and fetches a snapshot from them';
+      return 'needs log entries that its peers have compacted, and fetches these or a snapshot from them';
     const closed = this.#state.administration.isImporting
       ? 'closed to clients until `synod migrate` completes'
       : '';

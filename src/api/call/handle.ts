@@ -62,6 +62,8 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
 function recover<Response>(attempt: Attempt<Response>, error: unknown): Promise<Response> {
   const { tasks, task, call } = attempt;
   const isRead = task.kind === 'read' || (task.kind === 'text' && task.request.kind === 'get');
+  // A second attempt would wait for the memory of this one.
+  attempt.memory?.release();
   // The read may continue in another group, which relies on this check.
   if (isRead) checkAgain(attempt);
   if (!(error instanceof CallError)) throw error;
