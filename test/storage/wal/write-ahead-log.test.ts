@@ -235,6 +235,8 @@ describe('WriteAheadLog', () => {
   it('fills the next segment in short writes only while the active one is nearly empty', async () => {
     const segmentBytes = 2 ** 20;
     const { log, disk } = await newLog({ segmentBytes });
+    // With more free space, these frames would get sparse segments.
+    disk.capacityBytes = 2 ** 29;
     const writesFor = async (bytes: number): Promise<number> => {
       const before = disk.counts.write;
       await log.append([vote(0, bytes)]);
