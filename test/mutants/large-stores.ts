@@ -153,7 +153,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     name: 'backlog-for-members-that-follow',
     rule: 'Limits: only a member that lacks truncated slots gets a backlog',
     engine,
-    detectedBy: 'sim/backlog',
+    detectedBy: 'replica/snapshots/backlog',
     edits: [{ file: 'replica/snapshots/backlog.js', find: '|| decidedEnd > through', replace: '' }],
   },
   {

@@ -29,14 +29,8 @@ export const primaryBackupMutants: readonly Mutant[] = [
     name: 'pb-copy-under-a-new-session',
     rule: 'R8: a command that is passed on again after its session has ended may have executed before',
     engine,
-    // Sessions end within a few calls.
-    setting: [
-      {
-        file: 'sim/plan.js',
-        find: 'sessionLimit: clients.length + random.below(4),',
-        replace: 'sessionLimit: 3,',
-      },
-    ],
+    // Fewer than one simulation in 200 meets this moment.
+    detectedBy: 'engines/primary-backup/command-router',
     edits: [
       {
         file: 'state/codec/result-wire.js',

@@ -85,18 +85,12 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
       }
     });
 
-    it('is not written while all members follow', async () => {
-      const cluster = await largeCluster(engine);
-      let writes = 0;
-      for (const { disk } of cluster.machines) {
-        const { beforeOperation } = disk;
-        disk.beforeOperation = (operation) => {
-          if (operation.file.startsWith('backlog')) writes += 1;
-          return beforeOperation?.(operation);
-        };
-      }
-      await cluster.write(80);
-      expect([writes, cluster.replica(1).engine.log.status().floor > 60]).to.deep.equal([0, true]);
+    it('is in the state file before the log skips it', async () => {
+      const cluster = await afterAbsence();
+      cluster.boot(3);
+      const floor = () => cluster.cluster.replicaOn(cluster.machine(3))?.engine.log.status().floor ?? 0;
+      await cluster.until(() => floor() > 40);
+      expect(cluster.replica(3).stateFile!.options.files.current!.through).to.be.at.least(floor() - 1);
     });
 
     it('ends at the size of a snapshot', async () => {

@@ -6,6 +6,7 @@ import { encodeBatch } from '../../../src/replicated-log/wire.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
+import { encodeCommand } from '../../../src/state/codec/command.js';
 import { BacklogFiles } from '../../../src/storage/backlog-files.js';
 import { emptyState } from '../../state/driven-state.js';
 import { batchOf } from '../../support/log-on-peer.js';
@@ -34,10 +35,12 @@ describe('a part of the log', () => {
       cover: () => expect.fail('covered'),
       logger: silentLogger,
     });
-    const [valid, invalid] = [encodeBatch(batchOf(2, 1)), encodeBatch(batchOf(2, 2, '\x7f'))];
+    const valid = encodeBatch(batchOf(2, 1));
+    const commands = [encodeCommand({ kind: 'raise-version', stateVersion: 999 })];
+    const invalid = encodeBatch({ ...batchOf(2, 2), commands });
     expect((await rejection(receiver.take(packPart(6, [valid])), Error)).message).to.include('are missing');
     const error = await rejection(receiver.take(packPart(5, [valid, invalid])), Error);
-    expect(error.name).to.not.equal('AssertionError');
+    expect(error.message).to.include('does not apply state version 999');
     expect(receiver.isAhead).to.equal(false);
     await receiver.finish();
   });
