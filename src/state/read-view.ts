@@ -65,9 +65,8 @@ export interface ViewSource {
 export class ReadView {
   #pinned: VersionedStore | undefined;
   #revision = 0;
-  #oldestRevision = 0;
-  /** Called at the first use. Throws unless this group serves the keys that will be read (S4), and returns their oldest revision. */
-  checkOwnership: (() => number) | undefined;
+  /** Where the history of the keys that will be read begins, if they have moved here. */
+  oldestRevision = 0;
 
   /** What the request of this view holds. Default: it shares no memory with others. */
   memory: RequestMemory | undefined;
@@ -105,7 +104,7 @@ export class ReadView {
 
   /** Reads below this revision are rejected. */
   get compactRevision(): number {
-    return Math.max(this.#pin().compactRevision, this.#oldestRevision);
+    return Math.max(this.#pin().compactRevision, this.oldestRevision);
   }
 
   /** All changes from this revision on are kept. */
@@ -325,7 +324,6 @@ export class ReadView {
     if (this.#pinned !== undefined) return this.#pinned;
     const { versions } = this.source;
     if (versions === undefined) throw new StoreRefused('not-available');
-    this.#oldestRevision = this.checkOwnership?.() ?? 0;
     this.#pinned = versions;
     this.#revision = versions.revision;
     return versions;

@@ -46,9 +46,14 @@ export const shardMutants: readonly Mutant[] = [
     '',
   ]),
   directed('owner-before-barrier', 'S4: a read checks ownership after its barrier', [
-    'state/read-view',
-    'this.checkOwnership?.() ?? 0',
-    '0',
+    'api/shards/route',
+    'if (!holdings.every(isReadable)) return divert(attempt, refusalFor(sharding, task.ranges, true));',
+    '',
+  ]),
+  directed('read-below-moved-history', 'S8: a read fails below the history that has moved with its keys', [
+    'api/shards/route',
+    "view.oldestRevision = highest(holdings, 'oldest');",
+    '',
   ]),
   simulated(
     'get-without-owner',

@@ -73,7 +73,7 @@ export function routeAfterBarrier<Response>(
   if (sharding === undefined) return undefined;
   const holdings = holdingsIn(sharding, task.ranges);
   if (!holdings.every(isReadable)) return divert(attempt, refusalFor(sharding, task.ranges, true));
-  view.checkOwnership = () => highest(holdings, 'oldest');
+  view.oldestRevision = highest(holdings, 'oldest');
   if (!task.isRange || attempt.tasks.groups?.exist !== true) return undefined;
   // The revision of the response can depend on other groups (S18, S19).
   const key = onlyKeyOf(task);

@@ -60,7 +60,7 @@ export class SpanRequests {
     await this.local.close(revision);
     const view = this.tasks.replica.view();
     const oldest = checkServed(this.local.sharding, span);
-    view.checkOwnership = (): number => oldest;
+    view.oldestRevision = oldest;
     const respond = (fields: Partial<SpanResponse>): Uint8Array =>
       SpanResponse.encode({ ...noResponse, ...fields }).finish();
     switch (kind.$case) {

@@ -9,7 +9,7 @@ import { oneKey } from '../../../src/state/mvcc/key-range.js';
 import { lastRevision } from '../../../src/state/mvcc/lanes.js';
 import type { Outcome, Transaction } from '../../../src/state/mvcc/transaction.js';
 import { revisionOf } from '../../../src/state/mvcc/version.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView, StoreRefused } from '../../../src/state/read-view.js';
 import { RecentRequests } from '../../../src/state/recent-requests.js';
 import { notHere } from '../../../src/state/shards/ownership.js';
 import { identityOf } from '../../../src/state/writes/write-identity.js';
@@ -176,6 +176,21 @@ describe('a move between two groups', () => {
     } as unknown as CalledReplica);
     const task = { ...stateTask((view) => view.get('a1')), ranges: [oneKey('a1')] };
     expect((await rejection(tasks.run(task, internalCall()), NotHere)).message).to.include('group 2');
+  });
+
+  it('rejects a read below the history that has moved with its key', async () => {
+    const { revision } = one.store;
+    one.apply(one.appending('a1'));
+    compact(one);
+    moveAll(one, two, first);
+    const view = () => viewOf(two);
+    const frontend = { read: () => Promise.resolve(view()) };
+    const tasks = taskRunner({ view, administration: two.state.administration, frontend } as never);
+    const task = { ...stateTask((read) => read.get('a1', revision)), ranges: [oneKey('a1')] };
+    expect(two.store.compactRevision).to.be.at.most(revision);
+    expect((await rejection(tasks.run(task, internalCall()), StoreRefused)).refusal).to.equal(
+      'revision-compacted',
+    );
   });
 
   it('leaves a state that restores as a cluster without shards', () => {
