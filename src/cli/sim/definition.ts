@@ -58,7 +58,7 @@ const simOptions = (): Option[] => [
     '--groups <count>',
     'simulate this many groups, among which keys move',
     integer(2, 30),
-  ).conflicts(['record', 'totals', 'page']),
+  ).conflicts(['totals', 'page']),
   valueOption('--operations <count>', 'client operations per seed', integer(1, mostOperations)).default(
     defaultOperations,
   ),
