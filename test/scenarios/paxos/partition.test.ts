@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 import { randomFor, repetitions, scenario, timeoutMs } from '../report.js';
 import { PaxosCluster } from './cluster.js';
 
@@ -19,6 +21,8 @@ describe('paxos', () => {
     observe(cluster);
     cluster.faults.partition([0, 2], [1, 3], [4]);
     cluster.propose(1, slot, '111');
+    // On a busy machine, the first connection can take longer than the wait for a decision.
+    await until('the proposer reaches its partition', hangLimitMs, () => cluster.rpcCount > 0 || undefined);
     await cluster.expectAtMost(slot, 0);
   });
 
