@@ -279,13 +279,14 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     return { clusters: [await startCluster(1, flags)], cause: () => issue('7') };
   });
 
-  fires(['StatesDiffer'], 'the memory of one of two replicas changes a value', async () => {
+  fires(['StatesDiffer'], 'the memory of one of two replicas changes a key', async () => {
     const fault = `const { latin1Slice } = Buffer.prototype;
       Buffer.prototype.latin1Slice = function (...range) { return latin1Slice.apply(this, range).replace('intact', 'intacu'); };`;
     writeFileSync(join(directory, 'fault.cjs'), fault);
     const members = await startCluster(2, [], { NODE_OPTIONS: `--require ${join(directory, 'fault.cjs')}` });
     const cause = async () => {
-      await write(members[1]!, 'key', 'intact'.repeat(100));
+      // A value would not do, because it is hashed from the bytes of its batch.
+      await write(members[1]!, 'intact key', 'value');
       keepWriting(members[1]!, 0);
     };
     return { clusters: [members], cause };
