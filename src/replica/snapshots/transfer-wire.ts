@@ -7,7 +7,7 @@ export const pullRequestCodec: Codec<PullRequest, PullSnapshotRequest> = {
   write: ({ header, body }) => ({ header: headerToWire(header), ...body }),
   read: ({ header, through, firstChunk, nextSlot }) => ({
     header: headerFromWire(header),
-    body: { through, firstChunk, nextSlot },
+    body: { through, firstChunk, ...(nextSlot !== undefined && { nextSlot }) },
   }),
 };
 
@@ -18,8 +18,8 @@ export const transferChunkCodec: Codec<TransferChunk, PullSnapshotResponse> = {
     chunk: chunkToWire(body.chunk),
     firstSlot: body.firstSlot,
   }),
-  read: (message) => ({
-    header: headerFromWire(message.header),
-    body: { through: message.through, chunk: chunkFromWire(message.chunk), firstSlot: message.firstSlot },
+  read: ({ header, through, chunk, firstSlot }) => ({
+    header: headerFromWire(header),
+    body: { through, chunk: chunkFromWire(chunk), ...(firstSlot !== undefined && { firstSlot }) },
   }),
 };
