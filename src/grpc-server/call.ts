@@ -23,7 +23,7 @@ export interface CallStatus {
 export interface MessageInParts {
   /** Bytes of all parts. */
   readonly length: number;
-  /** Read once. Each part has at least one byte, and must not change afterwards. */
+  /** Read once. A part must not change afterwards. An empty one lets other calls run. */
   readonly parts: Iterable<Uint8Array>;
 }
 

@@ -394,7 +394,8 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
         const part = iterator.next();
         if (part.done !== true) {
           turnBytes += part.value.length;
-          this.queueData(part.value, sendNext);
+          if (part.value.length === 0) setImmediate(sendNext);
+          else this.queueData(part.value, sendNext);
           return;
         }
         this.isWithinMessage = false;

@@ -201,6 +201,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   #beginSlot(slot: Slot): void {
     const expected = (this.#applied ?? -1) + 1;
     if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
+    const { versions, version } = this;
+    if (versions !== undefined) versions.defersDeletions = version.defersDeletions;
     this.#options.observer?.onApplyStart(slot);
   }
 

@@ -8,10 +8,12 @@ import { evaluate } from './mvcc/evaluator.js';
 import type { FollowedHistory } from './mvcc/followed-history.js';
 import type { StoreEvent } from './mvcc/history.js';
 import type { KeyRange } from './mvcc/key-range.js';
+import { LaterReader } from './mvcc/later-reader.js';
 import type { Leases } from './mvcc/leases.js';
 import type { VersionReader } from './mvcc/reader.js';
 import type { VersionedStore } from './mvcc/store.js';
 import {
+  isLoneDeletion,
   replyOf,
   revisionRefusal,
   type Outcome,
@@ -24,6 +26,7 @@ import { entryBytes } from './quota.js';
 import { rangesHeldBy, RequestMemory, type MemoryBudget } from './request-memory.js';
 import { readsLostHistory } from './shards/ownership.js';
 import { movedReplyOf, ranElsewhere } from './shards/replies.js';
+import type { StateVersion } from './versions.js';
 
 /** The store rejected a read or a write, and nothing has changed. */
 export class StoreRefused extends Error {
@@ -53,7 +56,7 @@ export interface ViewSource {
   readonly hasShortHistory: boolean;
   /** Absent if the engine has no users and imports. */
   readonly administration?: Administration;
-  readonly version?: { readonly hasAdministration: boolean; readonly fencesRenewals: boolean };
+  readonly version?: Pick<StateVersion, 'hasAdministration' | 'fencesRenewals' | 'defersDeletions'>;
 }
 
 /**
@@ -187,17 +190,26 @@ export class ReadView {
     return this.#unchanged().frozen();
   }
 
+  /** Reads again what a `scan` of the same turn reads. Undefined for a store in memory, whose versions a request only refers to. */
+  laterReader(revision: number): LaterReader | undefined {
+    const store = this.#at(revision);
+    return store.stored && new LaterReader(store, store.stored, revision);
+  }
+
   /** Leases stay in memory, however large the quota is. */
   get hasRoomForLease(): boolean {
     return 2 * entryBytes * (this.source.versions?.leases.size ?? 0) < this.requestMemory().limitBytes;
   }
 
   /**
-   * A revision is written in memory, so a deletion that does not fit would stop every replica. Returns a function that
-   * throws as `RequestMemory.count` for such a transaction, or undefined if the whole store fits.
+   * A revision is written in memory unless it is a deferred deletion, so one that does not fit would stop every replica. Returns a
+   * function that throws as `RequestMemory.count` for such a transaction, or undefined if it is sure to fit.
+   * @param revealsKeys whether the response has the deleted keys
    */
-  memoryCheck(transaction: Transaction): (() => Promise<void>) | undefined {
+  memoryCheck(transaction: Transaction, revealsKeys = true): (() => Promise<void>) | undefined {
     if (!readsRanges(transaction)) return undefined;
+    if (!revealsKeys && isLoneDeletion(transaction) && this.source.version?.defersDeletions === true)
+      return undefined;
     const { liveBytes = 0, keyCount = 0 } = this.source.versions ?? {};
     const memory = this.requestMemory();
     if (memory.limitBytes === Infinity) return undefined;

@@ -41,6 +41,8 @@ export interface StateVersion {
   readonly hasSummarizedKeys: boolean;
   /** Every member can fetch truncated slots from the backlog of a peer, in place of a snapshot. */
   readonly hasBacklog: boolean;
+  /** A state file can hold a large deletion as a rule, and receives its tombstones in later commits. Results do not change. */
+  readonly defersDeletions: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -71,6 +73,7 @@ const initial: StateVersion = {
   numbersBatches: false,
   hasSummarizedKeys: false,
   hasBacklog: false,
+  defersDeletions: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -143,6 +146,8 @@ const withSummarizedKeys: StateVersion = {
   hasBacklog: true,
 };
 
+const withDeferredDeletions: StateVersion = { ...withSummarizedKeys, number: 13, defersDeletions: true };
+
 const all = [
   initial,
   withWriteHashes,
@@ -156,10 +161,11 @@ const all = [
   withMemberDirectory,
   withBatchSessions,
   withSummarizedKeys,
+  withDeferredDeletions,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withSummarizedKeys;
+export const latestVersion = withDeferredDeletions;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

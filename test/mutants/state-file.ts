@@ -9,7 +9,11 @@ export const stateFileMutants: readonly Mutant[] = [
     engine,
     detectedBy: 'replica/state-file/keeper',
     edits: [
-      { file: 'state/mvcc/disk/stored-versions.js', find: 'key === this.#last?.key', replace: 'false' },
+      {
+        file: 'state/mvcc/disk/stored-versions.js',
+        find: 'this.deletions = deletions; this.#last = undefined;',
+        replace: 'this.deletions = deletions;',
+      },
     ],
   },
   {

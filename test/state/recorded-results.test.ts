@@ -23,6 +23,7 @@ const recorded: Record<number, string> = {
   10: '7396babb59ac8ae9',
   11: 'a65366f1c8c2d73a',
   12: '872e8b895ff0839a',
+  13: 'bb660013bd66ae70',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>

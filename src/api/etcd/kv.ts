@@ -11,11 +11,12 @@ import type { Clock } from '../../runtime/clock.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { readsRanges } from '../../state/long-reads.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
-import type {
-  Outcome,
-  Transaction,
-  TransactionOperation,
-  TransactionReply,
+import {
+  isLoneDeletion,
+  type Outcome,
+  type Transaction,
+  type TransactionOperation,
+  type TransactionReply,
 } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
@@ -23,6 +24,7 @@ import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../ca
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
 import { Headers } from './header.js';
+import { ListTail } from './list-tail.js';
 import { encodeLongTransaction } from './long-responses.js';
 import { PageCounts } from './page-counts.js';
 import {
@@ -41,6 +43,7 @@ import {
   deletionTags,
   encodeDeletionReply,
   encodePutReply,
+  encodeReplyOfDeletion,
   encodeReplyOfPuts,
   encodeTransactionReply,
   selectAll,
@@ -98,8 +101,8 @@ export class KeyValueApi {
     checkStreamedRange(request);
     const slices = new TimeSlices(this.clock);
     for (const message of encodeRangeStream(await run(this.#rangeTask(request, unchanged)))) {
-      yield message;
-      if (slices.isOver(message.length)) await slices.pause();
+      if (message.length > 0) yield message;
+      if (message.length === 0 || slices.isOver(message.length)) await slices.pause();
     }
   }
 
@@ -122,7 +125,9 @@ export class KeyValueApi {
   /** Applies the options of a request to a range of the local store. */
   async select(request: RangeRequest, range: KeyRange, view: ReadView): Promise<RangeReply> {
     const revision = requestedRevision(request) ?? view.revision;
-    const selection = new Selection(request, view.requestMemory());
+    const reader = range.end === undefined ? undefined : view.laterReader(revision);
+    const tail = reader && new ListTail(request, reader);
+    const selection = new Selection(request, view.requestMemory(), tail);
     const counts = this.#counts.get(view.history) ?? new PageCounts();
     this.#counts.set(view.history, counts);
     let firstKey = '';
@@ -144,6 +149,7 @@ export class KeyValueApi {
     return {
       ...selection.finish(),
       count: selection.count + rest,
+      tail,
       header: this.#headers.encodedAt(view.revision),
     };
   }
@@ -196,16 +202,17 @@ export class KeyValueApi {
    */
   transact(transaction: Transaction, request?: TxnRequest): Task<Encoded> {
     checkDuplicates(transaction);
+    const reveals = request === undefined ? noRanges : revealedKeys(request);
     const respond = (outcome: Outcome): Encoded | Promise<Encoded> => {
       const header = this.#headers.encodedAt(outcome.revision);
       const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
       if (ofPuts !== undefined) return ofPuts;
+      if (isLoneDeletion(transaction) && reveals.length === 0) return encodeReplyOfDeletion(header, outcome);
       return readsRanges(transaction)
         ? this.#encodeLong(request, outcome.revision, this.#longReplyOf(transaction, outcome))
         : encodeTransactionReply(request, header, this.#replyOf(transaction, outcome));
     };
-    if (!isReadOnly(transaction))
-      return changeTask({ kind: 'transaction', transaction }, respond, request && revealedKeys(request));
+    if (!isReadOnly(transaction)) return changeTask({ kind: 'transaction', transaction }, respond, reveals);
     const reads = [...transaction.success, ...transaction.failure].filter(
       (operation) => operation.kind === 'read',
     );

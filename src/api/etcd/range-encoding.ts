@@ -20,10 +20,20 @@ const tags = tagsOf('mvccpb.KeyValue', {
 const partBytes = 64 * 1024;
 const messageLimitBytes = 2 ** 31 - 1;
 
+/** Versions that are read when they are sent. */
+export interface Tail {
+  /** Encoded. */
+  readonly bytes: number;
+  readonly keyCount: number;
+  pages(): Iterable<readonly Version[]>;
+}
+
 /** What a reply to a range request contains. */
 export interface RangeReply extends Selected {
   /** Encoded. */
   readonly header: Uint8Array;
+  /** Follows the versions. */
+  readonly tail?: Tail | undefined;
   /** Has counted the versions, and is kept until they are sent. */
   readonly memory?: RequestMemory | undefined;
 }
@@ -47,14 +57,17 @@ export function writeKeyValue(writer: Writer, tag: number, version: Version, key
   writer.end();
 }
 
-const keyValueBytes = Writer.sizer((writer, version: Version, keysOnly: boolean) =>
-  writeKeyValue(writer, rangeTags.kvs, version, keysOnly),
+export const keyValueBytes: (version: Version, keysOnly: boolean) => number = Writer.sizer(
+  (writer, version: Version, keysOnly: boolean) => writeKeyValue(writer, rangeTags.kvs, version, keysOnly),
 );
 
-type KeyValues = Pick<Selected, 'versions' | 'keysOnly'>;
+type KeyValues = Pick<RangeReply, 'versions' | 'keysOnly' | 'tail'>;
 
-/** Encodes a repeated field of `KeyValue` in parts. */
-function* keyValueParts({ versions, keysOnly }: KeyValues, tag: number = rangeTags.kvs): Generator<Buffer> {
+/** Encodes a repeated field of `KeyValue` in parts. An empty one stands for work after which the caller should pause. */
+function* keyValueParts(
+  { versions, keysOnly, tail }: KeyValues,
+  tag: number = rangeTags.kvs,
+): Generator<Buffer> {
   let next = 0;
   const encodePart = Writer.encoder((writer, start: number) => {
     for (next = start; writer.position < partBytes && next < versions.length; next += 1) {
@@ -63,6 +76,10 @@ function* keyValueParts({ versions, keysOnly }: KeyValues, tag: number = rangeTa
     }
   });
   while (next < versions.length) yield encodePart(next);
+  for (const page of tail?.pages() ?? []) {
+    yield* keyValueParts({ versions: page, keysOnly }, tag);
+    yield noBytes;
+  }
 }
 
 /** Encodes the fields of a response other than `kvs`. */
@@ -96,6 +113,12 @@ export async function withKeyValues(
     if (length > messageLimitBytes) throw new TooManyKeys(count);
     if (slices.isOver()) await slices.pause();
   }
+  const { bytes = 0, keyCount = 0 } = keyValues.tail ?? {};
+  if (length + bytes > messageLimitBytes)
+    throw new TooManyKeys(
+      keyValues.versions.length + Math.floor((keyCount * (messageLimitBytes - length)) / bytes),
+    );
+  length += bytes;
   const parts = function* () {
     yield rest;
     yield* keyValueParts(keyValues, tag);
@@ -115,15 +138,18 @@ export const sentWithin = (
   parts: memory?.sending(parts) ?? parts,
 });
 
-/** Encodes messages `RangeStreamResponse`. Only the last one has a header and the count. */
+/** Encodes messages `RangeStreamResponse`. Only the last one has a header and the count. Empty ones stand for pauses. */
 export const encodeRangeStream = (reply: RangeReply): Iterable<Uint8Array> =>
   reply.memory?.sending(streamedMessages(reply)) ?? streamedMessages(reply);
 
 function* streamedMessages(reply: RangeReply): Generator<Buffer> {
   let last: Uint8Array = noBytes;
   for (const part of keyValueParts(reply)) {
-    if (last.length > 0) yield encodeStreamResponse(last, noBytes);
-    last = part;
+    if (part.length === 0) yield part;
+    else {
+      if (last.length > 0) yield encodeStreamResponse(last, noBytes);
+      last = part;
+    }
   }
   yield encodeStreamResponse(last, encodeRest(reply));
 }

@@ -76,7 +76,7 @@ function orderOf({ sortOrder, sortTarget }: RangeRequest): Order | undefined {
 }
 
 /** Undefined if every version passes. */
-function filterOf(request: RangeRequest): ((version: Version) => boolean) | undefined {
+export function filterOf(request: RangeRequest): ((version: Version) => boolean) | undefined {
   const bounds = [
     request.minModRevision,
     request.maxModRevision,
@@ -116,6 +116,9 @@ export interface Selected {
   readonly keysOnly: boolean;
 }
 
+/** A list in key order holds this many versions, which fit into the memory that each request has for itself. */
+const heldKeys = 1024;
+
 /** Selects from the versions of a range, which must be added in order of their keys, what a request asks for. */
 export class Selection {
   readonly #limit: number;
@@ -125,11 +128,14 @@ export class Selection {
   readonly #keysOnly: boolean;
   readonly #isSortedByValue: boolean;
   readonly #selected: Version[] = [];
+  #selectedCount = 0;
   #count = 0;
 
+  /** @param tail receives the selected versions that need not be held */
   constructor(
     request: RangeRequest,
     private readonly memory?: RequestMemory,
+    private readonly tail?: { add(version: Version): void },
   ) {
     this.#limit = request.limit > 0n ? Number(request.limit) : Infinity;
     this.#filter = filterOf(request);
@@ -141,7 +147,7 @@ export class Selection {
 
   /** Whether further versions would only be counted. One more than the limit shows that something is cut off. */
   get isComplete(): boolean {
-    return this.#countOnly || (this.#order === undefined && this.#selected.length > this.#limit);
+    return this.#countOnly || (this.#order === undefined && this.#selectedCount > this.#limit);
   }
 
   get count(): number {
@@ -151,6 +157,11 @@ export class Selection {
   add(version: Version): void {
     this.#count += 1;
     if (this.isComplete || this.#filter?.(version) === false) return;
+    this.#selectedCount += 1;
+    if (this.tail !== undefined && this.#order === undefined && this.#selectedCount > heldKeys) {
+      if (this.#selectedCount <= this.#limit) this.tail.add(version);
+      return;
+    }
     const held = this.#isSortedByValue ? withShortValue(version) : version;
     this.memory?.count(held);
     this.#selected.push(held);
@@ -159,7 +170,7 @@ export class Selection {
   finish(): Selected {
     const selected = this.#selected;
     if (this.#order !== undefined) selected.sort(this.#order);
-    const more = selected.length > this.#limit;
+    const more = this.#selectedCount > this.#limit;
     const versions = more ? selected.slice(0, this.#limit) : selected;
     const count = this.#count;
     if (!this.#keysOnly || !this.#isSortedByValue) return { versions, more, count, keysOnly: this.#keysOnly };

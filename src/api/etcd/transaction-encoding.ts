@@ -103,6 +103,17 @@ const encodePuts = Writer.encoder((writer, header: Uint8Array, outcome: Outcome,
   }
 });
 
+/** As `encodeTransactionReply`, for a transaction that `isLoneDeletion` and asks for no previous values. */
+export const encodeReplyOfDeletion: (header: Uint8Array, outcome: Outcome) => Uint8Array = Writer.encoder(
+  (writer, header, { succeeded: [isSuccess], revision, changes }) => {
+    writer.bytes(transactionTags.header, header).number(transactionTags.succeeded, Number(isSuccess));
+    if (isSuccess !== true) return;
+    writer.begin(transactionTags.responses);
+    beginResponse(writer, responseTags.responseDeleteRange, deletionTags.header, revision);
+    writer.number(deletionTags.deleted, changes).end().end();
+  },
+);
+
 /** As `encodeTransactionReply` without options, from the outcome alone. Returns undefined unless the branch taken has only puts. */
 export function encodeReplyOfPuts(
   { success, failure }: Transaction,

@@ -73,10 +73,11 @@ export class GroupQueries {
     if (response instanceof Uint8Array) return bufferOf(response);
     const bytes = Buffer.allocUnsafe(response.length);
     let position = 0;
-    await new TimeSlices(local.clock).forEach(
-      response.parts,
-      (part) => (position += bufferOf(part).copy(bytes, position)),
-    );
+    const slices = new TimeSlices(local.clock);
+    for (const part of response.parts) {
+      position += bufferOf(part).copy(bytes, position);
+      if (slices.isOver(part.length)) await slices.pause();
+    }
     return bytes;
   }
 

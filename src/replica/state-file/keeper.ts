@@ -20,6 +20,8 @@ const congestionFactor = 4;
 /** However small a change is, a start must replay it, and its commit can hold a page of the index in memory. */
 const commitBytesPerChange = 1024;
 const leastCommitChanges = 16_384;
+/** Each read looks at all deferred deletions. From half this number on, commits follow each other without a pause. */
+const deletionsLimit = 16;
 
 /**
  * How many commits' worth of changes may follow the start of a commit. The limit rises ever more slowly, because a full stop would last as
@@ -66,7 +68,10 @@ export class StateKeeper {
     const stored = this.options.state.versions?.stored;
     return (
       this.isInCharge &&
-      (stored === undefined || this.#waitingCommits() >= 1 || this.#waitingChanges() >= this.#commitChanges())
+      (stored === undefined ||
+        this.#waitingCommits() >= 1 ||
+        this.#waitingChanges() >= this.#commitChanges() ||
+        2 * this.#deletionCount() >= deletionsLimit)
     );
   }
 
@@ -79,19 +84,23 @@ export class StateKeeper {
     );
   }
 
-  /** Whether a commit would free space, or convert a further part of the file to the form of the state version. */
+  /** Whether a commit would free space, write deferred tombstones, or convert a further part of the file to the form of the state version. */
   get needsUpkeep(): boolean {
     const { versions, version } = this.options.state;
     const stored = versions?.stored;
     return (
       this.hasGarbage ||
+      this.#deletionCount() > 0 ||
       (stored !== undefined && version.hasSummarizedKeys && stored.counts?.isSummarized !== true)
     );
   }
 
   /** Whether the changes in memory leave no room for a command that changes many keys. */
   get isMemoryFull(): boolean {
-    return this.options.state.versions?.stored !== undefined && this.#waitingCommits() > congestionFactor;
+    return (
+      this.options.state.versions?.stored !== undefined &&
+      (this.#waitingCommits() > congestionFactor || this.#deletionCount() >= deletionsLimit)
+    );
   }
 
   get isCongested(): boolean {
@@ -154,6 +163,10 @@ export class StateKeeper {
 
   #waitingCommits(): number {
     return (this.options.state.versions?.unstored?.bytes ?? 0) / this.#commitBytes();
+  }
+
+  #deletionCount(): number {
+    return this.options.state.versions?.deletions.length ?? 0;
   }
 
   #commitChanges(): number {
@@ -250,8 +263,12 @@ export class StateKeeper {
       await this.commit();
     const stored = state.versions?.stored;
     if (stored === undefined) return;
-    const needed = stored.neededRevision();
     const isCurrent = (): boolean => state.versions?.stored === stored;
+    // The versions that a deferred deletion has ended cannot be freed before its tombstones are written.
+    const lastRevision = state.versions?.revision ?? 0;
+    while (isCurrent() && (state.versions?.deletions[0]?.record.revision ?? Infinity) <= lastRevision)
+      await this.commit();
+    const needed = stored.neededRevision();
     // Readers from before the last compaction would keep its space in use, so they expire.
     stored.expireHolds();
     stored.expireHolds();

@@ -33,7 +33,7 @@ export interface StoreEvent {
 
 /** Changes of consecutive revisions, which are given up together. */
 export class Chunk {
-  /** In order of revision and index. Those in the state file are left out, but the counters below include them. */
+  /** In order of revision and index. Those in the state file and deferred deletions are left out, but the counters include them. */
   changes: Version[] = [];
   /** The preceding version of each changed key, which may be a tombstone. */
   superseded: (Version | undefined)[] = [];
@@ -57,7 +57,7 @@ export class Chunk {
     this.count(change, superseded);
   }
 
-  /** As `add`, for a change that is in the state file. */
+  /** As `add`, for a change that is in the state file, or deferred. */
   count(change: Version, superseded: Version | undefined): void {
     this.changeCount += 1;
     this.bytes += changeBytes;

@@ -6,6 +6,7 @@
 
 import { atOnce, type Sliced, type SliceBudget, type Steps } from '../../runtime/time-slices.js';
 import type { KeyRange } from './key-range.js';
+import { deferRange } from './large-deletions.js';
 import { latest, type VersionedStore } from './store.js';
 import {
   revisionRefusal,
@@ -79,17 +80,31 @@ export function* transact(
   yield* decide(transaction, decision, scan, budget ? undefined : store);
   const refusal = refusalOfTaken(store, decision.taken, admits);
   if (refusal !== undefined) return refusal;
-  if (budget) store.beginDraft();
-  for (const operation of decision.taken) {
-    if (operation.kind === 'read') continue;
-    if (budget?.isSpent) yield;
-    if (operation.kind === 'put') {
-      budget?.spend(1, writtenBytes(operation));
-      put(store, operation);
-    } else yield* deleteRange(store, operation.range, budget);
+  const range = store.canDefer ? onlyDeletionOf(decision.taken) : undefined;
+  if (range === undefined || !(yield* deferRange(store, range, budget))) {
+    if (budget) store.beginDraft();
+    for (const operation of decision.taken) {
+      if (operation.kind === 'read') continue;
+      if (budget?.isSpent) yield;
+      if (operation.kind === 'put') {
+        budget?.spend(1, writtenBytes(operation));
+        put(store, operation);
+      } else yield* deleteRange(store, operation.range, budget);
+    }
   }
   const changes = store.commit();
   return { revision: store.revision, changes, succeeded: decision.succeeded };
+}
+
+/** The range of a deletion that is the only change of a transaction. */
+function onlyDeletionOf(taken: readonly Taken[]): KeyRange | undefined {
+  let range: KeyRange | undefined;
+  for (const operation of taken) {
+    if (operation.kind === 'read') continue;
+    if (operation.kind === 'put' || range !== undefined) return undefined;
+    range = operation.range;
+  }
+  return range;
 }
 
 /** Evaluates a transaction without puts and deletions at once. It commits nothing, so it can run while a draft is written. */

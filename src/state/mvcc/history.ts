@@ -59,7 +59,7 @@ export class History {
       : 0;
   }
 
-  /** The chunks with changes in memory, and the last one. */
+  /** The chunks with changes that the state file lacks, and the last one. */
   get inMemory(): readonly Chunk[] {
     return this.#inMemory;
   }
@@ -79,7 +79,11 @@ export class History {
       return copy;
     });
     this.#last = rest.at(-1) ?? this.#last;
-    this.#inMemory = rest.filter((chunk) => chunk.changes.length > 0 || chunk === this.#last);
+    // A deferred deletion leaves no changes in its chunk, but the next commit must store its counters.
+    this.#inMemory = rest.filter(
+      (chunk, position) =>
+        chunk.changes.length > 0 || (rest[position + 1]?.firstRevision ?? Infinity) > revision + 1,
+    );
   }
 
   get limits(): HistoryLimits {

@@ -18,6 +18,10 @@ export const endOf = ({ key, end }: KeyRange): string | undefined =>
 export const contains = ({ key: first, end }: KeyRange, key: string): boolean =>
   end === undefined ? key === first : key >= first && (end === unlimited || key < end);
 
+export function overlaps(one: KeyRange, other: KeyRange): boolean {
+  return contains(one, other.key) || contains(other, one.key);
+}
+
 /** The keys that begin with a prefix. */
 export function withPrefix(prefix: string): KeyRange {
   // A last byte of 0xff has no successor, so the one before it is increased.

@@ -61,6 +61,8 @@ type StoredKeys = (id: LeaseId | undefined) => Iterable<string>;
 export class Leases {
   /** Emits each lease that was granted or renewed, and each one that has ended. Leases from a snapshot are not emitted. */
   readonly changed = new Listeners<[lease: Lease, change: 'renewed' | 'ended']>();
+  /** Set while deletions are deferred, which detach no keys. Without an id, it asks for any lease. */
+  isAttached: ((key: string, id: LeaseId | undefined) => boolean) | undefined;
   readonly #leases = new sortedBTree.default<LeaseId, Lease>(undefined, compareIds);
   /** Keys of the leases that have any. Follows from the newest versions in memory. */
   readonly #keys = new Map<LeaseId, Set<string>>();
@@ -102,7 +104,7 @@ export class Leases {
   /** The keys of a lease, in no particular order. */
   *keys(id: LeaseId): Generator<string> {
     yield* this.#recentKeys(id);
-    yield* this.#storedKeys?.(id) ?? [];
+    yield* this.#attached(this.#storedKeys?.(id) ?? [], id);
   }
 
   /** Keeps only the keys of some versions in memory. */
@@ -115,14 +117,18 @@ export class Leases {
   #recentKeys(id: LeaseId): Iterable<string> {
     const keys = this.#keys.get(id) ?? [];
     const moved = this.#moved?.get(id);
-    return moved === undefined ? keys : keysBefore(keys, moved);
+    return this.#attached(moved === undefined ? keys : keysBefore(keys, moved), id);
+  }
+
+  *#attached(keys: Iterable<string>, id: LeaseId | undefined): Generator<string> {
+    for (const key of keys) if (this.isAttached?.(key, id) !== false) yield key;
   }
 
   /** The keys of all leases. */
   *allKeys(): Generator<string> {
     for (const id of this.#keys.keys()) yield* this.#recentKeys(id);
     for (const id of this.#moved?.keys() ?? []) if (!this.#keys.has(id)) yield* this.#recentKeys(id);
-    yield* this.#storedKeys?.(undefined) ?? [];
+    yield* this.#attached(this.#storedKeys?.(undefined) ?? [], undefined);
   }
 
   /** Until `endDraft`, `keys` and `allKeys` do not show what `attach` and `detach` change. */

@@ -2,6 +2,7 @@ import sortedBTree from 'sorted-btree';
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { transact } from './evaluator.js';
 import { oneKey, compareKeys } from './key-range.js';
+import { deferLease } from './large-deletions.js';
 import { isTimed, type LeaseShare } from './leases.js';
 import type { VersionedStore } from './store.js';
 import {
@@ -73,6 +74,13 @@ function* revokeLease(
 ): Sliced<Outcome | StoreRefusal> {
   const lease = store.leases.get(id);
   if (lease === undefined) return 'lease-not-found';
+  if (!(yield* deferLease(store, id, budget))) yield* deleteLeased(store, id, budget);
+  const changes = store.commit();
+  store.leases.remove(lease);
+  return { revision: store.revision, changes, succeeded: [] };
+}
+
+function* deleteLeased(store: VersionedStore, id: LeaseId, budget?: SliceBudget): Sliced<void> {
   // Sorting an array cannot be interrupted.
   const sorted = new sortedBTree.default<string, undefined>(undefined, compareKeys);
   for (const key of store.leases.keys(id)) {
@@ -86,9 +94,6 @@ function* revokeLease(
     budget?.spend(itemsPerKey(store), key.length);
     store.delete(oneKey(key));
   }
-  const changes = store.commit();
-  store.leases.remove(lease);
-  return { revision: store.revision, changes, succeeded: [] };
 }
 
 /** Renews the leases that exist, and returns their ids. */

@@ -8,7 +8,8 @@ import { IndexEntry } from './disk/key-index.js';
 import type { ReadAhead } from './disk/read-ahead.js';
 import { StoredVersion } from './disk/record.js';
 import type { StoredVersions } from './disk/stored-versions.js';
-import { compareKeys, endOf, unlimited, type KeyRange } from './key-range.js';
+import { compareKeys, endOf, overlaps, unlimited, type KeyRange } from './key-range.js';
+import { DeferredTombstone, type RangeDeletion } from './range-deletion.js';
 import { endsVersion, isTombstone, live, type Version } from './version.js';
 
 /** A point in the order of all changes: behind the first `index` changes of a revision. Default: behind all of them. */
@@ -28,6 +29,8 @@ export interface RecentVersions {
   readonly newest: Tree;
   readonly chunks: () => readonly Chunk[];
   readonly draft: () => Chunk | undefined;
+  /** In the order of their revisions. */
+  readonly deletions: readonly RangeDeletion[];
   /** Whether an import has set keys that neither the file nor the chunks have. */
   readonly hasAdopted?: boolean;
 }
@@ -70,8 +73,17 @@ export class VersionReader {
     );
   }
 
+  /** Returns the newest version of a key, given the newest one in memory or in the file. */
+  afterDeletions(version: Version | undefined): Version | undefined {
+    if (version === undefined) return undefined;
+    for (const deletion of this.recent.deletions)
+      if (deletion.ends(version)) return new DeferredTombstone(deletion, version);
+    return version;
+  }
+
   /** The preceding version of the same key, also a tombstone. Given a revision, it may skip versions above that. */
   before(version: Version, revision?: number): Version | undefined {
+    if (version instanceof DeferredTombstone) return version.ended;
     if (version.modRevision <= this.#storedRevision || version instanceof StoredVersion)
       return this.stored?.before(version, revision);
     const draft = this.recent.draft();
@@ -86,7 +98,8 @@ export class VersionReader {
     let version = newest;
     while (
       version !== undefined &&
-      (version.modRevision > revision || (version.modRevision === revision && version.index >= index))
+      (version.modRevision > revision ||
+        (version.modRevision === revision && index !== Infinity && version.index >= index))
     ) {
       if (
         version.origin !== undefined &&
@@ -104,9 +117,9 @@ export class VersionReader {
     for (const head of this.#loadedHeads(range, ahead)) yield this.#resolve(head, at);
   }
 
-  /** The newest version of each key of a range, or only its key if that is deleted. */
-  *newest(range: KeyRange): Generator<readonly [key: string, version: Version | undefined]> {
-    for (const head of this.#heads(range)) yield [head.key, live(this.#resolve(head, undefined))];
+  /** The newest version of each key of a range, now or at a position, or only its key if that is deleted. */
+  *newest(range: KeyRange, at?: Position): Generator<readonly [key: string, version: Version | undefined]> {
+    for (const head of this.#heads(range)) yield [head.key, live(this.#resolve(head, at))];
   }
 
   /** As `steps`, without tombstones. */
@@ -121,7 +134,7 @@ export class VersionReader {
   /** The keys of a range that exist at a revision. Reads only the index for keys that have not changed since. */
   *existingKeys(range: KeyRange, revision: number): Steps<string> {
     for (const head of this.#heads(range)) {
-      if (head instanceof IndexEntry && head.modRevision <= revision)
+      if (head instanceof IndexEntry && head.modRevision <= revision && this.recent.deletions.length === 0)
         yield head.isDeleted ? undefined : head.key;
       else yield live(this.#resolve(head, { revision }))?.key;
     }
@@ -129,7 +142,9 @@ export class VersionReader {
 
   /** The number of `existingKeys`. A frozen reader takes most of it from the counts of the state file. */
   *countKeys(range: KeyRange, revision: number): Sliced<number> {
-    const inner = this.#counts?.within(range.key, endOf(range));
+    // The counts of the file include the keys whose tombstones it lacks.
+    const isCounted = !this.recent.deletions.some(({ record }) => overlaps(record.range, range));
+    const inner = isCounted ? this.#counts?.within(range.key, endOf(range)) : undefined;
     let count = inner && (yield* this.#countAt(inner, revision));
     const rest = inner === undefined || count === undefined ? [range] : endsAround(inner, range);
     count ??= 0;
@@ -165,6 +180,31 @@ export class VersionReader {
 
   /** See `VersionedStore.changes`. */
   changes(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
+    const deletion = this.recent.deletions.find(({ record }) => record.revision >= revision);
+    return deletion === undefined
+      ? this.#writtenChanges(revision, skipped, compactRevision)
+      : this.#changesAround(deletion, revision, skipped, compactRevision);
+  }
+
+  *#changesAround(
+    deletion: RangeDeletion,
+    first: number,
+    skipped: number,
+    compactRevision: number,
+  ): Generator<StoreEvent> {
+    const { revision } = deletion.record;
+    for (const event of first < revision ? this.#writtenChanges(first, skipped, compactRevision) : []) {
+      if (event.change.modRevision >= revision) break;
+      yield event;
+    }
+    for (const change of deletion.tombstones(first < revision ? 0 : skipped)) {
+      this.#check();
+      yield { change, before: revision > compactRevision ? change.ended : undefined };
+    }
+    yield* this.changes(revision + 1, 0, compactRevision);
+  }
+
+  #writtenChanges(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
     return revision > this.#storedRevision
       ? changesIn(this.recent.chunks(), revision, skipped, compactRevision)
       : this.#changesFromFile(revision, skipped, compactRevision);
@@ -195,7 +235,7 @@ export class VersionReader {
 
   #resolve(head: Version | IndexEntry, at: Position | undefined): Version | undefined {
     this.#check();
-    return this.visibleAt(at, head instanceof IndexEntry ? this.stored?.of(head) : head);
+    return this.visibleAt(at, this.afterDeletions(head instanceof IndexEntry ? this.stored?.of(head) : head));
   }
 
   #loadedHeads(range: KeyRange, ahead: ReadAhead | undefined): Iterable<Version | IndexEntry> {

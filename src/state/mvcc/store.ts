@@ -4,9 +4,10 @@ import { Chunk, type StoreEvent } from './chunk.js';
 import type { StoredVersions } from './disk/stored-versions.js';
 import { FollowedHistory } from './followed-history.js';
 import { History, type HistoryLimits } from './history.js';
-import { compareKeys, type KeyRange } from './key-range.js';
+import { compareKeys, contains, type KeyRange } from './key-range.js';
 import { nextInLane } from './lanes.js';
 import { Leases } from './leases.js';
+import { RangeDeletion, type DeletedKeys, type DeletedPage } from './range-deletion.js';
 import { emptyTree, VersionReader, type Position, type Tree } from './reader.js';
 import { emptyRemainder, Unstored } from './unstored.js';
 import { viewOf, type StoreCounters, type StoreTotals, type StoreView } from './view.js';
@@ -16,6 +17,7 @@ import {
   live,
   liveBytesOf,
   noBytes,
+  tombstoneOf,
   versionOf,
   withOrigin,
   type Origin,
@@ -69,10 +71,13 @@ export class VersionedStore implements StoreCounters {
   readonly history: FollowedHistory;
   /** Undefined if revisions are consecutive. */
   lane: number | undefined;
+  /** See `StateVersion.defersDeletions`. */
+  defersDeletions = false;
   /** The newest version of each key, unless it is in the state file. */
   #newest: Tree;
   #reader: VersionReader;
   #unstored: Unstored | undefined;
+  #deletions: readonly RangeDeletion[] = [];
   readonly #history: History;
   readonly #sum = new HashSum();
   #revision: number;
@@ -185,7 +190,13 @@ export class VersionedStore implements StoreCounters {
     const [chunks, draft] = [[...this.#history.inMemory], this.#draft?.chunk];
     const hasAdopted = (this.#unstored?.adopted.length ?? 0) > 0;
     return new VersionReader(
-      { newest: this.#newest.clone(), chunks: () => chunks, draft: () => draft, hasAdopted },
+      {
+        newest: this.#newest.clone(),
+        chunks: () => chunks,
+        draft: () => draft,
+        deletions: this.#deletions,
+        hasAdopted,
+      },
       this.stored,
       this.historyRevision,
       this.#revision,
@@ -232,6 +243,29 @@ export class VersionedStore implements StoreCounters {
     const { key } = version;
     this.#newest.set(key, this.#change(version, hashBytes(key), noBytes, 0, 0, undefined));
     this.#keyCount -= 1;
+  }
+
+  get canDefer(): boolean {
+    return this.defersDeletions && this.stored !== undefined;
+  }
+
+  /** The deletions whose tombstones are not all in the state file, oldest first. */
+  get deletions(): readonly RangeDeletion[] {
+    return this.#deletions;
+  }
+
+  /** As `deleteVersion`, but changes only the counters. The draft must end with `defer`. */
+  countDeleted(version: Version): void {
+    const tombstone = tombstoneOf(version.key, this.#nextRevision(), this.#changes);
+    this.#count(tombstone, version);
+    this.#keyCount -= 1;
+    this.#draft?.chunk.count(tombstone, version);
+  }
+
+  /** Deletes the keys that `countDeleted` has counted. `commit` must follow at once. */
+  defer(keys: DeletedKeys, pages: readonly DeletedPage[]): void {
+    const record = { ...keys, pages, revision: this.#nextRevision(), keyCount: this.#changes };
+    this.#read(this.stored, [...this.#deletions, new RangeDeletion(record, this)]);
   }
 
   /** Repeats a put or a deletion of another group, at a revision that this store has reached; see `Origin`. */
@@ -400,8 +434,12 @@ export class VersionedStore implements StoreCounters {
     this.#history.evict(stored.progress.revision);
     this.#dropped.length = 0;
     this.#newest = newest;
-    this.#reader = this.#readerOf(stored);
-    stored.neededRevision = () => this.history.neededRevision;
+    this.#read(stored, [
+      ...stored.deletions.map(({ record }) => new RangeDeletion(record, this)),
+      ...this.#deletions.filter(({ record }) => record.revision > stored.progress.revision),
+    ]);
+    stored.neededRevision = () =>
+      Math.min(this.history.neededRevision, this.#deletions[0]?.record.revision ?? Infinity);
     this.leases.resetKeys(newest.values(), function* (id): Generator<string> {
       for (const key of stored.leasedKeys(id)) if (!newest.has(key)) yield key;
     });
@@ -411,15 +449,32 @@ export class VersionedStore implements StoreCounters {
     return this.lane === undefined ? this.#revision + 1 : nextInLane(this.#revision, this.lane);
   }
 
+  #read(stored: StoredVersions | undefined, deletions: readonly RangeDeletion[]): void {
+    this.#deletions = deletions;
+    this.#reader = this.#readerOf(stored);
+    this.leases.isAttached = deletions.length === 0 ? undefined : (key, id) => this.#isAttached(key, id);
+  }
+
+  #isAttached(key: string, id: LeaseId | undefined): boolean {
+    if (!this.#deletions.some(({ record }) => contains(record.range, key))) return true;
+    const lease = this.get(key)?.lease;
+    return lease !== undefined && lease === (id ?? lease);
+  }
+
   #readerOf(stored: StoredVersions | undefined): VersionReader {
     return new VersionReader(
-      { newest: this.#newest, chunks: () => this.#history.inMemory, draft: () => this.#draft?.chunk },
+      {
+        newest: this.#newest,
+        chunks: () => this.#history.inMemory,
+        draft: () => this.#draft?.chunk,
+        deletions: this.#deletions,
+      },
       stored,
     );
   }
 
   #newestOf(key: string): Version | undefined {
-    return this.#newest.get(key) ?? this.#reader.stored?.newest(key);
+    return this.#reader.afterDeletions(this.#newest.get(key) ?? this.#reader.stored?.newest(key));
   }
 
   #change(
@@ -439,10 +494,7 @@ export class VersionedStore implements StoreCounters {
       versionOf(name, key, value, createRevision, revision, this.#changes, version, lease),
       origin,
     );
-    this.#changes += 1;
-    this.#versionCount += 1;
-    this.#liveBytes += liveBytesOf(change) - liveBytesOf(newest);
-    this.#sum.add(change);
+    this.#count(change, newest);
     (draft ?? this.#history).add(change, newest);
     const leaseBefore = newest?.lease;
     this.#unstored?.add(change, newest);
@@ -452,6 +504,13 @@ export class VersionedStore implements StoreCounters {
       if (lease !== undefined) this.leases.attach(lease, name);
     }
     return change;
+  }
+
+  #count(change: Version, superseded: Version | undefined): void {
+    this.#changes += 1;
+    this.#versionCount += 1;
+    this.#liveBytes += liveBytesOf(change) - liveBytesOf(superseded);
+    this.#sum.add(change);
   }
 
   #release(chunks: readonly Chunk[]): void {

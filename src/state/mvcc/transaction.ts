@@ -36,6 +36,10 @@ export interface Transaction {
   readonly failure: readonly TransactionOperation[];
 }
 
+/** Whether the only operation is a deletion, so that its count is that of the changes. */
+export const isLoneDeletion = ({ success, failure }: Transaction): boolean =>
+  success.length === 1 && success[0]?.kind === 'delete' && failure.length === 0;
+
 const storeRefusals = [
   'key-not-found',
   'lease-not-found',

@@ -117,6 +117,9 @@ export function versionOf(
   };
 }
 
+export const tombstoneOf = (key: string, revision: number, index: number): Version =>
+  versionOf(key, hashBytes(key), noBytes, 0, revision, index, 0, undefined);
+
 export const valueOf = ({ value, valueFirst, valueSecond }: Version): HashedBytes => ({
   text: value,
   first: valueFirst,

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { RangeRequest_SortOrder, RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { internalCall } from '../../../src/api/call/call.js';
 import { taskRunner } from '../../../src/api/call/pipeline.js';
 import type { Task } from '../../../src/api/call/task.js';
@@ -15,7 +15,7 @@ import { MemoryBudget } from '../../../src/state/request-memory.js';
 import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { FakeClock, turns } from '../../support/fake-clock.js';
-import { range, reads, remove, txn } from '../etcd/etcd-client.js';
+import { range, reads, remove, removes, txn } from '../etcd/etcd-client.js';
 
 const keyCount = 6000;
 
@@ -54,17 +54,19 @@ async function smallReplica() {
     clock.advance(ms);
     for (let round = 0; round < 5; round += 1) await turns();
   }
-  return { api, budget, proposals, start, pass, list: () => start(api.range(range('k', 'l'))) };
+  const list = () => start(api.range(range('k', 'l', { sortOrder: RangeRequest_SortOrder.DESCEND })));
+  return { api, budget, proposals, start, pass, list };
 }
 
 const bytesOf = ({ outcome }: { outcome: unknown }) => Buffer.concat([...(outcome as EncodedReply).parts]);
 const keysOf = (call: { outcome: unknown }) => RangeResponse.decode(bytesOf(call)).kvs.length;
 
 describe('the memory of large requests', () => {
-  it('lets a list wait until the one before is sent, but not a page', async () => {
+  it('lets a sorted list wait until the one before is sent, but no list in key order', async () => {
     const { api, budget, start, list, pass } = await smallReplica();
     const [first, second] = [await list(), await list()];
     expect(keysOf(await start(api.range(range('k', 'l', { limit: 500n }))))).to.equal(500);
+    expect(keysOf(await start(api.range(range('k', 'l'))))).to.equal(keyCount);
     await pass(1000);
     expect(second.outcome).to.equal(undefined);
     expect(keysOf(first)).to.equal(keyCount);
@@ -72,15 +74,26 @@ describe('the memory of large requests', () => {
     expect([keysOf(second), budget.holders.size]).to.deep.equal([keyCount, 0]);
   });
 
-  it('lets a deletion wait for the response of a transaction, before it is proposed', async () => {
+  it('lets a deletion that returns its keys wait for the response of a transaction, before it is proposed', async () => {
     const { api, budget, proposals, start, pass } = await smallReplica();
     const read = await start(api.txn(txn([], [reads('k', 'l')]), 128));
-    await start(api.deleteRange(remove('k', 'l')));
+    await start(api.deleteRange({ ...remove('k', 'l'), prevKv: true }));
     await pass(1000);
     expect(proposals).to.have.lengthOf(0);
     bytesOf(read);
     await pass(100);
     expect([proposals.length, budget.holders.size]).to.deep.equal([1, 0]);
+  });
+
+  it('is not needed for a deletion that is the only operation', async () => {
+    const { api, proposals, start, list } = await smallReplica();
+    await list();
+    const deletion = removes('k', 'l');
+    await start(api.deleteRange(remove('k', 'l')));
+    await start(api.txn(txn([], [deletion]), 128));
+    expect(proposals).to.have.lengthOf(2);
+    await start(api.txn(txn([], [deletion, reads('a')]), 128));
+    expect(proposals).to.have.lengthOf(2);
   });
 
   it('is freed when a client cancels, also while it waits', async () => {

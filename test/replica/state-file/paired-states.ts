@@ -153,13 +153,13 @@ export class PairedStates {
     const view = this.memory.versions!.view();
     const newest = [...view.newest()];
     const long = [...newest, ...view.superseded()].filter(({ value }) => value.length > shortValueBytes);
-    expect(['c', 'k', 'l', 'r', 't', 'v'].map(count)).to.deep.equal([
+    expect(['c', 'k', 'l', 'p', 'r', 't', 'v'].map(count)).to.deep.equal([
       ...[
         this.memory.versions!.history.chunks().length,
         newest.length,
         newest.filter(({ lease }) => lease !== undefined).length,
       ],
-      ...[view.versionCount, 0, long.length],
+      ...[0, view.versionCount, 0, long.length],
     ]);
     expect(this.store.unstored?.bytes).to.equal(0);
     const { counts, index } = this.store.stored!;

@@ -32,7 +32,7 @@ const keys = [
 ];
 const leases = ['1', '12', '-1'];
 
-/** Random commands between, and during, commits, restarts, transfers, defragmentations and the conversion to state version 12. */
+/** Random commands between, and during, commits, restarts, transfers, defragmentations and the conversion of an earlier file. */
 export class RandomRun {
   readonly pair: PairedStates;
   readonly #compacts: boolean;
@@ -41,14 +41,14 @@ export class RandomRun {
     disk: Disk,
     private readonly random: Random,
   ) {
-    this.pair = new PairedStates(disk, this.#oneOf([100, 1000, 4000]), this.#oneOf([11, 12]));
+    this.pair = new PairedStates(disk, this.#oneOf([100, 1000, 4000]), this.#oneOf([11, 13, 13]));
     this.#compacts = random.below(2) === 0;
   }
 
   async run(rounds: number) {
     const { pair } = this;
     for (let round = 0; round < rounds; round += 1) {
-      if (this.random.below(rounds) === 0) pair.apply({ kind: 'raise-version', stateVersion: 12 });
+      if (this.random.below(rounds) === 0) pair.apply({ kind: 'raise-version', stateVersion: 13 });
       await this.write();
       await this.#oneOf([
         () => this.#during(pair.keeper.commit()),
@@ -70,7 +70,7 @@ export class RandomRun {
 
   async write() {
     for (let count = this.random.below(12); count > 0; count -= 1) {
-      if (this.random.below(4) > 0) this.pair.run(this.#operation());
+      if (this.random.below(2) > 0) this.pair.run(this.#operation());
       else await this.pair.runInSlices(this.#operation(), () => this.#pause());
     }
   }

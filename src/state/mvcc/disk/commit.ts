@@ -1,11 +1,19 @@
 import { rowsOf, TableBatch } from '../../../runtime/table.js';
 import type { Chunk } from '../chunk.js';
+import { DeferredTombstone, type RangeDeletion } from '../range-deletion.js';
 import type { VersionedStore } from '../store.js';
 import { isTombstone, live, liveBytesOf, type Version } from '../version.js';
 import type { StoreTotals } from '../view.js';
 import { putCounters } from './counters.js';
 import type { KeyCounts } from './key-counts.js';
 import { addressOf, leasePrefix, putChunk, sections, type Place } from './layout.js';
+import {
+  indexedKeysOf,
+  putDeletion,
+  putPages,
+  removeDeletion,
+  type PendingDeletion,
+} from './pending-deletions.js';
 import { deleteVersion, putVersion, StoredVersion } from './record.js';
 import { SpanUpdate } from './span-update.js';
 import type { FileProgress, StoredVersions } from './stored-versions.js';
@@ -27,13 +35,16 @@ export class StoreCommit {
   readonly #chunks: readonly Chunk[];
   readonly #adopted: readonly Version[];
   readonly #heads = new Map<string, Head>();
+  readonly #deletions: readonly RangeDeletion[];
+  /** By revision. */
+  readonly #pending = new Map<number, PendingDeletion>();
   readonly #spans: SpanUpdate | undefined;
   #counts: KeyCounts | undefined;
   #swept: Place;
   #nextNumber: number;
 
   /**
-   * @param upkeepLimit compacted changes to delete, and rows of the index to read for splits, beyond the number of new changes
+   * @param upkeepLimit compacted changes to delete, deferred tombstones to write, and rows of the index to read for splits, beyond the number of new changes
    * @param isSummarized see `StateVersion.hasSummarizedKeys`
    */
   constructor(
@@ -50,6 +61,10 @@ export class StoreCommit {
       .chunks()
       .map((chunk, position, { length }) => (position === length - 1 ? chunk.after(0) : chunk));
     this.#adopted = [...(store.unstored?.adopted ?? [])];
+    this.#deletions = store.deletions;
+    for (const { record } of this.#deletions)
+      this.#pending.set(record.revision, { record, nextIndex: 0, indexedKeys: record.keyCount });
+    for (const pending of stored.deletions) this.#pending.set(pending.record.revision, pending);
     store.unstored?.beginCommit();
     this.#swept = stored.progress.swept;
     this.#nextNumber = stored.progress.nextNumber;
@@ -67,16 +82,17 @@ export class StoreCommit {
     for (const chunk of this.#chunks) {
       if (chunk.firstRevision >= this.#totals.historyRevision) putChunk(batch, chunk);
       for (const [position, change] of chunk.changes.entries())
-        yield this.#change(change, chunk.superseded[position]);
+        yield this.#change(change, this.#written(chunk.superseded[position]));
     }
+    yield* this.#writeDeletions(upkeepLimit);
     for (const head of this.#heads.values()) yield this.#index(head);
-    this.#counts = this.#spans?.finish();
+    this.#counts = this.#spans?.finish(this.#totals.keyCount + indexedKeysOf(this.#pending.values()));
     putCounters(batch, this.#totals, this.#progress);
   }
 
   /** To be called when the batch is committed, and not during a draft. */
   complete(): void {
-    this.stored.advance(this.#progress, this.#counts);
+    this.stored.advance(this.#progress, this.#counts, [...this.#pending.values()]);
     this.store.evict(this.stored);
   }
 
@@ -115,6 +131,51 @@ export class StoreCommit {
       yield change.key.length;
     }
     this.#swept = { modRevision: stored.floor, number: 0 };
+  }
+
+  /** Writes the next tombstones of the deferred deletions, and records how far each has got. */
+  *#writeDeletions(limitKeys: number): Generator<number> {
+    const { batch, stored } = this;
+    let restKeys = limitKeys;
+    for (const deletion of this.#deletions) {
+      const { record } = deletion;
+      let nextIndex = this.#pending.get(record.revision)?.nextIndex ?? 0;
+      for (const tombstone of restKeys > 0 ? deletion.tombstones(nextIndex) : []) {
+        this.#writeTombstone(tombstone);
+        nextIndex += 1;
+        yield tombstone.key.length;
+        if ((restKeys -= 1) === 0) break;
+      }
+      const indexedKeys = this.#pending.get(record.revision)?.indexedKeys ?? 0;
+      const isStored = record.revision <= stored.progress.revision;
+      if (nextIndex < record.keyCount) {
+        const pending = { record, nextIndex, indexedKeys };
+        this.#pending.set(record.revision, pending);
+        putDeletion(batch, pending);
+        if (!isStored) yield* putPages(batch, record);
+      } else {
+        if (indexedKeys !== 0) throw stored.table.damaged('its index does not match a deletion');
+        this.#pending.delete(record.revision);
+        if (isStored) yield* removeDeletion(batch, record);
+      }
+    }
+  }
+
+  /** Does nothing if the key has this tombstone already. */
+  #writeTombstone(tombstone: DeferredTombstone): void {
+    const { key, modRevision, ended } = tombstone;
+    const pending = this.#pending.get(modRevision);
+    const newest = this.#heads.get(key) ?? this.stored.index.get(key);
+    if (pending === undefined || newest === undefined || newest.modRevision >= modRevision) return;
+    this.#pending.set(modRevision, { ...pending, indexedKeys: pending.indexedKeys - 1 });
+    this.#change(tombstone, ended);
+  }
+
+  /** A change links to its predecessor, so a deferred tombstone is written first. Returns the predecessor as the file knows it. */
+  #written(superseded: Version | undefined): Version | undefined {
+    if (!(superseded instanceof DeferredTombstone)) return superseded;
+    this.#writeTombstone(superseded);
+    return this.#heads.has(superseded.key) ? superseded : this.stored.newest(superseded.key);
   }
 
   #adopt(version: Version): number {
@@ -163,7 +224,6 @@ export class StoreCommit {
     const { batch, stored } = this;
     const { version, number, isWritten, existed } = head;
     const { key, lease } = version;
-    stored.forget(key);
     this.#keep(head);
     if (isTombstone(version) && !isWritten) stored.index.delete(batch, key);
     else stored.index.put(batch, version, number, this.isSummarized);

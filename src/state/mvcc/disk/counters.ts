@@ -6,6 +6,7 @@ import { emptyTree, VersionedStore } from '../store.js';
 import type { StoreTotals } from '../view.js';
 import { KeyCounts } from './key-counts.js';
 import { addressOf, after, numbersIn, putNumbers, readChunk, sections } from './layout.js';
+import { indexedKeysOf, readDeletions } from './pending-deletions.js';
 import { StoredVersions, type FileProgress } from './stored-versions.js';
 
 export function putCounters(batch: TableBatch, store: StoreTotals, file: FileProgress): void {
@@ -35,7 +36,7 @@ export function storeOver(
   return store;
 }
 
-/** Reads the counters, the chunks and the spans, but no key. @throws TableDamage */
+/** Reads the counters, the chunks, the spans and the deferred deletions, but no key. @throws TableDamage */
 export function openStore(table: Table, leases: Leases): VersionedStore {
   const bytes = table.get(sections.counters);
   if (bytes === undefined) throw table.damaged('it has no counters');
@@ -60,6 +61,8 @@ export function openStore(table: Table, leases: Leases): VersionedStore {
   const chunks = Array.from(rows, ([, value]) => readChunk(value));
   if (chunks[0]?.firstRevision !== historyRevision)
     throw table.damaged('the start of its history is missing');
-  const counts = KeyCounts.read(table, totals.keyCount);
-  return storeOver(new StoredVersions(table, progress, historyRevision, counts), totals, chunks, leases);
+  const deletions = readDeletions(table);
+  const counts = KeyCounts.read(table, totals.keyCount + indexedKeysOf(deletions));
+  const stored = new StoredVersions(table, progress, historyRevision, counts, deletions);
+  return storeOver(stored, totals, chunks, leases);
 }

@@ -9,6 +9,7 @@ export const sections = {
   counters: 'e',
   keys: 'k',
   leases: 'l',
+  deletions: 'p',
   records: 'r',
   spans: 's',
   unlinked: 't',

@@ -22,11 +22,11 @@ export class SpanUpdate {
   #nextId: number;
   #restRows = 0;
 
-  /** @param keyCount after the commit */
+  /** @param keyCount of the store */
   constructor(
     private readonly stored: StoredVersions,
     private readonly batch: TableBatch,
-    private readonly keyCount: number,
+    keyCount: number,
   ) {
     this.#spans = this.#before = stored.counts?.spans ?? [];
     this.#spanKeys = spanKeysFor(keyCount);
@@ -54,9 +54,9 @@ export class SpanUpdate {
     this.#added.set(position, addedKeys + (this.#added.get(position) ?? 0));
   }
 
-  /** Writes the spans that have changed. @throws TableDamage */
-  finish(): KeyCounts {
-    const { batch, keyCount } = this;
+  /** Writes the spans that have changed. @param keyCount in the index after the commit @throws TableDamage */
+  finish(keyCount: number): KeyCounts {
+    const { batch } = this;
     const spans =
       this.#spans.length === 0 ? [{ id: 0, start: '', keyCount, isSummarized: false }] : this.#joined();
     if (keysIn(spans) !== keyCount) throw this.stored.table.damaged('its key counts are wrong');

@@ -4,6 +4,7 @@ import { endsVersion, type LeaseId, type Version } from '../version.js';
 import type { KeyCounts } from './key-counts.js';
 import { indexPrefix, KeyIndex, type IndexRow } from './key-index.js';
 import { addressOf, after, leasePrefix, sections, type Place } from './layout.js';
+import type { PendingDeletion } from './pending-deletions.js';
 import { linksIn, longValueBytesIn, StoredVersion, type VersionSource } from './record.js';
 
 /** What each commit records about the file itself. It differs between replicas. */
@@ -42,8 +43,9 @@ export class StoredVersions implements VersionSource {
     historyRevision: number,
     /** Of the revision in `progress`. Undefined until the first commit under state version 12. */
     public counts?: KeyCounts,
+    public deletions: readonly PendingDeletion[] = [],
   ) {
-    this.floor = historyRevision;
+    this.floor = Math.min(historyRevision, deletions[0]?.record.revision ?? Infinity);
   }
 
   /** Keeps the history from a revision on until the second call of `expireHolds`. Returns false if it is too late. */
@@ -91,16 +93,17 @@ export class StoredVersions implements VersionSource {
   }
 
   /** To be called after each commit. */
-  advance(progress: FileProgress, counts: KeyCounts | undefined): void {
+  advance(
+    progress: FileProgress,
+    counts: KeyCounts | undefined,
+    deletions: readonly PendingDeletion[],
+  ): void {
     this.progress = progress;
     this.counts = counts;
+    this.deletions = deletions;
+    this.#last = undefined;
     for (const revision of this.#unsweptBytes.keys())
       if (revision <= progress.swept.modRevision) this.#unsweptBytes.delete(revision);
-  }
-
-  /** Must be called for each key of a commit, while its version in memory still hides the stored one. */
-  forget(key: string): void {
-    if (key === this.#last?.key) this.#last = undefined;
   }
 
   addressOf({ modRevision, number }: Place): string {

@@ -1,0 +1,50 @@
+/**
+ * A long response is sent at the pace of its client. A frozen reader would keep the changes that were in memory at its start for that
+ * long, so this one reads each page from the present store, at a fixed position. Only the state file holds what it still needs.
+ */
+
+import { ReadExpired } from '../../runtime/table.js';
+import { memoryBytesOf } from './chunk.js';
+import type { StoredVersions } from './disk/stored-versions.js';
+import type { KeyRange } from './key-range.js';
+import type { VersionedStore } from './store.js';
+import type { Version } from './version.js';
+
+/** The rows of the first four scans of `pagesOf`. */
+const pageLimitRows = 4 + 16 + 64 + 256;
+const pageLimitBytes = 256 * 1024;
+
+export class LaterReader {
+  readonly #horizon: number;
+  readonly #adoptions: number;
+
+  constructor(
+    private readonly store: VersionedStore,
+    private readonly stored: StoredVersions,
+    private readonly revision: number,
+  ) {
+    this.#horizon = store.revision;
+    this.#adoptions = stored.adoptions;
+  }
+
+  /** The versions of a range at the revision. A page can be empty. @throws ReadExpired */
+  *pages(range: KeyRange): Generator<readonly Version[]> {
+    const { store, stored, revision } = this;
+    const at = { revision, horizon: this.#horizon };
+    for (let next: string | undefined = range.key; next !== undefined;) {
+      if (stored.adoptions !== this.#adoptions || !stored.hold(revision + 1)) throw new ReadExpired();
+      const rest: KeyRange = { key: next, end: range.end };
+      const page: Version[] = [];
+      let [rowCount, bytes] = [0, 0];
+      next = undefined;
+      for (const [key, version] of store.reader.newest(rest, at)) {
+        if (version !== undefined) page.push(version);
+        bytes += version === undefined ? 0 : memoryBytesOf(version);
+        if ((rowCount += 1) < pageLimitRows && bytes < pageLimitBytes) continue;
+        next = `${key}\0`;
+        break;
+      }
+      yield page;
+    }
+  }
+}
