@@ -1,12 +1,12 @@
 import { hashLease, type Lease } from '../mvcc/leases.js';
-import type { StoreCounters } from '../mvcc/store.js';
+import type { StoreCounters, StoreView } from '../mvcc/store.js';
 import type { Version } from '../mvcc/version.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Membership } from '../../replicated-log/membership.js';
 import type { StateSnapshot } from '../../replicated-log/state-machine.js';
 import type { Administration } from '../administration.js';
 import { digestOf } from '../digest.js';
-import { hash64Bytes, Hasher, HashSum } from '../../runtime/hash.js';
+import { hash64Bytes, Hasher, HashSum, sameHash } from '../../runtime/hash.js';
 import { resultsOf, type Steps } from '../../runtime/time-slices.js';
 import type { SessionParameters } from '../limits.js';
 import type { ClusterLimits } from '../quota.js';
@@ -24,7 +24,7 @@ import {
   type VersionsContent,
 } from './format.js';
 import { SnapshotReader, type SnapshotSink } from './reader.js';
-import { versionChunks } from './store-chunks.js';
+import { storeChunks, versionChunks } from './store-chunks.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 
 /** An immutable view of the whole state. */
@@ -208,6 +208,35 @@ function* encodeState(view: StateView, digest: Uint8Array): Steps<Uint8Array> {
   yield footer;
 }
 
+/**
+ * As `encodeState`, for a state file and a receiver that recomputes the digest. Each row is verified when it is read, so only the sum of
+ * their hashes is checked, which shows whether one is missing.
+ */
+function* encodeStored(view: StateView, versions: StoreView, digest: Uint8Array): Steps<Uint8Array> {
+  const [hash, sum] = [new Hasher(), new HashSum()];
+  function* steps(kind: VersionsContent['kind']): Steps<Version> {
+    for (const version of versions.steps(kind)) {
+      if (version !== undefined) sum.add(version);
+      yield version;
+    }
+  }
+  const store = { ...view.store, chunks: (limit: number) => storeChunks({ ...versions, steps }, limit) };
+  const encode = (content: ChunkContent): Uint8Array => {
+    const chunk = encodeChunk(content);
+    hash.bytes(chunk);
+    return chunk;
+  };
+  yield encode({ kind: 'header', header: headerOf(view) });
+  for (const content of contentChunks({ ...view, store }, view.chunkLimitFragments))
+    yield content && encode(content);
+  if (!sameHash(sum, versions.sum))
+    throw (
+      versions.reader.stored?.table.damaged('its records do not match the digest') ??
+      new Error('no state file')
+    );
+  yield encodeChunk({ kind: 'footer', checksum: snapshotChecksum(digest, hash) });
+}
+
 export const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
 /** A snapshot whose content can also be written in another format. */
@@ -217,10 +246,12 @@ export interface ViewSnapshot extends StateSnapshot {
 
 export function createSnapshot(view: StateView): ViewSnapshot {
   const digest = digestOf({ ...view, store: view.store.counters });
-  const steps = (): Steps<Uint8Array> => encodeState(view, digest);
+  const { versions } = view.store;
+  const isOnDisk = versions?.reader.stored !== undefined;
+  const steps = (): Steps<Uint8Array> =>
+    isOnDisk ? encodeStored(view, versions, digest) : encodeState(view, digest);
   const hold = (): void => void view.store.versions?.reader.hold();
   const takeLoad = (): Promise<void> | undefined => view.store.versions?.ahead.takeLoad();
-  const isOnDisk = view.store.versions?.reader.stored !== undefined;
   return {
     view,
     through: view.through,
@@ -229,6 +260,6 @@ export function createSnapshot(view: StateView): ViewSnapshot {
     steps,
     hold,
     takeLoad,
-    chunks: () => resultsOf(steps()),
+    chunks: () => resultsOf(encodeState(view, digest)),
   };
 }
