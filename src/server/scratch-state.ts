@@ -1,16 +1,31 @@
 import { randomUUID } from 'node:crypto';
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { realClock } from '../nodejs/clock.js';
 import { directoryMode } from '../nodejs/directory.js';
 import { nodeDisk } from '../nodejs/disk.js';
 import { usableHeapBytes } from '../nodejs/memory.js';
 import { defaultStateMemoryBytes, type StateFileOptions } from '../replica/state-file/incoming.js';
+import { StateKeeper } from '../replica/state-file/keeper.js';
+import type { KeyValueStateMachine } from '../state/machine.js';
 import { StateFiles } from '../storage/state-files.js';
 
 /** Up to three times as much can be in memory, in waiting changes and their commit. */
 export const fittingStateMemoryBytes = (): number =>
   Math.min(defaultStateMemoryBytes, Math.ceil(usableHeapBytes() / 16));
+
+/** Commits a state that has a scratch file, and moves the file to a directory. The state cannot be read afterwards. */
+export async function keepScratchFile(
+  state: KeyValueStateMachine,
+  scratch: StateFileOptions,
+  directory: string,
+): Promise<void> {
+  await new StateKeeper({ ...scratch, state }).commit();
+  const { current } = scratch.files;
+  if (current?.table.path === undefined) throw new Error('the state has no file');
+  await scratch.files.close();
+  await rename(current.table.path, join(directory, current.name));
+}
 
 /** Gives a command a place for a state that exceeds the memory, and removes it afterwards. */
 export async function withScratchState<Value>(

@@ -27,7 +27,7 @@ import type { Timer } from '../runtime/clock.js';
 import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots/files.js';
 import { restoredClusterId } from './cluster-id.js';
 import { checkMembers, type MemberOption } from './members.js';
-import { withScratchState } from './scratch-state.js';
+import { keepScratchFile, withScratchState } from './scratch-state.js';
 import { loadSnapshot, SnapshotError, type LoadOptions } from './snapshot-load.js';
 
 export { SnapshotError };
@@ -234,7 +234,7 @@ async function restoreWith(
   const clusterId = restoredClusterId(digest + clusterToken, members, bumpRevision);
   const lock = await lockDirectory(dataDirectory);
   try {
-    return await initializeDirectory(options, members, clusterId, state);
+    return await initializeDirectory(options, members, clusterId, state, scratch);
   } finally {
     await lock.release();
   }
@@ -257,6 +257,7 @@ async function initializeDirectory(
   members: readonly Member[],
   clusterId: string,
   state: KeyValueStateMachine,
+  scratch: StateFileOptions,
 ): Promise<RestoredSnapshot> {
   const snapshot = state.snapshot();
   const { through, digest } = snapshot;
@@ -282,6 +283,8 @@ async function initializeDirectory(
     },
     newClusterId: clusterId,
     initialSnapshot: { ...snapshot, chunks },
+    moveStateFile:
+      snapshot.isOnDisk === true ? () => keepScratchFile(state, scratch, dataDirectory) : undefined,
     // A failed append rejects, so this callback has nothing to add.
     fatal: () => undefined,
   });

@@ -37,6 +37,8 @@ export interface DirectoryOptions {
   readonly initialStateVersion?: number;
   /** The state for a directory that is initialized now; default: empty. */
   readonly initialSnapshot?: StateSnapshot;
+  /** Moves a state file that holds `initialSnapshot` into the directory, so that the snapshot need not be written. */
+  readonly moveStateFile?: (() => Promise<void>) | undefined;
   /** Called once, after the first I/O error while the replica runs. */
   readonly fatal: (error: StorageFailure) => void;
   /** Called at named points; tests crash the process there. */
@@ -122,17 +124,25 @@ async function initialize(options: DirectoryOptions): Promise<DataDirectory> {
   await writeChecksummedFile(disk, identityFile, identityDocument(identity));
   const log = await WriteAheadLog.create(logOptions(options, identity));
   const directory = await openedDirectory(options, identity, log, nothingRecovered(log));
-  if (options.initialSnapshot !== undefined) await installInitialSnapshot(directory, options.initialSnapshot);
+  await installInitialState(directory, options);
   await writeChecksummedFile(disk, identityFile, identityDocument({ ...identity, phase: 'born' }));
   return directory;
 }
 
-/** Writes a snapshot into a new directory and starts the log after it. */
-async function installInitialSnapshot({ snapshots, log }: DataDirectory, seed: StateSnapshot): Promise<void> {
-  if (seed.through === undefined) return;
-  const writer = await snapshots.begin(seed.through);
-  for (const chunk of seed.chunks()) await writer.write(chunk);
-  await writer.commit();
+/** Puts the initial state into a new directory, and starts the log after it. */
+async function installInitialState(
+  { snapshots, log }: DataDirectory,
+  { disk, initialSnapshot: seed, moveStateFile }: DirectoryOptions,
+): Promise<void> {
+  if (seed?.through === undefined) return;
+  if (moveStateFile === undefined) {
+    const writer = await snapshots.begin(seed.through);
+    for (const chunk of seed.chunks()) await writer.write(chunk);
+    await writer.commit();
+  } else {
+    await moveStateFile();
+    await disk.syncDirectory();
+  }
   await log.append([logRecord('floor', { slot: seed.through + 1 })]);
 }
 
