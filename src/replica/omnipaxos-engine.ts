@@ -36,6 +36,8 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
   const { clock, fatal, recovered, loadedThrough } = options;
   const trace = options.isTraced === false ? undefined : options.trace;
   const checkBatch = batchCheck(options.stateMachine);
+  const missingThrough = recovered?.missingThrough ?? -1;
+  const hasState = (): boolean => (log.applied ?? -1) >= missingThrough;
   const peer = new OmnipaxosPeer({
     registry: options.registry,
     links: options.links,
@@ -44,6 +46,10 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     checkValue: (value): void => {
       if (!log.isOwnBatch(value)) checkBatch(value);
     },
+    // A leader stops proposing soon unless it applies, so all writes would wait for the transfer of its state.
+    mayLead: hasState,
+    isSaturated: (): boolean =>
+      !hasState() && log.status().heldBytes > (options.statelessLogBytes ?? Infinity),
     ...(recovered === undefined ? {} : { recovered }),
     clock,
     random: options.random,

@@ -37,6 +37,7 @@ import { actingReplica, precedenceOf } from './precedence.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { BackendIdentity, Space } from './service-backend.js';
 import { LocalGroup, replacedText } from './shards/local-group.js';
+import { maxOverrun } from './snapshots/compactor.js';
 import { SnapshotManager } from './snapshots/manager.js';
 import { readyToSave, type SnapshotProvider } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -124,6 +125,7 @@ export class Replica<Opened extends Engine = Engine> {
           random: options.random,
           roundTimeoutMs: options.roundTimeoutMs,
           electionTimeoutMs: options.electionTimeoutMs,
+          statelessLogBytes: maxOverrun * options.logLimits.bytes,
           observer: options.observer,
           sliceLimits: options.sliceLimits,
           ...hooks,

@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.js';
 
 const engine = 'omnipaxos';
 
-/** Key counts, the memory of requests, sparse segments and the backlog. */
+/** Key counts, deferred deletions, the memory of requests, sparse segments and the backlog. */
 export const largeStoreMutants: readonly Mutant[] = [
   {
     name: 'count-ignores-recent-changes',
@@ -200,5 +200,111 @@ export const largeStoreMutants: readonly Mutant[] = [
     edits: [
       { file: 'replica/snapshots/log-receiver.js', find: 'values.forEach(batchCheck(state));', replace: '' },
     ],
+  },
+  {
+    name: 'deferred-deletion-ends-later-puts',
+    rule: 'R13: a deferred deletion ends only earlier versions',
+    engine,
+    detectedBy: 'replica/state-file/deferred-deletions',
+    edits: [
+      { file: 'state/mvcc/range-deletion.js', find: 'newest.modRevision < record.revision &&', replace: '' },
+    ],
+  },
+  {
+    name: 'deferred-tombstone-skipped-by-a-put',
+    rule: 'R13: a put links to the tombstone of a deferred deletion',
+    engine,
+    detectedBy: 'replica/state-file/deferred-deletions',
+    edits: [{ file: 'state/mvcc/disk/commit.js', find: 'this.#writeTombstone(superseded);', replace: '' }],
+  },
+  {
+    name: 'deferred-deletion-swept',
+    rule: 'A compaction keeps the versions whose tombstones are not written',
+    engine,
+    detectedBy: 'replica/state-file/deferred-deletions',
+    edits: [
+      {
+        file: 'state/mvcc/store.js',
+        find: 'this.#deletions[0]?.record.revision ?? Infinity',
+        replace: 'Infinity',
+      },
+    ],
+  },
+  {
+    name: 'deferred-deletion-swept-after-a-start',
+    rule: 'A start keeps the versions whose tombstones are not written',
+    engine,
+    detectedBy: 'replica/state-file/deferred-deletions',
+    edits: [
+      {
+        file: 'state/mvcc/disk/stored-versions.js',
+        find: 'deletions[0]?.record.revision ?? Infinity',
+        replace: 'Infinity',
+      },
+    ],
+  },
+  {
+    name: 'deferred-deletion-counted',
+    rule: 'Lists: a count leaves out the keys of a deferred deletion',
+    engine,
+    detectedBy: 'replica/state-file/deferred-deletions',
+    edits: [
+      { file: 'state/mvcc/reader.js', find: 'isCounted ? this.#counts', replace: 'true ? this.#counts' },
+    ],
+  },
+  {
+    name: 'deferred-deletion-stays-leased',
+    rule: 'A lease loses the keys of a deferred deletion',
+    engine,
+    detectedBy: 'replica/state-file/deferred-deletions',
+    edits: [{ file: 'state/mvcc/leases.js', find: 'this.isAttached?.(key, id) !== false', replace: 'true' }],
+  },
+  {
+    name: 'deferred-deletion-chunk-evicted',
+    rule: 'R13: the state file receives the chunk of a deferred deletion',
+    engine,
+    detectedBy: 'replica/state-file/random',
+    edits: [
+      {
+        file: 'state/mvcc/history.js',
+        find: '(rest[position + 1]?.firstRevision ?? Infinity) > revision + 1',
+        replace: 'chunk === this.#last',
+      },
+    ],
+  },
+  {
+    name: 'deletion-deferred-under-a-held-version',
+    rule: 'R14: a deferred deletion needs state version 13',
+    engine,
+    detectedBy: 'replica/state-file/deferred-deletions',
+    edits: [{ file: 'state/machine.js', find: '= version.defersDeletions', replace: '= true' }],
+  },
+  {
+    name: 'list-tail-without-a-hold',
+    rule: 'Lists: the state file keeps the revision of a response that is being sent',
+    engine,
+    detectedBy: 'api/etcd/long-lists',
+    edits: [{ file: 'state/mvcc/later-reader.js', find: '!stored.hold(revision + 1)', replace: 'false' }],
+  },
+  {
+    name: 'list-tail-beyond-its-limit',
+    rule: 'Lists: the key after the limit is not sent',
+    engine,
+    detectedBy: 'api/etcd/long-lists',
+    edits: [{ file: 'api/etcd/range.js', find: 'if (this.#selectedCount <= this.#limit)', replace: '' }],
+  },
+  {
+    name: 'stateless-log-unlimited',
+    rule: 'R12: a replica without a state holds a limited log',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [{ file: 'engines/omnipaxos/peer.js', find: '&& options.isSaturated?.() !== true', replace: '' }],
+  },
+  {
+    name: 'stateless-replica-leads',
+    rule: 'R12: a replica without a state is no candidate',
+    engine,
+    detectedBy: 'sim/backlog',
+    edits: [{ file: 'replica/omnipaxos-engine.js', find: 'mayLead: hasState,', replace: '' }],
   },
 ];

@@ -164,3 +164,36 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
     });
   });
 }
+
+describe(`A replica of omnipaxos that has lost its state (seed ${seed})`, () => {
+  it('does not lead, holds a limited log during the transfer, and catches up afterwards', async () => {
+    const cluster = await largeCluster('omnipaxos');
+    await cluster.write(40);
+    cluster.crash(3);
+    const { disk } = cluster.machine(3);
+    disk.flipBit(
+      disk.fileNames().find((name) => /^state-\d+$/.test(name))!,
+      40,
+      1,
+    );
+    let isDelayed = true;
+    for (const { snapshotProvider } of [cluster.replica(1), cluster.replica(2)]) {
+      const handlePull = snapshotProvider.handlePull.bind(snapshotProvider);
+      snapshotProvider.handlePull = async function* (...call) {
+        if (!isDelayed) yield* handlePull(...call);
+      };
+    }
+    cluster.boot(3);
+    await cluster.pass(2000);
+    const leader = cluster.replica(3).engine.leader!.replica!;
+    cluster.replica(3).engine.takeOver!();
+    await cluster.pass(2000);
+    expect(cluster.replica(1).engine.leader!.replica).to.equal(leader).and.not.equal(3);
+    await cluster.write(150, 4000);
+    const { applied, heldBytes } = cluster.replica(3).engine.log.status();
+    expect(applied).to.equal(undefined);
+    expect(heldBytes).to.be.within(4 * 64 * 1024, 5 * 64 * 1024);
+    isDelayed = false;
+    await cluster.expectCaughtUp();
+  });
+});

@@ -28,6 +28,8 @@ export interface OmnipaxosCoreOptions {
   readonly mayVote: () => boolean;
   /** Whether records can be written (R15). */
   readonly hasSpace: () => boolean;
+  /** Default: it may. */
+  readonly mayLead?: (() => boolean) | undefined;
 }
 
 /** The role of a replica as clients see it. */
@@ -188,8 +190,10 @@ export class OmnipaxosCore {
 
   /** Whether this replica could lead. */
   #isEligible(): boolean {
-    const { me, mayVote, hasSpace } = this.#options;
-    return this.epoch.voters.includes(me) && mayVote() && hasSpace() && this.log.isIntact;
+    const { me, mayVote, mayLead, hasSpace } = this.#options;
+    return (
+      this.epoch.voters.includes(me) && mayVote() && mayLead?.() !== false && hasSpace() && this.log.isIntact
+    );
   }
 
   /** Ends a heartbeat round. */

@@ -33,6 +33,10 @@ export interface OmnipaxosPeerOptions {
   readonly recovered?: RecoveredOmnipaxos;
   /** Default: voting is permitted. */
   readonly voteGuard?: VoteGuard;
+  /** While it returns false, the peer is no candidate. */
+  readonly mayLead?: () => boolean;
+  /** While it returns true, the peer promises and accepts nothing, as if its disk were full. */
+  readonly isSaturated?: () => boolean;
   readonly clock: Clock;
   readonly random: Random;
   readonly electionTimeoutMs: number;
@@ -108,7 +112,8 @@ export class OmnipaxosPeer {
       log: recovered?.log ?? emptyLog,
       step: this.#step,
       mayVote: () => voteGuard.canVote && !this.#closed,
-      hasSpace: () => journal.hasSpace,
+      mayLead: options.mayLead,
+      hasSpace: () => journal.hasSpace && options.isSaturated?.() !== true,
     });
     this.#fanout = new Fanout({
       me: registry.me,

@@ -27,7 +27,7 @@ const retryIntervalMs = 5000;
 /** Pause after each part of a snapshot, relative to the time that the part took. Otherwise requests would get little of the processor. */
 const pausePerWork = 2;
 /** Slow but reachable peers hold back truncation until the log is this many times its limit. */
-const maxOverrun = 4;
+export const maxOverrun = 4;
 /** A reader of a state file can pause for at least this long, even if its revision is compacted meanwhile. */
 const holdMs = 30_000;
 /** Between commits that only delete compacted records, or convert the file. */
