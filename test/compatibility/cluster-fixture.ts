@@ -1,5 +1,8 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { stateVersionOf } from '../../src/state/versions.js';
+import { EtcdClient, puts, remove, txn } from '../api/etcd/etcd-client.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { MixedCluster, shortLog } from './cluster.js';
 import type { Contents } from './contents.js';
@@ -11,6 +14,22 @@ const contentsFile = 'contents.json';
 
 const fixtureOf = (format: string, engine: string): string =>
   join(fixturesDirectory, format, `${engine}-cluster`);
+
+/** Returns when the state files have some tombstones of a deferred deletion. Commits write about 500 of them a second. */
+async function beginDeferredDeletion(endpoint: string): Promise<void> {
+  const client = new EtcdClient(endpoint);
+  for (let first = 0; first < 5000; first += 100)
+    await client.txn(
+      txn(
+        [],
+        Array.from({ length: 100 }, (_, at) => puts(`deleted/${first + at}`, '')),
+      ),
+    );
+  await sleep(2000);
+  await client.deleteRange(remove('deleted/', 'deleted0'));
+  client.close();
+  await sleep(2500);
+}
 
 /** Stores the directories of a killed cluster with state files, a backup of it, and what both contain. */
 export async function writeClusterFixture(format: string, engine: string, software: Software): Promise<void> {
@@ -28,6 +47,8 @@ export async function writeClusterFixture(format: string, engine: string, softwa
       '--endpoints',
       cluster.endpoints.join(),
     );
+    if (stateVersionOf(await cluster.stateVersion()).defersDeletions)
+      await beginDeferredDeletion(cluster.endpoints[0]!);
     await cluster.stop('SIGKILL');
     if (!cluster.ids.includes(3)) await rm(cluster.dataOf(3), { recursive: true });
     await writeFile(join(path, contentsFile), JSON.stringify(contents));

@@ -1,26 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { readOnlyDisk } from '../../src/nodejs/disk.js';
-import { openStore } from '../../src/state/mvcc/disk/counters.js';
-import { Leases } from '../../src/state/mvcc/leases.js';
-import { StateFiles } from '../../src/storage/state-files.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { readClusterFixture } from './cluster-fixture.js';
 import { expectContents } from './contents.js';
 import { current } from './software.js';
-
-/** The number of keys with a summary in the state file of a stopped replica, and of all keys. */
-async function convertedKeys(directory: string) {
-  const disk = readOnlyDisk(directory);
-  const files = new StateFiles(disk, await disk.list());
-  try {
-    const { stored, keyCount } = openStore((await files.open(files.found[0]!)).table, new Leases());
-    const spans = stored!.counts?.spans.filter(({ isSummarized }) => isSummarized);
-    return { converted: spans?.reduce((sum, span) => sum + span.keyCount, 0), keyCount };
-  } finally {
-    await files.close();
-  }
-}
+import { stoppedFile } from './stopped-file.js';
 
 describe('the state files of a cluster from before state version 12', () => {
   it('stay as they are while the version is held, and then convert although the replicas are killed', async () => {
@@ -33,7 +17,7 @@ describe('the state files of a cluster from before state version 12', () => {
       await sleep(ms);
       await expectContents(cluster, current, contents);
       await cluster.stop('SIGKILL');
-      return convertedKeys(cluster.dataOf(1));
+      return stoppedFile(cluster.dataOf(1));
     }
     try {
       expect(await run('16KiB', 1000, '--hold-state-version')).to.include({ converted: undefined });
@@ -43,6 +27,27 @@ describe('the state files of a cluster from before state version 12', () => {
       for (let round = 0; round < 10 && file.converted !== file.keyCount; round += 1)
         file = await run('32MiB', 1500);
       expect(file.converted).to.equal(file.keyCount);
+    } finally {
+      await cluster.stop('SIGKILL');
+      await directory.remove();
+    }
+  });
+});
+
+describe('the state files of a cluster that was killed during a deferred deletion', () => {
+  it('show none of the keys, and receive the other tombstones although the replicas are killed again', async () => {
+    const directory = await temporaryDirectory();
+    const { cluster, contents } = await readClusterFixture('format-13', 'omnipaxos', directory.path);
+    try {
+      const deletions = [(await stoppedFile(cluster.dataOf(1))).deletions];
+      // The first run has small commits, so it cannot finish.
+      for (let memory = '64KiB'; deletions.at(-1) === 1 && deletions.length < 12; memory = '32MiB') {
+        await cluster.start(current, cluster.ids, '--state-memory-bytes', memory);
+        await expectContents(cluster, current, contents);
+        await cluster.stop('SIGKILL');
+        deletions.push((await stoppedFile(cluster.dataOf(1))).deletions);
+      }
+      expect(deletions.join('')).to.match(/^11+0$/);
     } finally {
       await cluster.stop('SIGKILL');
       await directory.remove();
