@@ -1,14 +1,5 @@
 import { expect } from 'chai';
-import {
-  closeSync,
-  linkSync,
-  mkdtempSync,
-  openSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  writeSync,
-} from 'node:fs';
+import { linkSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Clerk, ClerkError } from '../../src/index.js';
@@ -21,29 +12,11 @@ import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { timingOut } from '../support/timing-out.js';
 import { until } from '../support/until.js';
+import { fill } from './fill.js';
 import { run } from './run.js';
 
 const limits = { timeoutMs: hangLimitMs };
 const mebibyte = 1024 * 1024;
-
-/** Writes zeros until the disk is full. */
-function fill(path: string): number {
-  const file = openSync(path, 'a');
-  let bytes = 0;
-  try {
-    for (const size of [mebibyte, 4096]) {
-      const zeros = Buffer.alloc(size);
-      try {
-        for (;;) bytes += writeSync(file, zeros);
-      } catch (error) {
-        if (!(error instanceof Error && 'code' in error && error.code === 'ENOSPC')) throw error;
-      }
-    }
-  } finally {
-    closeSync(file);
-  }
-  return bytes;
-}
 
 /** Runs in its own mount namespace: `make test-linux`. */
 describe('a cluster on a full disk', () => {

@@ -1,60 +1,44 @@
-import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
 import { expect } from 'chai';
-import { put, range } from '../api/etcd/etcd-client.js';
-import { hangLimitMs } from '../support/run-settings.js';
-import { until } from '../support/until.js';
-import { flaggedCluster, type FlaggedCluster } from './flagged-cluster.js';
-
-/** Every tenth value is longer than a part of the backlog. */
-const valueOf = (number: number) =>
-  `<${number}>`.padEnd(number % 10 === 0 ? 1_200_000 : 20_000, String(number));
+import { laggingCluster, type LaggingCluster } from './lagging-cluster.js';
 
 describe('a replica that was away from a cluster with state files', () => {
-  let cluster: FlaggedCluster;
-  before(async () => {
-    cluster = await flaggedCluster(['--state-memory-bytes', '1MiB', '--log-limit-bytes', '1MiB']);
-    await cluster.start();
+  let cluster: LaggingCluster;
+  beforeEach(async () => {
+    cluster = await laggingCluster();
+    await cluster.leaveBehind();
   });
-  after(() => cluster.close());
+  afterEach(() => cluster.close());
 
-  const untilAll = (what: string, holds: (id: number) => boolean | Promise<boolean>, ids = [1, 2]) =>
-    until(
-      what,
-      hangLimitMs,
-      async () => (await Promise.all(ids.map(async (id) => holds(id)))).every(Boolean) || undefined,
-    );
-  const hasBacklog = async (id: number) =>
-    (await readdir(join(cluster.path, String(id)))).some((name) => name.startsWith('backlog-'));
+  /** Starts the replica, and waits until it has stored some of what it lacks. */
+  async function beginCatchUp() {
+    const bytes = cluster.bytesOf(3, 'state-');
+    await cluster.launch(3);
+    await cluster.untilAll('its files grow', (id) => cluster.bytesOf(id, 'state-') > bytes + 2e6, [3]);
+  }
 
-  it('catches up from their backlog without a snapshot, and keeps every write when all are killed', async () => {
-    let count = 0;
-    const write = async (writes: number) => {
-      for (const end = count + writes; count < end; count += 1)
-        await cluster.client(1).put(put(`key/${1000 + count}`, valueOf(count)));
-    };
-    await write(30);
-    await untilAll(
-      'all have a state file',
-      (id) => cluster.logOf(id).includes('state-file-created'),
-      [1, 2, 3],
-    );
+  it('catches up from their backlog without a snapshot although it is killed, and keeps every write', async () => {
+    await beginCatchUp();
     await cluster.kill([3]);
-    await cluster.client(1).range(range('any'));
-    await write(200);
-    await untilAll('both peers have a backlog', hasBacklog);
-
+    expect(cluster.logOf(3)).to.not.include('backlog-applied');
     await cluster.start([3]);
-    await untilAll('the backlog is applied', (id) => cluster.logOf(id).includes('backlog-applied'), [3]);
-    await write(1);
-    await untilAll('the backlogs are removed', async (id) => !(await hasBacklog(id)));
+    await cluster.untilLogged(3, 'backlog-applied');
+    await cluster.write(1);
+    await cluster.untilAll('the backlogs are removed', (id) => cluster.bytesOf(id, 'backlog-') === 0);
     expect(cluster.logOf(3)).to.not.include('snapshot-fetched');
+    await cluster.expectEveryWrite();
+  });
 
+  it('fetches a snapshot if the senders of the backlog are killed, and again if they are killed during that', async () => {
+    await beginCatchUp();
+    await cluster.kill([1, 2]);
+    const bytes = cluster.bytesOf(3, 'state-');
+    await Promise.all([1, 2].map((id) => cluster.launch(id)));
+    await cluster.untilLogged(3, 'snapshot-fetched');
+    await cluster.untilAll('its files grow', (id) => cluster.bytesOf(id, 'state-') > bytes + 2e6, [3]);
     await cluster.kill();
-    await cluster.start([2, 3]);
-    for (let number = 0; number < count; number += 1) {
-      const { kvs } = await cluster.client(3).range(range(`key/${1000 + number}`));
-      expect(kvs[0]?.value.toString() === valueOf(number), `key ${number}`).to.equal(true);
-    }
+    expect(cluster.logOf(3)).to.not.include('snapshot-installed');
+    await cluster.start();
+    await cluster.untilLogged(3, 'snapshot-installed');
+    await cluster.expectEveryWrite();
   });
 });

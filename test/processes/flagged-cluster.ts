@@ -17,16 +17,21 @@ export async function flaggedCluster(flags: readonly string[], environment: Reco
   const running = new Map<number, { command: RunningCommand; client: EtcdClient }>();
   const client = (id: number) => running.get(id)!.client;
 
-  async function startOne(id: number, ownFlags: readonly string[]) {
+  /** Does not wait until the replica serves. */
+  async function launch(id: number, ownFlags = flags) {
     const place = ['--id', String(id), '--peers', peers, '--data-dir', join(directory.path, String(id))];
     const command = new RunningCommand(
       ['serve', ...place, '--election-timeout', '2s', ...ownFlags],
       environment,
     );
-    let hasExited = false;
-    void command.exited.then(() => (hasExited = true));
     await command.printed('stdout', /\n/);
     running.set(id, { command, client: new EtcdClient(addresses[id - 1]!) });
+  }
+
+  async function untilServing(id: number) {
+    const { command } = running.get(id)!;
+    let hasExited = false;
+    void command.exited.then(() => (hasExited = true));
     await until(`replica ${id} serves`, hangLimitMs, async () => {
       if (hasExited) throw new Error(`replica ${id} has exited: ${command.stderr.slice(-4000)}`);
       return (await failure(client(id).range(range('any')))) === 'no error' || undefined;
@@ -38,9 +43,11 @@ export async function flaggedCluster(flags: readonly string[], environment: Reco
     exitOf: (id: number) => running.get(id)!.command.exited,
     addresses,
     client,
+    launch,
+    untilServing,
     logOf: (id: number) => running.get(id)!.command.stderr,
     async start(started = ids, ownFlags = flags) {
-      await Promise.all(started.map((id) => startOne(id, ownFlags)));
+      await Promise.all(started.map((id) => launch(id, ownFlags).then(() => untilServing(id))));
     },
     async kill(killed = ids) {
       for (const id of killed) running.get(id)!.command.kill('SIGKILL');
