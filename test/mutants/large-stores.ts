@@ -307,4 +307,11 @@ export const largeStoreMutants: readonly Mutant[] = [
     detectedBy: 'sim/backlog',
     edits: [{ file: 'replica/omnipaxos-engine.js', find: 'mayLead: hasState,', replace: '' }],
   },
+  {
+    name: 'watched-deletion-unlimited',
+    rule: 'A watch holds no more keys of a deletion than a request may',
+    engine,
+    detectedBy: 'replica/state-file/deferred-deletions',
+    edits: [{ file: 'api/etcd/watch-feed.js', find: 'batch.deletedBytes <= limitBytes', replace: 'true' }],
+  },
 ];

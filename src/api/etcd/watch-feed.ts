@@ -3,8 +3,10 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
+import { memoryBytesOf } from '../../state/mvcc/chunk.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
+import { isTombstone } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import { StorageFailure } from '../../storage/errors.js';
 import { RangeIndex } from './range-index.js';
@@ -39,6 +41,8 @@ interface Batch {
   lastRevision: number;
   revisions: number;
   bytes: number;
+  /** Approximate memory of the deletions in the last revision. */
+  deletedBytes: number;
 }
 
 const batchLimitRevisions = 1000;
@@ -116,6 +120,7 @@ class HistoryReader {
   advance(store: ReadView, history: WatchHistory, slices: TimeSlices): boolean {
     if (this.#revision < history.firstRevision)
       this.#skipCompacted(history.firstRevision, store.compactRevision);
+    const { limitBytes } = store.requestMemory();
     for (const stored of history.changes(this.#revision, this.#skipped)) {
       const event = watchedEvent(history, stored);
       const { key, modRevision, index } = event.change;
@@ -123,7 +128,7 @@ class HistoryReader {
       this.#skipped = index + 1;
       let isOver = slices.isOver(event.change.valueBytes);
       this.#index.forEach(key, (watcher) => {
-        this.#collect(watcher, event);
+        this.#collect(watcher, event, limitBytes);
         isOver ||= slices.isOver();
       });
       if (isOver) return false;
@@ -145,7 +150,8 @@ class HistoryReader {
     this.begin(historyRevision);
   }
 
-  #collect(watcher: Watcher, event: StoreEvent): void {
+  /** A watcher receives a revision at once, and a deferred deletion can exceed the memory. The watcher must then begin after it. */
+  #collect(watcher: Watcher, event: StoreEvent, limitBytes: number): void {
     const { modRevision } = event.change;
     if (modRevision < watcher.next || !watcher.accepts(event)) return;
     const batch = this.#batches.get(watcher);
@@ -157,13 +163,24 @@ class HistoryReader {
         batch.lastRevision = modRevision;
         batch.revisions += isNewRevision ? 1 : 0;
         batch.bytes += eventBytes(event);
+        if (isNewRevision) batch.deletedBytes = 0;
+        else if (isTombstone(event.change)) batch.deletedBytes += memoryBytesOf(event.change);
+        if (batch.deletedBytes <= limitBytes) return;
+        this.delete(watcher);
+        watcher.onCompacted(modRevision + 1);
         return;
       }
       this.#deliver(watcher, batch, batch.lastRevision);
       if (!this.watchers.has(watcher)) return;
     }
     const bytes = eventBytes(event);
-    this.#batches.set(watcher, { events: [event], lastRevision: modRevision, revisions: 1, bytes });
+    this.#batches.set(watcher, {
+      events: [event],
+      lastRevision: modRevision,
+      revisions: 1,
+      bytes,
+      deletedBytes: 0,
+    });
   }
 
   #deliver(watcher: Watcher, { events }: Batch, through: number): void {

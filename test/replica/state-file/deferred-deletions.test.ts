@@ -4,6 +4,9 @@ import { rowsOf } from '../../../src/runtime/table.js';
 import { atOnce } from '../../../src/runtime/time-slices.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { after } from '../../../src/state/mvcc/disk/layout.js';
+import { ReadView } from '../../../src/state/read-view.js';
+import { MemoryBudget } from '../../../src/state/request-memory.js';
+import { summary, WatchedStore } from '../../api/etcd/watched-store.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { bytesOf, everything, PairedStates, textOf } from './paired-states.js';
 
@@ -108,6 +111,24 @@ describe('a deletion of many stored keys', () => {
     expect(pair.store.deletions).to.have.lengthOf(1);
     expectSameReads(pair, revision);
     await pair.expectNoLeak();
+  });
+
+  it('reaches a watch at once, or cancels it if its keys do not fit into memory', async () => {
+    const [pair, watched] = [await filled(), new WatchedStore()];
+    watched.versions = pair.store;
+    watched.view = () => new ReadView(pair.state, watched.clock, new MemoryBudget(200_000, watched.clock));
+    const [narrow, wide] = [watched.open(), watched.open()];
+    narrow.create({ key: keyOf(2000), end: keyOf(3000) }, { prevKv: true });
+    wide.create(everything);
+    watched.settle();
+    pair.run(deletions['a range']);
+    const { revision } = pair.store;
+    watched.stateChanged.emit();
+    watched.settle();
+    expect(summary(narrow.take().at(-1)!)['events']).to.deep.equal(
+      Array.from({ length: 500 }, (_, at) => `${revision} ${keyOf(2000 + at)} was value ${2000 + at}`),
+    );
+    expect(summary(wide.take().at(-1)!)).to.include({ canceled: true, compactRevision: revision + 1 });
   });
 
   it('is completed and freed by a defragmentation', async () => {
