@@ -229,7 +229,7 @@ export class ReadView {
   /**
    * Visits the versions of a range in key order. A long range is read in slices, between which other requests run.
    * @param isDone is asked after each visit, and can end the scan
-   * @param needsValues whether the values should be loaded from disk too
+   * @param needsValues is asked after each visit whether the next values should be loaded from disk too
    * @returns if `isDone` has ended the scan, a way to count further keys even if the revision is compacted meanwhile
    */
   async scan(
@@ -237,17 +237,18 @@ export class ReadView {
     visit: (version: Version) => void,
     revision = this.revision,
     isDone?: () => boolean,
-    needsValues = false,
+    needsValues?: () => boolean,
   ): Promise<CountKeys | undefined> {
     const store = this.#at(revision);
     const slices = new TimeSlices(this.clock);
     // A single key needs no pause.
     const reader = range.end === undefined ? store.reader : store.frozen();
-    const ahead = new ReadAhead(needsValues);
+    const ahead = new ReadAhead(false);
     for (const version of reader.liveSteps(range, { revision }, ahead)) {
       if (version !== undefined) {
         visit(version);
         if (range.end === undefined) break;
+        ahead.needsValues = needsValues?.() === true;
         if (isDone?.() === true) return (rest) => slices.complete(reader.countKeys(rest, revision));
       }
       const load = ahead.takeLoad();

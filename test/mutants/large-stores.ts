@@ -314,4 +314,11 @@ export const largeStoreMutants: readonly Mutant[] = [
     detectedBy: 'replica/state-file/deferred-deletions',
     edits: [{ file: 'api/etcd/watch-feed.js', find: 'batch.deletedBytes <= limitBytes', replace: 'true' }],
   },
+  {
+    name: 'list-tail-read-cold',
+    rule: 'Lists: the end of a long one is loaded on another thread',
+    engine,
+    detectedBy: 'replica/state-file/cold-reads',
+    edits: [{ file: 'state/mvcc/later-reader.js', find: 'places.length > 0', replace: 'false' }],
+  },
 ];

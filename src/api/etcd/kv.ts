@@ -137,7 +137,8 @@ export class KeyValueApi {
       lastKey = version.key;
       selection.add(version);
     };
-    const needsValues = !request.keysOnly && !request.countOnly;
+    // The tail loads its values when it is sent. Before that, they could leave the page cache again.
+    const needsValues = (): boolean => !request.keysOnly && !request.countOnly && !tail?.keyCount;
     const countKeys = await view.scan(range, visit, revision, () => selection.isComplete, needsValues);
     const rest =
       countKeys === undefined || range.end === undefined

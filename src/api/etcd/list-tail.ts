@@ -26,7 +26,10 @@ export class ListTail implements Tail {
   *pages(): Generator<readonly Version[]> {
     if (this.keyCount === 0) return;
     const filter = filterOf(this.request);
-    for (const page of this.reader.pages({ key: this.#firstKey, end: `${this.#lastKey}\0` }))
+    for (const page of this.reader.pages(
+      { key: this.#firstKey, end: `${this.#lastKey}\0` },
+      !this.request.keysOnly,
+    ))
       yield filter === undefined ? page : page.filter(filter);
   }
 }

@@ -179,6 +179,12 @@ async function pageOf(
     else page.events.push({ change: movedVersion(version, hasValues), before: undefined });
     bytes += versionOverheadBytes + (hasValues ? liveBytesOf(version) : version.key.length);
   };
-  await view.scan(keyRangeOf(span), visit, revision, () => page.keys.length > 0, hasValues);
+  await view.scan(
+    keyRangeOf(span),
+    visit,
+    revision,
+    () => page.keys.length > 0,
+    () => hasValues,
+  );
   return page;
 }

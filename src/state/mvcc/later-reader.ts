@@ -5,6 +5,8 @@
 
 import { ReadExpired } from '../../runtime/table.js';
 import { memoryBytesOf } from './chunk.js';
+import { batchValueBytes } from './disk/read-ahead.js';
+import { StoredVersion } from './disk/record.js';
 import type { StoredVersions } from './disk/stored-versions.js';
 import type { KeyRange } from './key-range.js';
 import type { VersionedStore } from './store.js';
@@ -27,8 +29,26 @@ export class LaterReader {
     this.#adoptions = stored.adoptions;
   }
 
-  /** The versions of a range at the revision. A page can be empty. @throws ReadExpired */
-  *pages(range: KeyRange): Generator<readonly Version[]> {
+  /**
+   * The versions of a range at the revision. A page can be empty.
+   * @param needsValues loads those of the next page on another thread, while the file is outside the page cache
+   * @throws ReadExpired
+   */
+  *pages(range: KeyRange, needsValues: boolean): Generator<readonly Version[]> {
+    const { stored } = this;
+    let ready: readonly Version[] = [];
+    for (const page of this.#read(range)) {
+      const places =
+        needsValues && stored.table.isCold ? page.filter((version) => version instanceof StoredVersion) : [];
+      // The read that follows reports any failure.
+      if (places.length > 0) stored.readAhead(places, batchValueBytes).catch(() => undefined);
+      yield ready;
+      ready = page;
+    }
+    yield ready;
+  }
+
+  *#read(range: KeyRange): Generator<readonly Version[]> {
     const { store, stored, revision } = this;
     const at = { revision, horizon: this.#horizon };
     for (let next: string | undefined = range.key; next !== undefined;) {

@@ -1,6 +1,8 @@
 import { expect } from 'chai';
+import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import { encodeRange } from '../../../src/api/etcd/range-encoding.js';
 import { snapshotChunks } from '../../../src/replica/snapshots/provider.js';
+import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { defaultSliceLimits, SliceBudget, TimeSlices } from '../../../src/runtime/time-slices.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
@@ -9,6 +11,7 @@ import { oneKey } from '../../../src/state/mvcc/key-range.js';
 import { clientId, type SessionOperation } from '../../../src/state/operation.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import { storeChunks } from '../../../src/state/snapshot/store-chunks.js';
+import { range } from '../../api/etcd/etcd-client.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { bytesOf, everything, instantClock, PairedStates } from './paired-states.js';
 
@@ -194,7 +197,7 @@ describe('a state file outside the page cache', () => {
         ({ key }) => keys.push(key),
         undefined,
         undefined,
-        needsValues,
+        () => needsValues,
       );
       expect(keys).to.deep.equal(Array.from(cold.pair.memory.versions!.range(everything), ({ key }) => key));
       expect(cold.faults).to.be.below(keyCount / 10);
@@ -204,6 +207,18 @@ describe('a state file outside the page cache', () => {
       );
     });
   }
+
+  it('loads the values at the end of a long list only when they are sent, on another thread', async () => {
+    const cold = await coldHistory();
+    const view = () => new ReadView(cold.pair.state, instantClock);
+    const identity = { clusterId: 'test', replica: replicaId(1), round: 1 };
+    const { parts } = await new KeyValueApi({ view, identity }, instantClock)
+      .range(range('k', 'l'))
+      .respond(view(), 0);
+    expect([...cold.cached].filter((key) => key.startsWith('v')).length).to.be.within(900, 1300);
+    for (const part of parts) if (part.length === 0) for (const _ of 'abc') await new Promise(setImmediate);
+    expect(cold.faults).to.be.below(keyCount / 10);
+  });
 
   it('lists keys in short slices', async () => {
     const cold = await coldState();

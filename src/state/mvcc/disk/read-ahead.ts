@@ -3,14 +3,14 @@ import type { StoredVersions } from './stored-versions.js';
 
 const batchItems = 64;
 /** Bounds the wait for one batch, and what it displaces from the page cache. */
-const batchValueBytes = 8 * 2 ** 20;
+export const batchValueBytes = 8 * 2 ** 20;
 
 /** Loads the versions that a long read will reach on another thread, while the state file is outside the page cache. */
 export class ReadAhead {
   #due: Promise<void> | undefined;
 
-  /** @param needsValues whether the reader uses the values */
-  constructor(readonly needsValues: boolean) {}
+  /** @param needsValues whether the reader uses the values of the next items */
+  constructor(public needsValues: boolean) {}
 
   /** Returns a load to wait for, which never rejects. A reader that does so at least every 64 items finds its pages in memory. */
   takeLoad(): Promise<void> | undefined {
