@@ -32,8 +32,9 @@ export function spareAddressBytes(): number {
 /**
  * Lets the heap grow to four times its live data between full collections, which is the most that V8 would choose. It counts buffers
  * against that room, so with its own choice, large writes cause several full collections a second. The heap limit still applies.
+ * A small heap only doubles, because it would otherwise always reach that limit, and leave a container no page cache.
  */
 export function spaceOutCollections(): void {
   if (!process.execArgv.some((flag) => /^--heap.growing.percent/.test(flag)))
-    setFlagsFromString('--heap-growing-percent=300');
+    setFlagsFromString(`--heap-growing-percent=${usableHeapBytes() < 2 ** 29 ? 100 : 300}`);
 }

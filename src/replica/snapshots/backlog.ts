@@ -41,7 +41,7 @@ export class Backlog {
    */
   async keep(through: Slot): Promise<boolean> {
     const { files } = this.options;
-    if (!this.#isEnabled) return false;
+    if (!this.isEnabled) return false;
     try {
       const needed = await this.#dropUnneeded(through);
       if (needed === undefined) return false;
@@ -76,7 +76,7 @@ export class Backlog {
   /** Returns applied slots that include this one, from the backlog or from the log; undefined if neither has it. */
   async read(slot: Slot): Promise<LogPart | undefined> {
     const { files } = this.options;
-    if (!this.#isEnabled) return undefined;
+    if (!this.isEnabled) return undefined;
     try {
       return this.#partInMemory(slot, Infinity) ?? (await files.read(slot));
     } catch {
@@ -86,7 +86,7 @@ export class Backlog {
   }
 
   /** A small state is sent as fast as its log. */
-  get #isEnabled(): boolean {
+  get isEnabled(): boolean {
     const { versions, version } = this.options.state;
     return version.hasBacklog && versions?.stored !== undefined;
   }

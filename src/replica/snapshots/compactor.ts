@@ -61,7 +61,7 @@ export interface LogCompactorOptions {
   readonly livePeerProgress: () => readonly (Slot | undefined)[];
   /** The slots of the snapshots that are being transferred to peers. */
   readonly activeTransferSlots: () => readonly Slot[];
-  readonly backlog?: Pick<Backlog, 'keep' | 'trim' | 'drop'> | undefined;
+  readonly backlog?: Pick<Backlog, 'isEnabled' | 'isEnabled' | 'keep' | 'trim' | 'drop'> | undefined;
   /** Whether the state has slots from the backlog of a peer, which the log does not know as decided (R24). */
   readonly isAheadOfLog?: () => boolean;
   readonly onFailure: (error: unknown) => void;
@@ -313,9 +313,11 @@ export class LogCompactor {
     const covered = storage === undefined ? log.applied : this.#covered;
     const agreed = agreedThrough();
     if (covered === undefined || agreed === undefined) return;
-    const { held, heldBytes } = log.status();
+    const { held, heldBytes, floor } = log.status();
     const waitsForPeers = held <= maxOverrun * limits.slots && heldBytes <= maxOverrun * limits.bytes;
-    const needed = waitsForPeers ? this.#options.livePeerProgress().map((through) => through ?? -1) : [];
+    const progress = waitsForPeers ? this.#options.livePeerProgress().map((through) => through ?? -1) : [];
+    // A peer that is behind the log gets the slots that follow its transfer from the backlog.
+    const needed = progress.filter((through) => through + 1 >= floor || backlog?.isEnabled !== true);
     const wanted = Math.min(covered, agreed, ...needed);
     // Without a backlog, the slots that a transfer needs stay in memory.
     const isKept = wanted >= log.status().floor && (await backlog?.keep(wanted)) === true;
