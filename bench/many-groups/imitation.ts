@@ -46,7 +46,12 @@ export class ImitatedGroups {
     if (kind?.$case === 'level') {
       this.levels += 1;
       const loads = (kind.value.wantsLoads ? this.loads.get(address) : undefined) ?? [];
-      return Report.encode({ revision: kind.value.revision + 1024, loads, silentGroups: [] }).finish();
+      return Report.encode({
+        revision: kind.value.revision + 1024,
+        loads,
+        silentGroups: [],
+        rooms: [],
+      }).finish();
     }
     if (kind?.$case === 'command' && kind.value.kind?.$case === 'step') {
       const { piece, move } = kind.value.kind.value;

@@ -36,7 +36,7 @@ import { newState, registryOf, spareHeapBytes } from './opening.js';
 import { actingReplica, precedenceOf } from './precedence.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { BackendIdentity, Space } from './service-backend.js';
-import { LocalGroup, replacedText } from './shards/local-group.js';
+import { LocalGroup } from './shards/local-group.js';
 import { maxOverrun } from './snapshots/compactor.js';
 import { SnapshotManager } from './snapshots/manager.js';
 import { readyToSave, type SnapshotProvider } from './snapshots/provider.js';
@@ -441,7 +441,8 @@ export class Replica<Opened extends Engine = Engine> {
   /** Why the cluster cannot execute requests, as far as this replica can see; empty if it can. */
   #outage(): string {
     const { registry } = this;
-    if (this.group.isReplaced) return replacedText;
+    const { exclusion } = this.group;
+    if (exclusion !== undefined) return exclusion;
     if (!registry.hasActiveMajority(this.helloProtocol.contactLimitMs))
       return 'no contact with a majority of the replicas';
     if (!this.engine.isReady) return 'no leader that can commit';

@@ -45,6 +45,7 @@ export type LogEvent =
   | 'shard-moved'
   | 'shard-move-cancelled'
   | 'shard-task-failed'
+  | 'group-removed'
   | 'group-replaced'
   | 'divergence-undecided'
   | 'snapshot-written'

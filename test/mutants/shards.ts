@@ -25,6 +25,7 @@ const [ofLiveGroup, ofReturn] = [
   inScenario('return-of-replaced-group'),
 ];
 const [reclaim, origin] = ['state/shards/reclaim', 'state/shards/origin'];
+const ofRoom = testedBy('sim/room');
 const [silence, standing] = ['api/shards/silence', 'api/shards/standing'];
 const directed = testedBy('state/shards/moves');
 const [ofLeases, ofReads] = [testedBy('state/shards/leases'), testedBy('api/shards/reads.real')];
@@ -309,8 +310,34 @@ export const shardMutants: readonly Mutant[] = [
     '>= 0 && this.isUneven(planner)',
   ]),
   ofBalancing('silent-group-receives', 'balancing: a silent group gets no shard', [
-    planner,
+    'state/shards/accounts',
     '&& !measurements.silent.has(number)',
+    '',
+  ]),
+  ofRoom('move-begins-without-room', 'room: sizes are compared before a move', [mover, '!fits ||', '']),
+  ofRoom('move-uses-the-margin', 'room: a target keeps its margin during a move', [
+    mover,
+    'pieceBytes(next.piece)) > this.#spareBytes',
+    'pieceBytes(next.piece)) < 0',
+  ]),
+  ofRoom('quotas-not-weighed', 'room: bytes are divided in proportion to the quotas', [
+    'state/shards/accounts',
+    'byQuota = weighsQuotas',
+    'byQuota = false',
+  ]),
+  ofRoom('full-group-waits', 'room: a full group is relieved at once', [
+    'replica/shards/coordinator',
+    'planner.isUrgent ||',
+    '',
+  ]),
+  ofRoom('given-up-for-good', 'room: a move that was given up is retried', [
+    'replica/shards/retries',
+    'nowMs >= dueMs',
+    'false',
+  ]),
+  ofRoom('cancelled-move-retried', 'room: a move that an operator has cancelled is not retried', [
+    'replica/shards/retries',
+    '|| shard.problem === cancelledByOperator',
     '',
   ]),
   ofBalancing('shards-never-merge', 'balancing: small neighbours are merged', [

@@ -15,6 +15,7 @@ import { silentLogger } from '../../src/runtime/logger.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { SimulatedProcess } from '../../src/sim/core/process.js';
 import { VirtualTime } from '../../src/sim/core/virtual-time.js';
+import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { hashBytes } from '../../src/state/mvcc/version.js';
@@ -52,7 +53,7 @@ export class LightGroups {
         const loads = wantsLoads
           ? meter.loads().map((load) => ({ ...load, bytes: load.keys * bytesPerKey }))
           : [];
-        return { revision: local.revision, loads, silentGroups: [] };
+        return { revision: local.revision, loads, silentGroups: [], rooms: [local.room] };
       },
     );
   }
@@ -85,6 +86,17 @@ export class LightGroups {
     const added = Array.from({ length: count }, () => this.#newGroup());
     for (const local of added) void local.apply({ kind: { $case: 'enrol', value: 'group-1' } });
     await this.change({ $case: 'join', value: { groups: added.map((local) => local.describe()) } });
+  }
+
+  setQuota(group: number, quotaBytes: number) {
+    const { state } = this.groups[group - 1]!.local.options;
+    const command = encodeCommand({
+      kind: 'set-limits',
+      quotaBytes,
+      historyBytes: 2 ** 20,
+      isDefault: false,
+    });
+    state.apply((state.applied ?? -1) + 1, [command]);
   }
 
   fill(count: number) {

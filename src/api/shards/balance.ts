@@ -1,10 +1,11 @@
 import { Report, type Load } from '../../../gen/synod/group/v1/group.js';
 import type { BalanceResponse } from '../../../gen/synod/shard/v1/shard.js';
 import type { Assignment, MapChange, Plan } from '../../../gen/synod/shard/v1/state.js';
+import { shardsRefused } from '../../replica/shards/local-group.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { spreads } from '../../state/shards/map-changes.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import { rootGroup } from '../../state/shards/map.js';
+import { groupOf, rootGroup } from '../../state/shards/map.js';
 import { Planner } from '../../state/shards/planner.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { isOutage } from './group-stream.js';
@@ -28,20 +29,32 @@ async function survey(queries: GroupQueries): Promise<Report & { readonly planne
     loads.get(start)?.end === end ? loads.get(start) : undefined;
   return {
     ...report,
-    planner: new Planner(mapOf(local.sharding), { loadOf, silent: new Set(report.silentGroups) }),
+    planner: new Planner(mapOf(local.sharding), {
+      loadOf,
+      rooms: new Map(report.rooms.map((room) => [room.group, room])),
+      silent: new Set(report.silentGroups),
+    }),
   };
 }
 
-/** Spreading by count would undo the work of the balancer. Returns undefined if that has none. @throws CallError */
+/**
+ * Spreading by count would undo the work of the balancer. Returns undefined if that has none.
+ * @throws CallError, also if a drain cannot fit
+ */
 export async function planByLoad(
   queries: GroupQueries,
   change: MapChange['kind'],
 ): Promise<Plan | undefined> {
-  const { isManual, shards } = mapOf(queries.local.sharding);
-  if (isManual || !spreads(change)) return undefined;
+  const map = mapOf(queries.local.sharding);
+  const leaving = change?.$case === 'leave' ? change.value.numbers : [];
+  if (!spreads(change) || (map.isManual && leaving.length === 0)) return undefined;
   const { planner } = await survey(queries);
-  const isAtWork = planner.hasLoad || shards.some(({ isAutomatic }) => isAutomatic);
-  return isAtWork ? planner.drain(change?.$case === 'leave' ? change.value.numbers : []) : undefined;
+  // During a drain, the keys that are being copied count in two groups.
+  const isNew = leaving.every((number) => groupOf(map, number)?.isDraining === false);
+  const problem = isNew ? planner.drainProblem(leaving) : undefined;
+  if (problem !== undefined) throw shardsRefused(`group ${leaving.join(', ')} cannot be drained: ${problem}`);
+  const isAtWork = planner.hasLoad || map.shards.some(({ isAutomatic }) => isAutomatic);
+  return isAtWork && !map.isManual ? planner.drain(leaving) : undefined;
 }
 
 /** @throws CallError */

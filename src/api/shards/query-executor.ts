@@ -38,7 +38,12 @@ export function queryExecutor(
     await local.close(revision);
     if (compacted > (local.sharding?.compacted ?? 0))
       await local.apply({ kind: { $case: 'compact', value: compacted } });
-    return { revision: local.revision, loads: wantsLoads ? meter.loads() : [], silentGroups: [] };
+    return {
+      revision: local.revision,
+      loads: wantsLoads ? meter.loads() : [],
+      silentGroups: [],
+      rooms: [local.room],
+    };
   }
 
   function renew(id: LeaseId): Promise<Uint8Array> {
@@ -54,6 +59,7 @@ export function queryExecutor(
       revision: local.revision,
       loads: map.shards.flatMap((shard) => measurements.loadOf(shard) ?? []),
       silentGroups: [...measurements.silent],
+      rooms: [...measurements.rooms.values()],
       isUneven: coordinator.isUneven(new Planner(map, measurements)),
     };
   }

@@ -1,6 +1,6 @@
 import type { Group } from '../../../gen/synod/shard/v1/state.js';
 import { ShardDuties } from '../../replica/shards/duties.js';
-import { replacedText, type LocalGroup } from '../../replica/shards/local-group.js';
+import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Login } from '../../state/administration.js';
@@ -47,7 +47,7 @@ export class Router {
   ): Promise<Response> {
     if (!(failure instanceof NotHere)) throw failure;
     const { local } = this;
-    if (local.isReplaced) throw new GroupUnavailable(replacedText);
+    if (local.exclusion !== undefined) throw new GroupUnavailable(local.exclusion);
     const { clock } = local.options.settings;
     const startMs = clock.now();
     local.counts.passedOn += 1;

@@ -4,10 +4,10 @@
 
 import type { ExchangeRequest } from '../../../gen/synod/group/v1/group.js';
 import { Step, type Group, type ShardResult } from '../../../gen/synod/shard/v1/state.js';
-import { replacedText, type LocalGroup } from '../../replica/shards/local-group.js';
+import { removedText, replacedText, type LocalGroup } from '../../replica/shards/local-group.js';
 import { noResult } from '../../state/shards/commands.js';
 import { isReadable, lastMoveNumber } from '../../state/shards/holdings.js';
-import { rootGroup } from '../../state/shards/map.js';
+import { groupOf, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import type { Span } from '../../state/shards/spans.js';
 import { notSent } from './group-stream.js';
@@ -32,7 +32,7 @@ export function standingOf(
   return { ...noResult, isUnlisted: version > senderVersion && !isListed };
 }
 
-/** Finds out whether another cluster has replaced this group. */
+/** Finds out whether another cluster has replaced this group, or it was removed. */
 export class Standing {
   #levelMs = -Infinity;
   #hasResponse = false;
@@ -56,10 +56,13 @@ export class Standing {
 
   #tick(): void {
     const { local } = this;
-    if (local.number <= rootGroup || this.#served.length === 0) return;
+    if (local.number <= rootGroup || local.isRemoved) return;
+    // Only a drained group can be removed. Its log does not record that, so each of its replicas asks.
+    const isEmpty = this.#served.length === 0;
+    if (isEmpty && groupOf(mapOf(local.sharding), local.number)?.isDraining !== true) return;
     // A follower asks only after its start, so that a group that was down knows of its replacement before it has a leader.
     const isForgotten = local.clock.now() - this.#levelMs > forgottenAfterMs;
-    if (local.isLeader ? !isForgotten : this.#hasResponse) return;
+    if (local.isLeader ? !isForgotten : this.#hasResponse && !isEmpty) return;
     const [root, ...others] = mapOf(local.sharding).groups.filter(({ number }) => number !== local.number);
     if (this.#nextIndex >= others.length) this.#nextIndex = 0;
     const next = others.slice(this.#nextIndex, (this.#nextIndex += groupsPerRound));
@@ -71,8 +74,13 @@ export class Standing {
     const { local } = this;
     const { version } = mapOf(local.sharding);
     const { isUnlisted } = await this.links.request(group, { $case: 'standing', value: version });
-    if (isUnlisted === true) local.tasks.start('release all keys', () => this.#releaseAll());
     this.#hasResponse = true;
+    if (isUnlisted !== true) return;
+    if (this.#served.length > 0) local.tasks.start('release all keys', () => this.#releaseAll());
+    else if (local.exclusion === undefined) {
+      local.isRemoved = true;
+      local.options.settings.logger.warn('group-removed', removedText);
+    }
   }
 
   /** The release is in the log, so it holds for all replicas, and after a restart. The keys stay, so that they can be salvaged. */

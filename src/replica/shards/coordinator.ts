@@ -1,11 +1,13 @@
-import type { Level, Load, Report } from '../../../gen/synod/group/v1/group.js';
+import type { Level, Load, Report, Room } from '../../../gen/synod/group/v1/group.js';
 import type { Assignment } from '../../../gen/synod/shard/v1/state.js';
-import { rootGroup } from '../../state/shards/map.js';
+import type { Measurements } from '../../state/shards/accounts.js';
+import { groupOf, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import { margins, Planner, type Measurements } from '../../state/shards/planner.js';
+import { margins, Planner } from '../../state/shards/planner.js';
 import { partAt } from '../../state/shards/search.js';
 import { windowMs } from './load-meter.js';
 import { mapCommand, type LocalGroup } from './local-group.js';
+import { Retries } from './retries.js';
 
 const silentAfterMs = 3000;
 /** Spreads the polls of many groups over the second. */
@@ -17,6 +19,8 @@ const secondsPerRound = (groups: number): number => (groups <= 32 ? 2 : 10);
 export class Coordinator {
   /** By the starts of the shards. */
   readonly #loads = new Map<string, Load>();
+  readonly #rooms = new Map<number, Room>();
+  readonly #retries = new Retries();
   readonly #heardMs = new Map<number, number>();
   #level = 0;
   #seconds = 0;
@@ -39,6 +43,9 @@ export class Coordinator {
     };
     return {
       loadOf,
+      rooms: new Map(
+        numbers.flatMap((number) => this.#rooms.get(number) ?? []).map((room) => [room.group, room]),
+      ),
       silent: new Set(
         numbers.filter((number) => nowMs - (this.#heardMs.get(number) ?? nowMs) > silentAfterMs),
       ),
@@ -54,6 +61,7 @@ export class Coordinator {
     const { local } = this;
     if (local.number !== rootGroup || !local.isLeader) {
       this.#loads.clear();
+      this.#rooms.clear();
       this.#heardMs.clear();
       this.#unevenSinceMs = undefined;
       return;
@@ -77,7 +85,8 @@ export class Coordinator {
       compacted: local.sharding?.compacted ?? 0,
       wantsLoads,
     };
-    const { revision, loads } = await this.ask(group, level);
+    const { revision, loads, rooms } = await this.ask(group, level);
+    for (const room of rooms) this.#rooms.set(group, { ...room, group });
     this.#level = Math.max(this.#level, revision);
     this.#heardMs.set(group, local.clock.now());
     for (const load of loads) {
@@ -98,11 +107,31 @@ export class Coordinator {
     if (!planner.isMeasured) return;
     this.#unevenSinceMs = this.isUneven(planner) ? (this.#unevenSinceMs ?? nowMs) : undefined;
     // A burst leaves the window before it moves anything.
-    this.#evensOut = nowMs - (this.#unevenSinceMs ?? nowMs) > windowMs.longest;
+    this.#evensOut =
+      this.#unevenSinceMs !== undefined &&
+      (planner.isUrgent || nowMs - this.#unevenSinceMs > windowMs.longest);
+    if (!map.isManual && (await this.#retry(planner))) return;
     const value = planner.plan(this.#evensOut);
     const counts = { splits: value.splits.length, merges: value.merges.length, moves: value.moves.length };
     if (map.isManual || counts.splits + counts.merges + counts.moves === 0) return;
     await local.apply(mapCommand({ $case: 'balance', value }));
     local.options.settings.logger.info('shards-balanced', 'changed the map to balance the groups', counts);
+  }
+
+  /** Frees one shard whose move was given up, so that it can move again. Returns whether the map has changed. */
+  async #retry(planner: Planner): Promise<boolean> {
+    const { local } = this;
+    const map = mapOf(local.sharding);
+    for (const shard of this.#retries.due(map.shards, local.clock.now())) {
+      const { start, end, group } = shard;
+      const leaving = groupOf(map, group)?.isDraining === true ? [group] : [];
+      if (planner.drainProblem(leaving) !== undefined) continue;
+      this.#retries.onRetried(shard, local.clock.now());
+      await local.apply(
+        mapCommand({ $case: 'unpin', value: { start, end, group: 0 } }, undefined, planner.drain(leaving)),
+      );
+      return true;
+    }
+    return false;
   }
 }

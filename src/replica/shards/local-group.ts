@@ -1,3 +1,4 @@
+import type { Room } from '../../../gen/synod/group/v1/group.js';
 import {
   Step,
   type Cursor,
@@ -22,11 +23,13 @@ import { encodeCommand } from '../../state/codec/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { lastRevision } from '../../state/mvcc/lanes.js';
 import type { Result } from '../../state/operation.js';
+import { usedBytes } from '../../state/quota.js';
 import { shardCommandProblem } from '../../state/shards/command-check.js';
 import { notUpgraded } from '../../state/shards/commands.js';
 import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { readPiece, type NextPiece } from '../../state/shards/pieces.js';
+import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
 import { invalidArgument, logCallError } from '../call-errors.js';
 import type { ReplicaSettings } from '../replica-options.js';
 import type { TransferChunk } from '../snapshots/transfer.js';
@@ -62,6 +65,9 @@ export const notAcrossGroups = (message: string): CallError =>
 export const replacedText =
   'another cluster has replaced this group; stop its replicas, and use the endpoints of the other groups';
 
+export const removedText =
+  'this group has been removed; stop its replicas, and use the endpoints of the other groups';
+
 function nameOf({ kind }: ShardCommand): string {
   if (kind?.$case === 'step')
     return kind.value.piece?.isLast ? 'last-import' : Step[kind.value.step].toLowerCase();
@@ -82,6 +88,8 @@ export class LocalGroup {
   readonly clock: Clock;
   /** Saves the keys of all groups. The API provides it, because it has the links to them. */
   saveAll: ((signal: CancelSignal) => AsyncIterable<TransferChunk>) | undefined;
+  /** Set when another group reports that a later map lacks this one, which has no keys. Not stored: a replica asks again after its start. */
+  isRemoved = false;
   #advancing: Promise<unknown> | undefined;
   #wantedRevision = 0;
   #searched: { readonly holdings?: Sharding['holdings'] | undefined; readonly isReplaced: boolean } = {
@@ -109,6 +117,22 @@ export class LocalGroup {
         isReplaced: holdings?.some(({ move }) => move === lastMoveNumber) === true,
       };
     return this.#searched.isReplaced;
+  }
+
+  /** Why this group is no part of the cluster any more; undefined if it is. */
+  get exclusion(): string | undefined {
+    if (this.isReplaced) return replacedText;
+    return this.isRemoved ? removedText : undefined;
+  }
+
+  get room(): Room {
+    const { limits, versions } = this.options.state;
+    return {
+      group: this.number,
+      quotaBytes: limits?.quotaBytes ?? 0,
+      usedBytes: usedBytes(versions),
+      liveBytes: neededBytesOf(versions?.keyCount ?? 0, versions?.liveBytes ?? 0),
+    };
   }
 
   get revision(): number {
@@ -173,7 +197,8 @@ export class LocalGroup {
       if (applied.kind !== 'sharded') throw new Error(`a command for shards returned ${applied.kind}`);
       if (applied.result.problem !== undefined) throw shardsRefused(applied.result.problem);
       settings.trace?.(`shard-${nameOf(command)}`);
-      return applied.result;
+      const spareBytes = command.kind?.$case === 'step' ? spareBytesOf(this.room) : Infinity;
+      return spareBytes === Infinity ? applied.result : { ...applied.result, spareBytes };
     } catch (error) {
       throw logCallError(error);
     } finally {

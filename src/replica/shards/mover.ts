@@ -1,10 +1,12 @@
 import { Phase, Step, type Holding, type Move, type MoveStep } from '../../../gen/synod/shard/v1/state.js';
 import { usedHistoryLimitBytes } from '../../state/limits.js';
+import { ReadView } from '../../state/read-view.js';
 import { holdingOf, isLeaving } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { pieceBytes } from '../../state/shards/pieces.js';
-import { partsIn, quotedKey } from '../../state/shards/spans.js';
+import { neededBytesOf, noRoomIn } from '../../state/shards/room.js';
+import { keyRangeOf, partsIn, quotedKey } from '../../state/shards/spans.js';
 import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
 
 const frozenLimitMs = 1000;
@@ -15,6 +17,8 @@ const bytesPerMs = (20 * 1024 * 1024) / 1000;
 export class Mover {
   #progressMs: number;
   #frozenMs: number | undefined;
+  /** Of the target, as of its last response. */
+  #spareBytes = Infinity;
 
   constructor(
     private readonly move: Move,
@@ -66,8 +70,11 @@ export class Mover {
     let target = await this.#step(move.target, Step.EXPECT);
     while (target?.phase === Phase.INCOMING && target.cursor !== undefined && local.isLeader) {
       if (target.problem !== '') return this.#step(move.source, Step.CANCEL, { problem: target.problem });
+      const fits = target.cursor.pieces > 0 || (await this.#rangeFits());
       const next = local.piece(move, target.cursor);
       if (next === undefined) break;
+      if (!fits || neededBytesOf(next.piece.versions.length, pieceBytes(next.piece)) > this.#spareBytes)
+        return this.#step(move.source, Step.CANCEL, { problem: noRoomIn(move.target) });
       const dueMs = this.#nowMs + pieceBytes(next.piece) / bytesPerMs;
       [target] = await Promise.all([
         this.#step(move.target, Step.IMPORT, { piece: next.piece }),
@@ -80,6 +87,18 @@ export class Mover {
       else await local.options.settings.clock.sleep(Math.max(0, dueMs - this.#nowMs));
     }
     return target?.phase === Phase.COMPLETE ? this.#step(move.source, Step.RELEASE) : this.#holding;
+  }
+
+  /** A move that is given up halfway leaves its keys in the history of the target. */
+  async #rangeFits(): Promise<boolean> {
+    const { move, local } = this;
+    if (local.room.liveBytes <= this.#spareBytes) return true;
+    const { state, closing } = local.options;
+    const { keyCount, bytes } = await new ReadView(state, local.clock).sizeOf(keyRangeOf(move), () => {
+      this.#progressMs = this.#nowMs;
+      return closing.aborted;
+    });
+    return neededBytesOf(keyCount, bytes) <= this.#spareBytes;
   }
 
   async #freeze(): Promise<void> {
@@ -133,7 +152,9 @@ export class Mover {
 
   async #step(group: number, step: Step, details?: Partial<MoveStep>): Promise<Holding | undefined> {
     const value = { step, move: this.move, piece: undefined, ...details };
-    return (await this.applyIn(group, { kind: { $case: 'step', value } })).holding;
+    const { holding, spareBytes = Infinity } = await this.applyIn(group, { kind: { $case: 'step', value } });
+    if (group === this.move.target) this.#spareBytes = spareBytes;
+    return holding;
   }
 
   get #holding(): Holding | undefined {

@@ -19,6 +19,8 @@ import { isBetweenUnits, ruleOf, unitOf } from './units.js';
 /** Part of the state version. */
 export const mapLimits = { groups: laneCount, rules: 256, shards: 8192 } as const;
 
+export const cancelledByOperator = 'cancelled by an operator';
+
 /** The next map, or why there is none. */
 type Changed = ShardMap | string;
 
@@ -180,7 +182,7 @@ function edited(map: ShardMap, change: MapChange['kind']): Changed {
     case 'unpin':
       return withShards(map, change.value, () => ({ isPinned: false, problem: '' }));
     case 'cancel':
-      return withShards(map, change.value, (shard) => givenUp(shard, 'cancelled by an operator'));
+      return withShards(map, change.value, (shard) => givenUp(shard, cancelledByOperator));
     case 'replace':
       return replace(map, change.value);
     case 'manual':

@@ -170,7 +170,21 @@ export interface Report {
   loads: Load[];
   /** Only in the report of all groups. */
   silentGroups: number[];
-  isUneven?: boolean | undefined;
+  isUneven?:
+    | boolean
+    | undefined;
+  /** Of the group that reports, or of all groups. */
+  rooms: Room[];
+}
+
+/** Room is how much of its quota a group has used. */
+export interface Room {
+  group: number;
+  /** 0 if it has none. */
+  quotaBytes: number;
+  usedBytes: number;
+  /** The part of used_bytes that is due to the present keys. */
+  liveBytes: number;
 }
 
 export interface Load {
@@ -1201,7 +1215,7 @@ export const Level: MessageFns<Level> = {
 };
 
 function createBaseReport(): Report {
-  return { revision: 0, loads: [], silentGroups: [], isUneven: undefined };
+  return { revision: 0, loads: [], silentGroups: [], isUneven: undefined, rooms: [] };
 }
 
 export const Report: MessageFns<Report> = {
@@ -1221,6 +1235,9 @@ export const Report: MessageFns<Report> = {
     }
     if (message.isUneven !== undefined) {
       writer.uint32(32).bool(message.isUneven);
+    }
+    for (const v of message.rooms) {
+      Room.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1278,6 +1295,93 @@ export const Report: MessageFns<Report> = {
             }
 
             message.isUneven = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.rooms.push(Room.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRoom(): Room {
+  return { group: 0, quotaBytes: 0, usedBytes: 0, liveBytes: 0 };
+}
+
+export const Room: MessageFns<Room> = {
+  encode(message: Room, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.group !== 0) {
+      writer.uint32(8).uint32(message.group);
+    }
+    if (message.quotaBytes !== 0) {
+      writer.uint32(16).uint64(message.quotaBytes);
+    }
+    if (message.usedBytes !== 0) {
+      writer.uint32(24).uint64(message.usedBytes);
+    }
+    if (message.liveBytes !== 0) {
+      writer.uint32(32).uint64(message.liveBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Room {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRoom();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.group = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.quotaBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.usedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.liveBytes = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -401,7 +401,11 @@ export interface ShardResult {
     | boolean
     | undefined;
   /** A later version of the map lacks the group that asks. */
-  isUnlisted?: boolean | undefined;
+  isUnlisted?:
+    | boolean
+    | undefined;
+  /** After a step: what moves may still add to the group. Absent if it has no quota. */
+  spareBytes?: number | undefined;
 }
 
 function createBaseSharding(): Sharding {
@@ -3156,6 +3160,7 @@ function createBaseShardResult(): ShardResult {
     isFull: undefined,
     hasCheckedOrigin: undefined,
     isUnlisted: undefined,
+    spareBytes: undefined,
   };
 }
 
@@ -3184,6 +3189,9 @@ export const ShardResult: MessageFns<ShardResult> = {
     }
     if (message.isUnlisted !== undefined) {
       writer.uint32(64).bool(message.isUnlisted);
+    }
+    if (message.spareBytes !== undefined) {
+      writer.uint32(72).uint64(message.spareBytes);
     }
     return writer;
   },
@@ -3263,6 +3271,14 @@ export const ShardResult: MessageFns<ShardResult> = {
             }
 
             message.isUnlisted = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.spareBytes = longToNumber(reader.uint64());
             continue;
           }
         }
