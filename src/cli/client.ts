@@ -47,6 +47,11 @@ export async function call<Value>(
     return await send(clerk, { timeoutMs, signal: terminal.interrupted });
   } catch (error) {
     if (!(error instanceof ClerkError)) throw error;
+    if (error.kind === 'timed-out' && flags.viewService === undefined && !flags.json) {
+      const { silenceText, silentGroupsAt } = await import('./shards/silence.js');
+      for (const group of await silentGroupsAt(flags.endpoints, options))
+        terminal.note(`warning: ${silenceText(group)}`);
+    }
     throw clerkFailure(error, { command, writes: !readingCommands.includes(command), target, timeoutMs });
   } finally {
     logger.debug('call-ended', 'request finished', {

@@ -40,7 +40,7 @@ export interface Summary {
 }
 
 const notServing = 'The cluster is unavailable.';
-const nothingToDo = 'No action is needed.';
+export const nothingToDo = 'No action is needed.';
 
 const outage = (state: Summary['state'], voters: number, detail: string, headline = notServing): Summary => ({
   state,

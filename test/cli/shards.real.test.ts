@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { Groups } from '../support/groups.js';
+import { eventually } from '../api/shards/three-groups.js';
+import { Groups, shards } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
 
 const synodAt = (groups: Groups) => async (line: string) => {
@@ -40,12 +41,60 @@ describe('synod group and synod shard', () => {
       expect(await synod('shard balance off')).to.equal('the balancer is off\n');
       expect(await synod('shard balance plan')).to.equal('the balancer is off\nnothing to do now\n');
       expect(await synod('shard balance on')).to.equal('the balancer is on\n');
-      expect(await synod('shard gather t/')).to.equal('');
+      expect(await synod('shard gather t/')).to.equal(
+        'the keys with the prefix "t/" are in group 1, without a rule\n',
+      );
       expect(await synod('shard list')).to.match(/STATE\n"" +1 .*\nmap/);
       expect(await synod('group drain 2')).to.equal('group 2 is drained\n');
       expect(await synod('group remove 2')).to.include('group 2 is removed');
+      await eventually(
+        'the removed group fails its health checks',
+        async () => (await fetch(`http://${second!}/readyz`)).status === 503,
+      );
+      expect(groups.replicas(2)[0]!.status().trouble).to.include('this group has been removed');
       expect(await synod('get t/x/1')).to.include('kept');
       expect(await synod(save)).to.match(new RegExp(`^keys +${keys.length}$`, 'm'));
+    }));
+
+  it('refuse a drain that does not fit, before any key moves', () =>
+    Groups.with({ groups: 2, optionsOf: () => ({ quotaBytes: 5 * 2 ** 20 }) }, async (groups) => {
+      const [synod, clerk] = [synodAt(groups), groups.clerk()];
+      await groups.allow('t/');
+      await groups.join(2);
+      await groups.move('t/a/', 1);
+      await groups.move('t/b/', 2);
+      for (const key of ['a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'b/3'])
+        await clerk.put(`t/${key}`, 'x'.repeat(2 ** 20));
+      await eventually(
+        'the groups have reported their sizes',
+        async () =>
+          (await groups.call(shards.balance, {})).loads.filter(({ keys }) => keys === 3).length === 2,
+      );
+      const before = await groups.query();
+      expect(await synod('group drain 2')).to.match(
+        /^3 .*cannot be drained: its keys need 3.0 MiB.*room for 1.5 MiB.*synod group add/s,
+      );
+      expect(await groups.query()).to.deep.equal(before);
+    }));
+
+  it('advise the replacement of a group that is down, and begin no drain that would prevent it', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      const synod = synodAt(groups);
+      await groups.allow('t/');
+      await groups.join(2);
+      await groups.move('t/a/', 2);
+      await groups.stop(2);
+      await eventually('the group is listed as down', async () =>
+        (await synod('group list')).includes('down'),
+      );
+      const before = await groups.query();
+      for (const line of ['group remove 2', 'group drain 2', 'status'])
+        expect((await synod(line)).replaceAll(/\s+/g, ' '), line)
+          .to.match(/group 2 does not respond.*synod group add ENDPOINT --as 2/)
+          .and.not.include('No action is needed');
+      for (const line of ['get t/a/1', 'list t/a/', 'list t/', 'put t/a/1 value'])
+        expect(await synod(`${line} --timeout 1s`), line).to.include('group 2 does not respond');
+      expect(await groups.query()).to.deep.equal(before);
     }));
 
   it('name the way forward after wrong input, and change nothing', () =>
@@ -89,7 +138,9 @@ describe('synod group and synod shard', () => {
         for (const key of ['t/big/1', 't/big/2']) await clerk.put(key, 'x'.repeat(700_000));
         expect(await synod('shard move t/big/ 2')).to.match(/^3 .*exceed the quota of group 2/);
         await groups.expectKeyCounts([2, 0]);
-        expect(await synod('shard move t/small/ 2')).to.equal('');
+        expect(await synod('shard move t/small/ 2')).to.equal(
+          'the keys with the prefix "t/small/" are in group 2\n',
+        );
         await clerk.put('t/small/1', 'no alarm');
       },
     ));

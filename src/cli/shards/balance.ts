@@ -7,6 +7,7 @@ import { joinLines } from '../layout.js';
 import { callAnyReplica } from '../member/calls.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { call, keyText } from './calls.js';
+import { silenceText } from './silence.js';
 
 /** Returns undefined without the role `root`, and while group 1 has no leader. */
 export async function balanceIfPermitted(
@@ -18,7 +19,7 @@ export async function balanceIfPermitted(
 }
 
 const problemLines = ({ silentGroups, loads }: BalanceResponse): string[] => [
-  ...silentGroups.map((group) => `group ${group} does not respond`),
+  ...silentGroups.map(silenceText),
   ...loads
     .filter(({ isHot }) => isHot)
     .map(
@@ -26,23 +27,25 @@ const problemLines = ({ silentGroups, loads }: BalanceResponse): string[] => [
     ),
 ];
 
-/** What `synod status` prints first in a cluster of several groups. */
-export async function groupLines(flags: ClientFlags, terminal: Terminal): Promise<string[]> {
+export interface GroupNotes {
+  readonly heading: string;
+  /** Whole sentences. */
+  readonly warnings: readonly string[];
+}
+
+/** What `synod status` adds in a cluster of several groups. */
+export async function groupNotes(flags: ClientFlags, terminal: Terminal): Promise<GroupNotes | undefined> {
   const located = await callAnyReplica(service.locate, { key: Buffer.alloc(0) }, flags, terminal);
-  if (located instanceof CallError || located?.map === undefined || located.map.groups.length < 2) return [];
+  if (located instanceof CallError || located?.map === undefined || located.map.groups.length < 2)
+    return undefined;
   const { groups, shards } = located.map;
   const own = shards.filter(({ group }) => group === located.group).length;
   const balance = await callAnyReplica(service.balance, {}, flags, terminal);
-  return [
-    ...(balance instanceof CallError
-      ? []
-      : balance
-        ? problemLines(balance)
-        : ['group 1 does not respond']
-    ).map((line) => `Warning: ${line}.`),
-    `This is group ${located.group} of ${groups.length}, with ${own} of ${counted(shards.length, 'shard')}:`,
-    '',
-  ];
+  const problems = balance instanceof CallError ? [] : balance ? problemLines(balance) : [silenceText(1)];
+  return {
+    heading: `This is group ${located.group} of ${groups.length}, with ${own} of ${counted(shards.length, 'shard')}:`,
+    warnings: problems.map((line) => `Warning: ${line}.`),
+  };
 }
 
 /** @throws CommandFailure */

@@ -76,7 +76,10 @@ const changeDefinitions = (): CommandDefinition[] => [
         'each path of this many segments below the prefix is a unit',
         integer(1, 255),
       ).conflicts('eachKey'),
-      new Option('--each-key', 'each key is a unit'),
+      new Option(
+        '--each-key',
+        'each key is a unit, so revisions no longer order the writes to different keys',
+      ),
     ],
     notes:
       '\nTransactions and deletions over several units are rejected from then on. `synod shard gather` ends a rule.',

@@ -12,7 +12,9 @@ import { alignColumns, joinLines } from '../layout.js';
 import { fetchAll, noReplicaReachable } from '../status/fetch.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { balanceIfPermitted } from './balance.js';
-import { atRest, call, queryMap, refused, stayText, untilSpread, type WaitFlags } from './calls.js';
+import { call, queryMap, refused } from './calls.js';
+import { silenceAdvice } from './silence.js';
+import { atRest, stayText, untilSpread, type WaitFlags } from './waiting.js';
 
 // All commands throw `CommandFailure`.
 
@@ -96,7 +98,15 @@ export async function addCommand(endpoint: string, flags: AddFlags, terminal: Te
   return printResult(terminal, flags, { group }, `${endpoint} is in group ${group}\n`);
 }
 
+/** A move from a lost group never ends, and a group with an unfinished move cannot be replaced. */
+async function checkResponds(group: number, flags: ClientFlags, terminal: Terminal): Promise<void> {
+  if ((await balanceIfPermitted(flags, terminal))?.silentGroups.includes(group) !== true) return;
+  if ((await queryMap(flags, terminal)).shards.some((shard) => shard.group === group))
+    throw refused(`group ${group} does not respond, so its keys cannot be moved; ${silenceAdvice(group)}`);
+}
+
 export async function drainCommand(group: number, flags: WaitFlags, terminal: Terminal): Promise<ExitCode> {
+  await checkResponds(group, flags, terminal);
   await call(service.leave, { groups: [group] }, flags, terminal);
   const [left] = await atRest((shard) => shard.group === group || shard.isMoving, flags, terminal);
   if (left !== undefined) throw refused(stayText(left));
@@ -113,6 +123,7 @@ export async function removeCommand(
   flags: ClientFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
+  await checkResponds(group, flags, terminal);
   await call(service.remove, { group }, flags, terminal);
   const text = `group ${group} is removed; stop its replicas in a minute, when clients have completed their retries\n`;
   return printResult(terminal, flags, { group }, text);

@@ -6,7 +6,8 @@ import { formatSize } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { balanceIfPermitted } from './balance.js';
-import { atRest, call, keyText, queryMap, refused, stayText, untilSpread, type WaitFlags } from './calls.js';
+import { call, keyText, queryMap, refused } from './calls.js';
+import { atRest, stayText, untilSpread, type WaitFlags } from './waiting.js';
 
 // All commands throw `CommandFailure`.
 
@@ -81,6 +82,10 @@ export async function allowCommand(
   const { depth = 0, eachKey } = flags;
   if (depth === 0 && !eachKey) throw wrongUsage('define the units with --depth or --each-key');
   await call(service.allow, { prefix: Buffer.from(prefix), depth }, flags, terminal);
+  if (eachKey && !flags.json)
+    terminal.note(
+      'note: writes to different keys can get revisions in the opposite order; for Kubernetes, use --depth 1',
+    );
   return printResult(terminal, flags, { prefix, depth });
 }
 
@@ -123,7 +128,11 @@ export async function moveCommand(
       terminal,
     );
   if (unpin) await untilSpread(flags, terminal);
-  return printResult(terminal, flags, { prefix, group: group ?? null });
+  const keys = `the keys with the prefix ${keyText(Buffer.from(prefix))}`;
+  const place = flags.wait === false ? 'are moving to' : 'are in';
+  const outcome =
+    group === undefined ? (unpin ? 'are unpinned' : 'stay where they are') : `${place} group ${group}`;
+  return printResult(terminal, flags, { prefix, group: group ?? null }, `${keys} ${outcome}\n`);
 }
 
 export async function gatherCommand(text: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
@@ -132,5 +141,10 @@ export async function gatherCommand(text: string, flags: ClientFlags, terminal: 
   if ((await queryMap(flags, terminal)).rules.some((rule) => rule.prefix.equals(prefix)))
     await moveTo(prefix, 1, flags, terminal);
   await call(service.disallow, { prefix }, flags, terminal);
-  return printResult(terminal, flags, { prefix: text });
+  return printResult(
+    terminal,
+    flags,
+    { prefix: text },
+    `the keys with the prefix ${keyText(prefix)} are in group 1, without a rule\n`,
+  );
 }

@@ -3,10 +3,10 @@ import { clientCredentials } from '../credentials.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
-import { summarize } from '../../status/summary.js';
+import { nothingToDo, summarize } from '../../status/summary.js';
 import { Surveyor, type Survey } from '../../status/survey.js';
 import { lineWidth, wrap } from '../layout.js';
-import { groupLines } from '../shards/balance.js';
+import { groupNotes, type GroupNotes } from '../shards/balance.js';
 import { noReplicaReachable } from './fetch.js';
 import { overviewLines } from './overview.js';
 import { problemsOf, statusTable } from './table.js';
@@ -52,9 +52,9 @@ export async function statusCommand(flags: StatusFlags, terminal: Terminal): Pro
       const endpoints = status.replicas
         .flatMap((replica) => (replica.reachable ? replica.endpoint : []))
         .slice(0, 1);
-      if (!json && viewService === undefined)
-        for (const line of await groupLines({ ...flags, endpoints }, terminal)) terminal.out(`${line}\n`);
-      printOnce(status, flags, terminal);
+      const notes =
+        json || viewService !== undefined ? undefined : await groupNotes({ ...flags, endpoints }, terminal);
+      printOnce(status, notes, flags, terminal);
     }
     return exitCodes.done;
   } finally {
@@ -62,21 +62,29 @@ export async function statusCommand(flags: StatusFlags, terminal: Terminal): Pro
   }
 }
 
-function printOnce(status: ClusterStatus, { json, wide = false }: StatusFlags, terminal: Terminal): void {
+function printOnce(
+  status: ClusterStatus,
+  notes: GroupNotes | undefined,
+  { json, wide = false }: StatusFlags,
+  terminal: Terminal,
+): void {
   if (terminal.interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
   const unreachable = status.replicas.filter((replica) => !replica.reachable);
   if (status.view === undefined && unreachable.length === status.replicas.length)
     throw noReplicaReachable(unreachable);
-  const frame = frameOf(status, wide);
+  const frame = frameOf(status, wide, notes);
   if (json) printJson(terminal, frame.json);
   else terminal.out(`${frame.lines.join('\n')}\n`);
 }
 
-function frameOf(status: ClusterStatus, isWide: boolean): Frame {
+function frameOf(status: ClusterStatus, isWide: boolean, notes?: GroupNotes): Frame {
   const { view, replicas, discovered } = status;
   const all = [...replicas, ...discovered];
   const summary = summarize(all);
   const sentence = `${summary.headline} ${summary.tolerance}`;
+  const { warnings = [] } = notes ?? {};
+  const details =
+    summary.detail === nothingToDo && warnings.length > 0 ? warnings : [summary.detail, ...warnings];
   const fit = (line: string) => (isWide ? [printable(line)] : wrap(printable(line), lineWidth, '  '));
   const table = isWide
     ? statusTable(all).trimEnd().split('\n')
@@ -84,7 +92,8 @@ function frameOf(status: ClusterStatus, isWide: boolean): Frame {
   return {
     json: { ...status, summary },
     lines: [
-      ...(all.length === 0 ? [] : [sentence, summary.detail, ''].flatMap((text) => wrap(printable(text)))),
+      ...(notes === undefined ? [] : [notes.heading, '']),
+      ...(all.length === 0 ? [] : [sentence, ...details, ''].flatMap((text) => wrap(printable(text)))),
       ...(view === undefined ? [] : fit(viewLine(view))),
       ...(all.length === 0 ? [] : table),
       ...(view === undefined ? [] : viewProblems(view).flatMap(fit)),

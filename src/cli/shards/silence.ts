@@ -1,0 +1,38 @@
+import { ShardServiceService as service } from '../../../gen/synod/shard/v1/shard.js';
+import { parseAddress } from '../../rpc/address.js';
+import { unaryCall } from '../../rpc/channel.js';
+import { openClientChannel, type ClientCredentials } from '../../rpc/client-channel.js';
+import { rootGroup } from '../../state/shards/map.js';
+
+/** A command that has timed out should not take much longer. */
+const inquiryTimeoutMs = 300;
+
+/** What to do about a group that does not respond. */
+export const silenceAdvice = (group: number): string =>
+  group === rootGroup
+    ? 'start its replicas'
+    : `start its replicas, or if they are lost, restore a backup as a new cluster and run \`synod group add ENDPOINT --as ${group}\``;
+
+export const silenceText = (group: number): string =>
+  `group ${group} does not respond; ${silenceAdvice(group)}`;
+
+/**
+ * A replica waits for the group of a key longer than a clerk waits for the replica, so a timeout does not name that group. Returns none
+ * if no endpoint can tell.
+ */
+export async function silentGroupsAt(
+  endpoints: readonly string[],
+  credentials: ClientCredentials,
+): Promise<readonly number[]> {
+  const channels = endpoints.map((endpoint) => openClientChannel(parseAddress(endpoint), credentials));
+  try {
+    const calls = channels.map((channel) =>
+      unaryCall(channel, service.balance)({}, { timeoutMs: inquiryTimeoutMs }),
+    );
+    return (await Promise.any(calls)).silentGroups;
+  } catch {
+    return [];
+  } finally {
+    for (const channel of channels) channel.close();
+  }
+}
