@@ -74,7 +74,8 @@ describe('a control plane of Kubernetes with ConfigMaps in three groups', functi
       '--etcd-compaction-interval=20s',
     ]);
     new Daemon([kube('kube-controller-manager'), api.config, '--secure-port=0', '--leader-elect=false']);
-    await synod('shard allow /registry/ --each-key');
+    await synod('shard allow /registry/ --depth 1');
+    await synod('shard allow /registry/configmaps/ --each-key');
     for (const { addresses } of groups.slice(1)) await synod(`group add ${addresses[0]!}`);
     // The API server reads the key /registry/configmaps, which stays in group 1.
     await synod('shard move /registry/configmaps/ 2');
@@ -131,6 +132,48 @@ describe('a control plane of Kubernetes with ConfigMaps in three groups', functi
         versionsIn(await api.call('GET', `${ours}&watch=1&timeoutSeconds=3&resourceVersion=${version}`)),
       ).to.deep.equal(written.filter((later) => later > version));
     await Promise.all(written.slice(-40).map(resume));
+  });
+
+  it('gives the objects of one kind rising resource versions under the recommended rule, while they move', async () => {
+    await call('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+      metadata: { name: 'widgets.example.com' },
+      spec: {
+        ...{ group: 'example.com', scope: 'Namespaced', names: { plural: 'widgets', kind: 'Widget' } },
+        versions: [
+          { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } },
+        ],
+      },
+    });
+    const kinds = [
+      { prefix: '/registry/secrets/', root: '/api/v1', plural: 'secrets', type: {} },
+      {
+        ...{ prefix: '/registry/example.com/', root: '/apis/example.com/v1', plural: 'widgets' },
+        type: { apiVersion: 'example.com/v1', kind: 'Widget' },
+      },
+    ];
+    for (const { prefix, root, plural, type } of kinds) {
+      const versions: number[] = [];
+      for (const group of [3, 2, 1, 3]) {
+        const moved = synod(`shard move ${prefix} ${group}`);
+        for (let count = 0; count < 25; count += 1) {
+          const path = `${root}/namespaces/${count % 2 === 0 ? 'default' : 'kube-system'}/${plural}`;
+          versions.push(
+            versionOf(await call('POST', path, { ...type, metadata: { generateName: 'ordered-' } })),
+          );
+        }
+        await moved;
+      }
+      expect(versions).to.deep.equal([...new Set(versions)].sort((one, other) => one - other));
+      expect(new Set(versions.map((version) => version % 1024)).size, 'groups that have written').to.equal(3);
+      const split = await runClient([
+        'shard',
+        'split',
+        `${prefix}${plural}/m`,
+        '--endpoints',
+        groups[0]!.addresses.join(),
+      ]);
+      expect(split.stderr.replaceAll(/\s+/g, ' ')).to.include('inside the unit');
+    }
   });
 
   it('runs its controllers, expires events, and frees history in every group', async () => {
