@@ -263,7 +263,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     name: 'deferred-deletion-chunk-evicted',
     rule: 'R13: the state file receives the chunk of a deferred deletion',
     engine,
-    detectedBy: 'replica/state-file/random',
+    detectedBy: 'replica/state-file/deferred-deletions',
     edits: [
       {
         file: 'state/mvcc/history.js',

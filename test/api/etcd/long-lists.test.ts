@@ -86,7 +86,8 @@ describe('a long list of a state file', () => {
 
   it('fails instead of ending short if its client pauses until the revision is deleted', async () => {
     const pair = await filled();
-    const parts = (await listOf(pair.state)).parts[Symbol.iterator]();
+    // The read of a value would notice it too.
+    const parts = (await listOf(pair.state, { keysOnly: true })).parts[Symbol.iterator]();
     while ((parts.next().value as Uint8Array).length > 0);
     pair.run(transaction({ kind: 'delete', range: everything }));
     pair.run(transaction(putting('later', '')));

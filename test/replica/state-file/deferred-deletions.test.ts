@@ -131,6 +131,22 @@ describe('a deletion of many stored keys', () => {
     expect(summary(wide.take().at(-1)!)).to.include({ canceled: true, compactRevision: revision + 1 });
   });
 
+  it('leaves the counters of its history in the file if it is applied during a commit', async () => {
+    const pair = await filled();
+    const committed = pair.keeper.commit();
+    const trace = (event: string) => {
+      if (event !== 'state-commit-begun' || pair.store.deletions.length > 0) return;
+      pair.run(deletions['a range']);
+      pair.run(transaction(putting('in the next chunk', '')));
+    };
+    Object.assign(pair.files, { trace });
+    await committed;
+    expect(pair.store.deletions).to.have.lengthOf(1);
+    await pair.keeper.commit();
+    await pair.restart();
+    pair.expectSame(({ versions }) => [versions!.historyBytes, versions!.history.firstRevision]);
+  });
+
   it('is completed and freed by a defragmentation', async () => {
     const pair = await filled();
     pair.run(deletions['a range']);
