@@ -163,6 +163,15 @@ export const stateFileMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'scrub-ignores-values',
+    rule: 'R13: a scrub reads every value',
+    engine,
+    detectedBy: 'replica/state-file/keeper',
+    edits: [
+      { file: 'replica/state-file/scrub.js', find: 'await verifyValues(state, clock, signal);', replace: '' },
+    ],
+  },
+  {
     name: 'deletion-exceeds-memory',
     rule: 'Limits: a request that does not fit into memory is rejected',
     engine,

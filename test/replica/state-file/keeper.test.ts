@@ -5,6 +5,7 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { ReadExpired, TableBatch } from '../../../src/runtime/table.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { ImportAction } from '../../../src/state/import-steps.js';
+import { addressOf } from '../../../src/state/mvcc/disk/layout.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import { MemoryBudget } from '../../../src/state/request-memory.js';
 import { putting, transaction } from '../../state/driven-state.js';
@@ -175,12 +176,38 @@ describe('a state in a state file', () => {
 
   it('is found damaged by a scrub if a key has vanished', async () => {
     const pair = await filled();
-    const check = () => scrub(pair.store.view(), instantClock, new AbortController().signal).catch(String);
-    expect(await check()).to.equal(undefined);
+    const check = () => scrub(pair.state, instantClock, new AbortController().signal).catch(String);
+    expect(await check()).to.equal(pair.store.revision);
     const batch = new TableBatch();
     batch.delete('kkey 7');
     await pair.files.current!.table.commit(batch);
     expect(await check()).to.include('do not match the digest');
+  });
+
+  it('frees compacted space while a scrub reads the values, which finds one that is missing', async () => {
+    const pair = new PairedStates(newDisk(), 100_000);
+    const put = (key: string) => pair.run(transaction(putting(key, 'x'.repeat(2000))));
+    pair.run({ kind: 'compact', revision: 1 });
+    for (let number = 0; number < 5000; number += 1) put(`key ${1000 + number}`);
+    const batch = new TableBatch();
+    batch.delete(`v${addressOf(pair.store.revision)}`);
+    await pair.keeper.commit();
+    await pair.files.current!.table.commit(batch);
+    const unswept: number[] = [];
+    // Time stands still, so the scrub pauses only between its batches of values.
+    const sleep = async () => {
+      for (let count = 0; count < 3; count += 1) put('key 1000');
+      pair.run({ kind: 'compact', revision: pair.store.revision });
+      await pair.sweep();
+      unswept.push(pair.store.historyRevision - pair.store.stored!.progress.swept.modRevision);
+    };
+    const outcome = await scrub(pair.state, { ...instantClock, sleep }, new AbortController().signal).catch(
+      String,
+    );
+    expect([outcome, unswept]).to.deep.equal([
+      `TableDamage: a value of revision 5001 is missing`,
+      [0, 0, 0, 0],
+    ]);
   });
 
   it('rejects a deletion that would not fit into memory', async () => {
