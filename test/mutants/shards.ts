@@ -412,8 +412,8 @@ export const shardMutants: readonly Mutant[] = [
   ]),
   ofReturn('replaced-group-serves', 'S24: a replaced group releases its keys', [
     standing,
-    'isUnlisted === true',
-    'false',
+    'isUnlisted !== true',
+    'true',
   ]),
   ofReturn('replaced-group-asks-root-only', 'S24: the map of any group counts', [
     standing,

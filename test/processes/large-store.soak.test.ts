@@ -79,6 +79,9 @@ describe('a cluster with more data than heap', () => {
         cluster.addresses[0]!,
       );
       await succeeds('snapshot', 'restore', file, ...place);
+      expect((await readdir(directory)).filter((name) => /^(state|snapshot)-/.test(name)).join()).to.match(
+        /^state-\d+$/,
+      );
       const restored = new RunningCommand(['serve', ...place], smallHeap);
       await restored.printed('stderr', /"serving"/);
       const client = new EtcdClient(address);
