@@ -48,10 +48,11 @@ export async function atRest(
   let balance: BalanceResponse | undefined;
   progress.repeat(() => progressText(moving, balance), lineIntervalMs);
   try {
-    for (let measuredMs = realClock.now(); ; await realClock.sleep(pollMs)) {
+    for (let measuredMs = realClock.now(); ;) {
       const shards = (await queryMap(flags, terminal)).shards.filter(isMeant);
       moving = shards.filter(({ group, target, isMoving }) => isMoving || group !== target);
       if (moving.length === 0) return shards;
+      await realClock.sleep(pollMs);
       if (realClock.now() - measuredMs < measureIntervalMs) continue;
       balance = await balanceIfPermitted(flags, terminal);
       measuredMs = realClock.now();

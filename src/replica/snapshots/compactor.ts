@@ -61,7 +61,7 @@ export interface LogCompactorOptions {
   readonly livePeerProgress: () => readonly (Slot | undefined)[];
   /** The slots of the snapshots that are being transferred to peers. */
   readonly activeTransferSlots: () => readonly Slot[];
-  readonly backlog?: Pick<Backlog, 'isEnabled' | 'isEnabled' | 'keep' | 'trim' | 'drop'> | undefined;
+  readonly backlog?: Pick<Backlog, 'isEnabled' | 'keep' | 'trim' | 'drop'> | undefined;
   /** Whether the state has slots from the backlog of a peer, which the log does not know as decided (R24). */
   readonly isAheadOfLog?: () => boolean;
   readonly onFailure: (error: unknown) => void;
