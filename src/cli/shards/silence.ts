@@ -2,14 +2,13 @@ import { ShardServiceService as service } from '../../../gen/synod/shard/v1/shar
 import { parseAddress } from '../../rpc/address.js';
 import { unaryCall } from '../../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../../rpc/client-channel.js';
-import { rootGroup } from '../../state/shards/map.js';
 
 /** A command that has timed out should not take much longer. */
 const inquiryTimeoutMs = 300;
 
-/** What to do about a group that does not respond. */
+/** What to do about a group that does not respond. Group 1 cannot be replaced. */
 export const silenceAdvice = (group: number): string =>
-  group === rootGroup
+  group === 1
     ? 'start its replicas'
     : `start its replicas, or if they are lost, restore a backup as a new cluster and run \`synod group add ENDPOINT --as ${group}\``;
 
