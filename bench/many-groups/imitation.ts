@@ -50,7 +50,7 @@ export class ImitatedGroups {
         revision: kind.value.revision + 1024,
         loads,
         silentGroups: [],
-        rooms: [],
+        quotas: [],
       }).finish();
     }
     if (kind?.$case === 'command' && kind.value.kind?.$case === 'step') {

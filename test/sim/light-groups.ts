@@ -53,7 +53,7 @@ export class LightGroups {
         const loads = wantsLoads
           ? meter.loads().map((load) => ({ ...load, bytes: load.keys * bytesPerKey }))
           : [];
-        return { revision: local.revision, loads, silentGroups: [], rooms: [local.room] };
+        return { revision: local.revision, loads, silentGroups: [], quotas: [local.quotaUse] };
       },
     );
   }

@@ -31,7 +31,7 @@ async function survey(queries: GroupQueries): Promise<Report & { readonly planne
     ...report,
     planner: new Planner(mapOf(local.sharding), {
       loadOf,
-      rooms: new Map(report.rooms.map((room) => [room.group, room])),
+      quotas: new Map(report.quotas.map((use) => [use.group, use])),
       silent: new Set(report.silentGroups),
     }),
   };

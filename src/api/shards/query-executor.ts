@@ -42,7 +42,7 @@ export function queryExecutor(
       revision: local.revision,
       loads: wantsLoads ? meter.loads() : [],
       silentGroups: [],
-      rooms: [local.room],
+      quotas: [local.quotaUse],
     };
   }
 
@@ -59,7 +59,7 @@ export function queryExecutor(
       revision: local.revision,
       loads: map.shards.flatMap((shard) => measurements.loadOf(shard) ?? []),
       silentGroups: [...measurements.silent],
-      rooms: [...measurements.rooms.values()],
+      quotas: [...measurements.quotas.values()],
       isUneven: coordinator.isUneven(new Planner(map, measurements)),
     };
   }

@@ -17,7 +17,7 @@ export const silenceText = (group: number): string =>
 
 /**
  * A replica waits for the group of a key longer than a clerk waits for the replica, so a timeout does not name that group. Returns none
- * if no endpoint can tell.
+ * if no endpoint reports them.
  */
 export async function silentGroupsAt(
   endpoints: readonly string[],

@@ -1,4 +1,4 @@
-import type { Level, Load, Report, Room } from '../../../gen/synod/group/v1/group.js';
+import type { Level, Load, Report, QuotaUse } from '../../../gen/synod/group/v1/group.js';
 import type { Assignment } from '../../../gen/synod/shard/v1/state.js';
 import type { Measurements } from '../../state/shards/accounts.js';
 import { groupOf, rootGroup } from '../../state/shards/map.js';
@@ -19,7 +19,7 @@ const secondsPerRound = (groups: number): number => (groups <= 32 ? 2 : 10);
 export class Coordinator {
   /** By the starts of the shards. */
   readonly #loads = new Map<string, Load>();
-  readonly #rooms = new Map<number, Room>();
+  readonly #quotas = new Map<number, QuotaUse>();
   readonly #retries = new Retries();
   readonly #heardMs = new Map<number, number>();
   #level = 0;
@@ -43,8 +43,8 @@ export class Coordinator {
     };
     return {
       loadOf,
-      rooms: new Map(
-        numbers.flatMap((number) => this.#rooms.get(number) ?? []).map((room) => [room.group, room]),
+      quotas: new Map(
+        numbers.flatMap((number) => this.#quotas.get(number) ?? []).map((use) => [use.group, use]),
       ),
       silent: new Set(
         numbers.filter((number) => nowMs - (this.#heardMs.get(number) ?? nowMs) > silentAfterMs),
@@ -61,7 +61,7 @@ export class Coordinator {
     const { local } = this;
     if (local.number !== rootGroup || !local.isLeader) {
       this.#loads.clear();
-      this.#rooms.clear();
+      this.#quotas.clear();
       this.#heardMs.clear();
       this.#unevenSinceMs = undefined;
       return;
@@ -85,8 +85,8 @@ export class Coordinator {
       compacted: local.sharding?.compacted ?? 0,
       wantsLoads,
     };
-    const { revision, loads, rooms } = await this.ask(group, level);
-    for (const room of rooms) this.#rooms.set(group, { ...room, group });
+    const { revision, loads, quotas } = await this.ask(group, level);
+    for (const use of quotas) this.#quotas.set(group, { ...use, group });
     this.#level = Math.max(this.#level, revision);
     this.#heardMs.set(group, local.clock.now());
     for (const load of loads) {

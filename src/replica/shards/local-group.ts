@@ -1,4 +1,4 @@
-import type { Room } from '../../../gen/synod/group/v1/group.js';
+import type { QuotaUse } from '../../../gen/synod/group/v1/group.js';
 import {
   Step,
   type Cursor,
@@ -125,7 +125,7 @@ export class LocalGroup {
     return this.isRemoved ? removedText : undefined;
   }
 
-  get room(): Room {
+  get quotaUse(): QuotaUse {
     const { limits, versions } = this.options.state;
     return {
       group: this.number,
@@ -197,7 +197,7 @@ export class LocalGroup {
       if (applied.kind !== 'sharded') throw new Error(`a command for shards returned ${applied.kind}`);
       if (applied.result.problem !== undefined) throw shardsRefused(applied.result.problem);
       settings.trace?.(`shard-${nameOf(command)}`);
-      const spareBytes = command.kind?.$case === 'step' ? spareBytesOf(this.room) : Infinity;
+      const spareBytes = command.kind?.$case === 'step' ? spareBytesOf(this.quotaUse) : Infinity;
       return spareBytes === Infinity ? applied.result : { ...applied.result, spareBytes };
     } catch (error) {
       throw logCallError(error);

@@ -92,7 +92,7 @@ export class Mover {
   /** A move that is given up halfway leaves its keys in the history of the target. */
   async #rangeFits(): Promise<boolean> {
     const { move, local } = this;
-    if (local.room.liveBytes <= this.#spareBytes) return true;
+    if (local.quotaUse.liveBytes <= this.#spareBytes) return true;
     const { state, closing } = local.options;
     const { keyCount, bytes } = await new ReadView(state, local.clock).sizeOf(keyRangeOf(move), () => {
       this.#progressMs = this.#nowMs;

@@ -1,6 +1,6 @@
 // What the planner knows of each shard and each group. A shard counts at its target.
 
-import type { Load, Room } from '../../../gen/synod/group/v1/group.js';
+import type { Load, QuotaUse } from '../../../gen/synod/group/v1/group.js';
 import type { Assignment, Place, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { isFree } from './map-plans.js';
 import { neededBytesOf, spareBytesOf } from './room.js';
@@ -9,7 +9,7 @@ import { ruleOf } from './units.js';
 export interface Measurements {
   readonly loadOf: (shard: Assignment) => Load | undefined;
   /** By group. Replicas of earlier releases report none. */
-  readonly rooms: ReadonlyMap<number, Room>;
+  readonly quotas: ReadonlyMap<number, QuotaUse>;
   /** These groups neither give nor receive shards. */
   readonly silent: ReadonlySet<number>;
 }
@@ -56,10 +56,10 @@ interface Totals {
   readonly requestsPerSecond: number;
 }
 
-function totalsOf({ shards }: ShardMap, { loadOf, rooms }: Measurements): Totals {
+function totalsOf({ shards }: ShardMap, { loadOf, quotas }: Measurements): Totals {
   const bytes = sum(shards, (shard) => loadOf(shard)?.bytes ?? 0);
   const requestsPerSecond = sum(shards, (shard) => loadOf(shard)?.requestsPerSecond ?? 0);
-  const isTight = [...rooms.values()].some(
+  const isTight = [...quotas.values()].some(
     ({ quotaBytes, usedBytes }) => quotaBytes > 0 && usedBytes > countsFrom.quotaShare * quotaBytes,
   );
   return {
@@ -137,12 +137,12 @@ export function accountsOf(
   const accounts = map.groups
     .filter(({ number, isDraining }) => !isDraining && !measurements.silent.has(number))
     .map(({ number }): Account => {
-      const [own, room] = [byTarget.get(number) ?? [], measurements.rooms.get(number)];
+      const [own, use] = [byTarget.get(number) ?? [], measurements.quotas.get(number)];
       const comingBytes = sum(own, ({ shard, neededBytes }) => (shard.group === number ? 0 : neededBytes));
       return {
-        ...{ number, shards: own, quotaBytes: room?.quotaBytes ?? 0, fairWeight: 0, goal: 0 },
+        ...{ number, shards: own, quotaBytes: use?.quotaBytes ?? 0, fairWeight: 0, goal: 0 },
         weight: sum(own, ({ weight }) => weight),
-        spareBytes: Math.max(0, spareBytesOf(room) - comingBytes),
+        spareBytes: Math.max(0, spareBytesOf(use) - comingBytes),
       };
     });
   setFairWeights(accounts, totals);

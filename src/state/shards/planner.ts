@@ -55,7 +55,7 @@ export class Planner {
 
   /** Whether a group has used up its margin, and so rejects writes now or soon. */
   get isUrgent(): boolean {
-    return this.#accounts.some(({ number }) => spareBytesOf(this.measurements.rooms.get(number)) === 0);
+    return this.#accounts.some(({ number }) => spareBytesOf(this.measurements.quotas.get(number)) === 0);
   }
 
   /** The shards that exceed a group's share, and cannot be divided. */
@@ -98,7 +98,7 @@ export class Planner {
     return planDrain(
       this.#shards.filter(({ shard }) => numbers.includes(shard.target)),
       this.#accounts.filter(({ number }) => !numbers.includes(number)),
-      sum(numbers, (number) => this.measurements.rooms.get(number)?.liveBytes ?? 0),
+      sum(numbers, (number) => this.measurements.quotas.get(number)?.liveBytes ?? 0),
     );
   }
 

@@ -1,17 +1,17 @@
 // A target that a move fills to its quota rejects the writes of its other shards. Sizes are therefore compared before and during a move,
 // and the target keeps a margin. These checks are outside the log, which only rejects a piece that exceeds the quota itself.
 
-import type { Room } from '../../../gen/synod/group/v1/group.js';
+import type { QuotaUse } from '../../../gen/synod/group/v1/group.js';
 import { entryBytes } from '../quota.js';
 
 /** As much as clears the alarm of the quota. */
 const marginShare = 0.1;
 
 /** What moves may still add to a group. Infinity if it has no quota, or has not reported it. */
-export const spareBytesOf = (room: Room | undefined): number =>
-  room === undefined || room.quotaBytes === 0
+export const spareBytesOf = (use: QuotaUse | undefined): number =>
+  use === undefined || use.quotaBytes === 0
     ? Infinity
-    : Math.max(0, Math.floor((1 - marginShare) * room.quotaBytes) - room.usedBytes);
+    : Math.max(0, Math.floor((1 - marginShare) * use.quotaBytes) - use.usedBytes);
 
 /** What keys count towards a quota, without their history. */
 export const neededBytesOf = (keyCount: number, bytes: number): number => bytes + entryBytes * keyCount;

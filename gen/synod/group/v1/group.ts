@@ -174,11 +174,11 @@ export interface Report {
     | boolean
     | undefined;
   /** Of the group that reports, or of all groups. */
-  rooms: Room[];
+  quotas: QuotaUse[];
 }
 
-/** Room is how much of its quota a group has used. */
-export interface Room {
+/** QuotaUse is how much of its quota a group has used. */
+export interface QuotaUse {
   group: number;
   /** 0 if it has none. */
   quotaBytes: number;
@@ -1215,7 +1215,7 @@ export const Level: MessageFns<Level> = {
 };
 
 function createBaseReport(): Report {
-  return { revision: 0, loads: [], silentGroups: [], isUneven: undefined, rooms: [] };
+  return { revision: 0, loads: [], silentGroups: [], isUneven: undefined, quotas: [] };
 }
 
 export const Report: MessageFns<Report> = {
@@ -1236,8 +1236,8 @@ export const Report: MessageFns<Report> = {
     if (message.isUneven !== undefined) {
       writer.uint32(32).bool(message.isUneven);
     }
-    for (const v of message.rooms) {
-      Room.encode(v!, writer.uint32(42).fork()).join();
+    for (const v of message.quotas) {
+      QuotaUse.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1302,7 +1302,7 @@ export const Report: MessageFns<Report> = {
               break;
             }
 
-            message.rooms.push(Room.decode(reader, reader.uint32()));
+            message.quotas.push(QuotaUse.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1318,12 +1318,12 @@ export const Report: MessageFns<Report> = {
   },
 };
 
-function createBaseRoom(): Room {
+function createBaseQuotaUse(): QuotaUse {
   return { group: 0, quotaBytes: 0, usedBytes: 0, liveBytes: 0 };
 }
 
-export const Room: MessageFns<Room> = {
-  encode(message: Room, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+export const QuotaUse: MessageFns<QuotaUse> = {
+  encode(message: QuotaUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.group !== 0) {
       writer.uint32(8).uint32(message.group);
     }
@@ -1339,7 +1339,7 @@ export const Room: MessageFns<Room> = {
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): Room {
+  decode(input: BinaryReader | Uint8Array, length?: number): QuotaUse {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -1348,7 +1348,7 @@ export const Room: MessageFns<Room> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRoom();
+      const message = createBaseQuotaUse();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
