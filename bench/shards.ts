@@ -9,6 +9,7 @@ import { parseAddress } from '../src/rpc/address.js';
 import { unaryCall } from '../src/rpc/channel.js';
 import { openClientChannel } from '../src/rpc/client-channel.js';
 import { endless } from '../src/state/shards/spans.js';
+import { StatusClient } from '../src/status/client.js';
 import { growTenfold, keyAt } from '../test/sim/light-groups.js';
 import { leaderOf } from './load/member-client.js';
 import { runSlices } from './load/slices.js';
@@ -20,7 +21,7 @@ import type { Cluster } from './systems/system.js';
 import { cpuSecondsOf, untilIdle } from './systems/usage.js';
 import { outputOf, Workspace } from './systems/workspace.js';
 
-// Measures what docs/shards.md reports: node build/bench/shards.js [cpu] [disk] [passed-on] [move] [reads] [idle] [root] [scaling] [growth]
+// Measures what docs/shards.md reports: node build/bench/shards.js [cpu] [disk] [passed-on] [move] [large-move] [reads] [idle] [root] [scaling] [growth]
 
 type Group = Pick<Cluster, 'ports' | 'processes'>;
 
@@ -84,7 +85,7 @@ async function paced(
 ): Promise<number[]> {
   const [startMs, value, ended] = [performance.now(), 'v'.repeat(256), new AbortController()];
   const puts: Promise<number>[] = [];
-  void during.then(() => ended.abort());
+  void Promise.allSettled([during]).then(() => ended.abort());
   for (let count = 0; !ended.signal.aborted;) {
     await sleep(10);
     const nowMs = performance.now();
@@ -182,22 +183,49 @@ async function passedOn(): Promise<void> {
   );
 }
 
-async function move(): Promise<void> {
+/** Resolves when a new replica has the data of a group, with a function that removes it. */
+async function fetchByNewMember(group: Group): Promise<() => Promise<unknown>> {
+  const [first = ''] = endpointsOf(group);
+  const status = new StatusClient(first);
+  const replica = await status.getStatus({ timeoutMs: 10_000 }).finally(() => status.close());
+  const [port = 0, peerPort = 0] = await workspace.freePorts(2);
+  const member = workspace.serve(process.execPath, [
+    ...[
+      'build/src/cli/main.js',
+      'serve',
+      '--join',
+      replica.reachable ? replica.peerAddress : first,
+      '--data-dir',
+      newDirectory(),
+    ],
+    ...['--listen', `127.0.0.1:${port}`, '--peer-listen', `127.0.0.1:${peerPort}`, '--log-level=error'],
+  ]);
+  const clerk = new Clerk({ endpoints: [`127.0.0.1:${port}`], timeoutMs: 900_000 });
+  await clerk.get('a/0');
+  await clerk.close();
+  return () => command(group, 'member', 'remove', '4').then(() => member.kill());
+}
+
+async function move(mebibytes: number): Promise<void> {
   const root = await startGroup();
-  await shard(root, await startGroup());
+  const other = await startGroup();
+  await shard(root, other);
   const clerk = new Clerk({ endpoints: endpointsOf(root) });
-  await saturated(clerk, ['a/'], (count) => (count < 65_536 ? `filled-${count}` : undefined));
-  await untilIdle(() => cpuSecondsOf(root.processes));
-  const report = async (title: string, during: Promise<unknown>): Promise<void> => {
-    const startMs = performance.now();
+  await saturated(clerk, ['a/'], (count) => (count < 256 * mebibytes ? `filled-${count}` : undefined));
+  const report = async <Result>(title: string, run: () => Promise<Result>): Promise<Result> => {
+    await untilIdle(() => cpuSecondsOf([...root.processes, ...other.processes]));
+    const [startMs, during] = [performance.now(), run()];
     const waitsMs = await paced(clerk, ['a/'], 1000, during);
     const waits = [0.5, 0.99, 1].map((share) => Math.round(percentile(waitsMs, share) ?? NaN)).join(' / ');
     console.log(
       `${title}: ${((performance.now() - startMs) / 1000).toFixed(1)} s; puts take ${waits} ms (median / p99 / longest)`,
     );
+    return during;
   };
-  await report('no move', sleep(10_000));
-  await report('move of 256 MiB', command(root, 'shard', 'move', 'a/', '2'));
+  await report('no move', () => sleep(30_000));
+  const removeMember = await report(`a new member fetches ${mebibytes} MiB`, () => fetchByNewMember(root));
+  await removeMember();
+  await report(`move of ${mebibytes} MiB`, () => command(root, 'shard', 'move', 'a/', '2'));
   await clerk.close();
 }
 
@@ -310,7 +338,8 @@ const parts: Record<string, () => Promise<void>> = {
   cpu: () => threeAgainstOne('µs of CPU time for a put', startGroup, cpuPerPut),
   disk: () => threeAgainstOne('puts per second on disks of 2 MiB/s', startSlowGroup, putsPerSecond),
   'passed-on': passedOn,
-  move,
+  move: () => move(256),
+  'large-move': () => move(2048),
   reads,
   idle,
   root: rootOfMany,

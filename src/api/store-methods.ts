@@ -13,7 +13,7 @@ import { WatchApi } from './etcd/watch.js';
 import { keyValueMethods } from './kv/methods.js';
 import type { OperationObserver } from './kv/pipeline.js';
 import type { Method } from './method.js';
-import { saveAllGroups } from './shards/backup.js';
+import { readAllGroups } from './shards/backup.js';
 import { exchangeMethod } from './shards/exchange-service.js';
 import { groupCalls } from './shards/group-calls.js';
 import type { ConnectToGroup } from './shards/links.js';
@@ -85,7 +85,7 @@ export function storeMethods({
 
   const { local } = queries;
   const execute: ExecuteQuery = queryExecutor(replica, queries, services);
-  local.saveAll = (signal) => saveAllGroups(replica, queries, signal);
+  local.readAll = (signal) => readAllGroups(replica, queries, signal);
   const group = { replica, execute, local, hasAccessFile: access?.file !== undefined };
   methods.push(...shardMethods(group, queries));
   const passedOn = methods.filter(({ path }) => keyServices.test(path) || rootServices.test(path));

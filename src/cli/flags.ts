@@ -152,3 +152,10 @@ export const replicasOption = (description: string): Option =>
 
 export const portOption = (description: string): Option =>
   valueOption('--port <port>', description, integer(1, 65_535)).default(defaultPort);
+
+/** Returns a parser that collects the values of a repeated flag or argument. */
+export function repeated<Value>(
+  parse: (text: string) => Value,
+): (text: string, before: Value[] | undefined) => Value[] {
+  return (text, before = []) => [...before, withUsageError(parse)(text)];
+}

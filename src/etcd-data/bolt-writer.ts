@@ -109,6 +109,15 @@ export function encodePage(page: Page): Buffer {
   return bytes;
 }
 
+/** Where `encodePage` puts the value of each entry, as an offset in the file. */
+export function* valueOffsetsIn({ id, elements }: Page): Generator<readonly [entry: Entry, offset: number]> {
+  let offset = id * pageBytes + pageHeadBytes + elements.length * elementBytes;
+  for (const element of elements) {
+    yield [element, offset + element.key.length];
+    offset += element.key.length + element.value.length;
+  }
+}
+
 /** The pages with which the file begins. As in etcd, no free list is stored. */
 export const encodeMetaPages = (root: Page): Buffer[] =>
   Array.from({ length: metaPages }, (_, id) => {

@@ -24,9 +24,10 @@ const requiredBuckets = ['auth', 'authRoles', 'authUsers', 'key', 'lease', 'meta
 const stepBytes = 512 * 1024;
 const changeBytes = 128;
 
-/** Divides changes into steps of an import. They must end with a whole revision. */
+/** Divides changes into steps of an import. @param isComplete whether they end with a whole revision */
 export async function* inSteps(
   all: AsyncIterable<ImportedChange> | Iterable<ImportedChange>,
+  isComplete = true,
 ): AsyncGenerator<ImportAction> {
   let changes: ImportedChange[] = [];
   let bytes = 0;
@@ -39,7 +40,7 @@ export async function* inSteps(
     changes.push(change);
     bytes += size;
   }
-  yield { kind: 'changes', changes, isComplete: true };
+  yield { kind: 'changes', changes, isComplete };
 }
 
 /** The content of a snapshot of etcd, or of the database of a member. All methods throw if it is damaged. */

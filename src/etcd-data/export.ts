@@ -27,7 +27,7 @@ function bigEndian(value: number | string): Buffer {
   return bytes;
 }
 
-function revisionKey(revision: number, index = 0, isDeletion = false): Buffer {
+export function revisionKey(revision: number, index = 0, isDeletion = false): Buffer {
   const key = Buffer.alloc(revisionKeyBytes + Number(isDeletion), 't');
   key.writeBigUInt64BE(BigInt(revision));
   key.write('_', 8);
@@ -45,7 +45,7 @@ const tags = tagsOf('mvccpb.KeyValue', {
 });
 
 /** Of a deletion, etcd stores only the key. */
-const encodeVersion = Writer.encoder((writer, version: Version) => {
+export const encodeVersion = Writer.encoder((writer, version: Version) => {
   writer.binaryString(tags.key, version.key);
   if (isTombstone(version)) return;
   writer.number(tags.createRevision, version.createRevision).number(tags.modRevision, version.modRevision);
@@ -102,11 +102,12 @@ const authBuckets = ({ isEnabled, revision, users, roles }: Auth): Record<string
 
 /** A snapshot in Synod's format without what the other buckets hold, and without sessions, which no restore keeps. */
 function* ownEntries(state: StateView, { limits }: StoreView): Generator<Entry> {
+  const { layout } = state.administration;
   const rest = createSnapshot({
     ...state,
     store: new VersionedTexts(emptyStore(limits)).snapshot(),
     sessions: new Sessions(state.sessionParameters).view(),
-    administration: initialAdministration,
+    administration: layout ? { ...initialAdministration, layout } : initialAdministration,
   });
   let number = 0;
   for (const value of rest.chunks()) yield { key: bigEndian((number += 1)), value };
@@ -130,13 +131,24 @@ export interface FilePart {
   readonly remainingBytes: number;
 }
 
-/** Encodes a state as the snapshot file of etcd 3.4 and later. */
-export async function* etcdFile(state: StateView, clock: Clock): AsyncGenerator<FilePart> {
-  const store = state.store.versions;
-  if (store === undefined || state.administration.isImporting)
+function storeOf({ store, administration }: StateView): StoreView {
+  if (store.versions === undefined || administration.isImporting)
     throw new RangeError('the state has no complete store with revisions');
-  const slices = new TimeSlices(clock);
-  const versions = await keptVersions(store, slices);
+  return store.versions;
+}
+
+/**
+ * Encodes a file without its hash.
+ * @param keys the entries of the bucket `key`
+ * @param onPage is called with each page, before the first part is returned
+ */
+export async function* boltFile(
+  state: StateView,
+  keys: () => Iterable<Entry>,
+  slices: TimeSlices,
+  onPage?: (page: Page) => void,
+): AsyncGenerator<FilePart> {
+  const store = storeOf(state);
   const { compactRevision } = store;
   const small = {
     ...authBuckets(state.administration.auth),
@@ -146,24 +158,29 @@ export async function* etcdFile(state: StateView, clock: Clock): AsyncGenerator<
       compactRevision === 0 ? [] : compactionMarks.map((mark) => named(mark, revisionKey(compactRevision))),
   };
   const parts = (): AsyncGenerator<Page[]> =>
-    inParts(
-      pagesOf({ ...small, key: keyEntries(versions()), [ownBucket]: ownEntries(state, store) }),
-      slices,
-    );
+    inParts(pagesOf({ ...small, key: keys(), [ownBucket]: ownEntries(state, store) }), slices);
   // The file begins with the position of its last page, so a first pass only measures.
   let root: Page = { id: 0, span: 0, elements: [] };
-  for await (const pages of parts()) root = pages.at(-1) ?? root;
-  const hash = createHash('sha256');
+  for await (const pages of parts()) for (root of pages) onPage?.(root);
   let remainingBytes = (root.id + root.span) * pageBytes;
-  function* hashed(pages: readonly Buffer[]): Generator<FilePart> {
+  function* divided(pages: readonly Buffer[]): Generator<FilePart> {
     const joined = Buffer.concat(pages);
-    hash.update(joined);
     for (let start = 0; start < joined.length; start += 2 * partBytes) {
       const bytes = joined.subarray(start, start + 2 * partBytes);
       yield { bytes, remainingBytes: (remainingBytes -= bytes.length) };
     }
   }
-  yield* hashed(encodeMetaPages(root));
-  for await (const pages of parts()) yield* hashed(pages.map(encodePage));
-  yield { bytes: hash.digest(), remainingBytes };
+  yield* divided(encodeMetaPages(root));
+  for await (const pages of parts()) yield* divided(pages.map(encodePage));
+}
+
+/** Encodes a state as the snapshot file of etcd 3.4 and later. */
+export async function* etcdFile(state: StateView, clock: Clock): AsyncGenerator<FilePart> {
+  const [slices, hash] = [new TimeSlices(clock), createHash('sha256')];
+  const versions = await keptVersions(storeOf(state), slices);
+  for await (const part of boltFile(state, () => keyEntries(versions()), slices)) {
+    hash.update(part.bytes);
+    yield part;
+  }
+  yield { bytes: hash.digest(), remainingBytes: 0 };
 }

@@ -27,14 +27,14 @@ export const partialSuffix = '.part';
 /** Creates a durable file that only its owner can read. It gets its name when `verify` has accepted it, and a failure leaves nothing. */
 export async function writeVerified<Value>(
   path: string,
-  parts: AsyncIterable<Uint8Array>,
+  write: (handle: FileHandle) => Promise<void>,
   verify: (file: ReadableFile) => Promise<Value>,
 ): Promise<Value> {
   const partial = path + partialSuffix;
   await rm(partial, { force: true });
-  const handle = await open(partial, 'wx', 0o600);
+  const handle = await open(partial, 'wx+', 0o600);
   try {
-    for await (const part of parts) await handle.appendFile(part);
+    await write(handle);
     await handle.sync();
     const result = await withFile(partial, verify);
     await rename(partial, path);

@@ -4,25 +4,15 @@ import type { KeyValueStateMachine } from '../state/machine.js';
 import { inSteps, type EtcdDatabase } from './database.js';
 import { ownBucket } from './messages.js';
 
-/**
- * Fills a new state with the content of a database, by the commands that `synod migrate` sends to a cluster.
- * @param onStep called with the bytes of keys and values so far; throws to stop
- * @throws Error if the database is damaged
- */
-export async function loadDatabase(
+type OnStep = (bytes: number) => Promise<void> | void;
+
+/** Returns a function that applies the next step of an import to a state. It throws if the step is rejected. */
+export function importerInto(
   state: KeyValueStateMachine,
-  database: EtcdDatabase,
-  onStep?: (bytes: number) => Promise<void> | void,
-): Promise<void> {
-  if (await database.isOwn()) {
-    const builder = state.builder();
-    for await (const { value } of database.bolt.entries(ownBucket)) builder.take(value);
-    builder.finish();
-    builder.install();
-    state.beginCluster();
-  }
+  onStep?: OnStep,
+): (action: ImportAction) => Promise<void> {
   let bytes = 0;
-  const apply = async (action: ImportAction): Promise<void> => {
+  return async (action) => {
     const step: ImportStep = {
       kind: 'import',
       run: 'restore',
@@ -36,6 +26,26 @@ export async function loadDatabase(
     if (result?.kind === 'administered' && result.problem !== undefined) throw new RangeError(result.problem);
     await onStep?.((bytes += command.length));
   };
+}
+
+/**
+ * Fills a new state with the content of a database, by the commands that `synod migrate` sends to a cluster.
+ * @param onStep called with the bytes of keys and values so far; throws to stop
+ * @throws Error if the database is damaged
+ */
+export async function loadDatabase(
+  state: KeyValueStateMachine,
+  database: EtcdDatabase,
+  onStep?: OnStep,
+): Promise<void> {
+  if (await database.isOwn()) {
+    const builder = state.builder();
+    for await (const { value } of database.bolt.entries(ownBucket)) builder.take(value);
+    builder.finish();
+    builder.install();
+    state.beginCluster();
+  }
+  const apply = importerInto(state, onStep);
   await apply({ kind: 'begin', compactRevision: await database.compactRevision() });
   for await (const action of inSteps(database.changes())) await apply(action);
   await apply({ kind: 'leases', leases: await database.leases() });

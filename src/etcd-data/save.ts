@@ -1,6 +1,8 @@
+import type { FileHandle } from 'node:fs/promises';
 import type { Clock } from '../runtime/clock.js';
 import { initialCounters } from '../state/mvcc/store.js';
 import type { StateView } from '../state/snapshot/writer.js';
+import type { ReadableFile } from './bolt-reader.js';
 import { EtcdDatabase } from './database.js';
 import { etcdFile } from './export.js';
 import { writeVerified } from './file.js';
@@ -18,27 +20,34 @@ export function saveAsEtcd(
   { path, signal, onProgress }: EtcdOutput,
   clock: Clock,
 ): Promise<number> {
-  async function* parts(): AsyncGenerator<Uint8Array> {
+  async function write(handle: FileHandle): Promise<void> {
     let writtenBytes = 0;
     for await (const { bytes } of etcdFile(state, clock)) {
       signal.throwIfAborted();
-      yield bytes;
+      await handle.appendFile(bytes);
       onProgress?.((writtenBytes += bytes.length));
     }
   }
-  return writeVerified(path, parts(), async (file) => {
-    const database = await EtcdDatabase.open(file);
-    let revision = Math.max(initialCounters.revision, await database.compactRevision());
-    for await (const { modRevision } of database.changes()) {
-      signal.throwIfAborted();
-      revision = Math.max(revision, modRevision);
-    }
-    const { counters } = state.store;
-    const isWhole =
-      revision === counters.revision &&
-      (await database.leases()).length === counters.leases.size &&
-      (await database.auth()).users.size === state.administration.auth.users.size;
-    if (!isWhole) throw new RangeError('the file differs from the state that was written');
-    return file.bytes;
-  });
+  return writeVerified(path, write, (file) => verifySaved(file, state, signal));
+}
+
+/** Reads all of a file, and returns its size. */
+export async function verifySaved(
+  file: ReadableFile,
+  state: StateView,
+  signal: AbortSignal,
+): Promise<number> {
+  const database = await EtcdDatabase.open(file);
+  let revision = Math.max(initialCounters.revision, await database.compactRevision());
+  for await (const { modRevision } of database.changes()) {
+    signal.throwIfAborted();
+    revision = Math.max(revision, modRevision);
+  }
+  const { counters } = state.store;
+  const isWhole =
+    revision === counters.revision &&
+    (await database.leases()).length === counters.leases.size &&
+    (await database.auth()).users.size === state.administration.auth.users.size;
+  if (!isWhole) throw new RangeError('the file differs from the state that was written');
+  return file.bytes;
 }

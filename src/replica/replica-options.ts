@@ -53,6 +53,8 @@ export interface ReplicaSettings {
   readonly chunkLimitFragments?: number | undefined;
   /** For tests: smaller pieces of a move between groups. */
   readonly pieceBytes?: number | undefined;
+  /** For tests: an earlier purge of the keys that have moved away. */
+  readonly purgeDelayMs?: number | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;
   /** For tests: a shorter distance from a change of the members to its first slot. */

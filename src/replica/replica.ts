@@ -1,4 +1,5 @@
 import type { Login } from '../state/administration.js';
+import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import { encodeCommand } from '../state/codec/command.js';
 import { utf8Of } from '../state/codec/write-decoder.js';
@@ -36,6 +37,7 @@ import { newState, registryOf, spareHeapBytes } from './opening.js';
 import { actingReplica, precedenceOf } from './precedence.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { BackendIdentity, Space } from './service-backend.js';
+import { backupChunks } from './shards/backup.js';
 import { LocalGroup } from './shards/local-group.js';
 import { maxOverrun } from './snapshots/compactor.js';
 import { SnapshotManager } from './snapshots/manager.js';
@@ -329,8 +331,14 @@ export class Replica<Opened extends Engine = Engine> {
 
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   async *save(signal: CancelSignal): AsyncIterable<TransferChunk> {
+    const keys = await this.keysToSave(signal);
+    yield* keys ? backupChunks(keys, this.#settings.clock) : this.snapshotProvider.chunks();
+  }
+
+  /** Returns undefined if the local state is that of the whole cluster. @throws LogError, CallError */
+  async keysToSave(signal: CancelSignal): Promise<SavedKeys | undefined> {
     await readyToSave(this.engine.log, this.#state, signal);
-    yield* (this.group.hasLanes ? this.group.saveAll?.(signal) : undefined) ?? this.snapshotProvider.chunks();
+    return this.group.hasLanes ? this.group.readAll?.(signal) : undefined;
   }
 
   async stateToSave(signal: CancelSignal): Promise<StateView> {

@@ -44,6 +44,7 @@ export type LogEvent =
   | 'shards-balanced'
   | 'shard-moved'
   | 'shard-move-cancelled'
+  | 'shard-move-ended'
   | 'shard-task-failed'
   | 'group-removed'
   | 'group-replaced'

@@ -2,19 +2,14 @@ import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EtcdDatabase } from '../etcd-data/database.js';
 import { partialSuffix, withFile } from '../etcd-data/file.js';
-import { saveAsEtcd } from '../etcd-data/save.js';
+import { saveAsEtcd, type EtcdOutput } from '../etcd-data/save.js';
+import { saveKeysAsEtcd } from '../etcd-data/save-keys.js';
 import { realClock } from '../nodejs/clock.js';
 import { directoryMode } from '../nodejs/directory.js';
 import type { Replica } from '../replica/replica.js';
-import { IncomingState } from '../replica/state-file/incoming.js';
-import { isKeepalive } from '../replicated-log/snapshot-chunks.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
-import { defaultSessionParameters } from '../state/limits.js';
-import { KeyValueStateMachine } from '../state/machine.js';
 import { rootGroup } from '../state/shards/map.js';
-import type { StateView } from '../state/snapshot/writer.js';
-import { withScratchState } from './scratch-state.js';
 
 export interface BackupOptions {
   /** Created if missing. It must be outside the data directory. */
@@ -44,7 +39,7 @@ export class Backups {
     readonly options: Required<BackupOptions>,
     private readonly replica: Pick<
       Replica,
-      'save' | 'stateToSave' | 'group' | 'identity' | 'registry' | 'serving' | 'view'
+      'keysToSave' | 'stateToSave' | 'group' | 'identity' | 'registry' | 'serving' | 'view'
     >,
     private readonly logger: Logger,
   ) {
@@ -94,36 +89,26 @@ export class Backups {
     const { directory, keep } = this.options;
     await mkdir(directory, { recursive: true, mode: directoryMode });
     for (const { path } of await this.#list(`.db${partialSuffix}`)) await rm(path, { force: true });
+    // A killed replica of an earlier release can have left the keys of all groups here.
+    await rm(join(directory, `.${this.#prefix}scratch`), { recursive: true, force: true });
     const timeMs = Date.now();
     const earlier = await this.#list('.db');
     const path = join(directory, `${this.#prefix}${stampOf(timeMs)}.db`);
-    const saved = await this.#withState(signal, async (state) => ({
-      bytes: await saveAsEtcd(state, { path, signal }, realClock),
-      revision: state.store.counters.revision,
-    }));
+    const saved = await this.#write({ path, signal });
     this.lastMs = timeMs;
     for (const old of earlier.reverse().slice(keep - 1))
       if (!(await this.#isOfPredecessor(old.path))) await rm(old.path, { force: true });
     this.logger.info('backup-saved', 'saved and verified a backup', { path, ...saved });
   }
 
-  /** The keys of several groups are collected in a scratch state first, because etcd's format orders them by revision. */
-  async #withState<Value>(signal: AbortSignal, use: (state: StateView) => Promise<Value>): Promise<Value> {
+  async #write(output: EtcdOutput): Promise<{ readonly bytes: number; readonly revision: number }> {
     const { replica } = this;
-    if (!replica.group.hasLanes) return use(await replica.stateToSave(signal));
-    // The fixed name lets the next attempt remove what a killed process has left.
-    const parent = join(this.options.directory, `.${this.#prefix}scratch`);
-    const clear = (): Promise<void> => rm(parent, { recursive: true, force: true });
-    await clear();
-    return withScratchState(parent, async (scratch) => {
-      const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
-      const incoming = new IncomingState(state, scratch);
-      for await (const { chunk } of replica.save(signal))
-        if (!isKeepalive(chunk)) await incoming.take(chunk.content);
-      await incoming.finish();
-      await incoming.install();
-      return use(state.snapshot().view);
-    }).finally(clear);
+    const keys = replica.group.hasLanes ? await replica.keysToSave(output.signal) : undefined;
+    const state = keys?.rest() ?? (await replica.stateToSave(output.signal));
+    const bytes = await (keys
+      ? saveKeysAsEtcd(keys, output, realClock)
+      : saveAsEtcd(state, output, realClock));
+    return { bytes, revision: state.store.counters.revision };
   }
 
   /**

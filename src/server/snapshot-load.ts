@@ -53,10 +53,17 @@ export async function loadSnapshot(
 ): Promise<LoadedSnapshot> {
   const { path } = options;
   const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
-  try {
-    return await withFile(path, async (file) =>
+  return explained(path, () =>
+    withFile(path, async (file) =>
       (await isBoltFile(file)) ? loadOfEtcd(state, file, options, scratch) : loadOwn(state, options, scratch),
-    );
+    ),
+  );
+}
+
+/** Names the file in the errors of a function that reads it. */
+export async function explained<Value>(path: string, read: () => Promise<Value>): Promise<Value> {
+  try {
+    return await read();
   } catch (error) {
     if (isExplained(error)) throw error;
     throw error instanceof StorageDamage
@@ -94,15 +101,15 @@ async function loadOwn(
   return { state, digest: Buffer.from(digest).toString('hex'), isOwn: true };
 }
 
-async function loadOfEtcd(
+/** Returns what must follow each step of an import, so that the state stays within the memory. */
+export function keepingSteps(
   state: KeyValueStateMachine,
-  file: ReadableFile,
-  { path, hashCheck, onProgress }: LoadOptions,
+  { path, onProgress }: LoadOptions,
   scratch: StateFileOptions | undefined,
-): Promise<LoadedSnapshot> {
+): (bytes: number) => Promise<void> {
   const limitBytes = Math.floor(heapShare * usableHeapBytes());
   const keeper = scratch && new StateKeeper({ ...scratch, state });
-  const onStep = async (bytes: number): Promise<void> => {
+  return async (bytes) => {
     onProgress?.(bytes, 'reading');
     if (keeper?.isDue === true) await keeper.commit();
     if (keeper?.isInCharge === true || usedBytes(state.versions) + state.historyBytes <= limitBytes) return;
@@ -110,6 +117,15 @@ async function loadOfEtcd(
       `${path} needs more than ${limitBytes} bytes of memory; raise --max-old-space-size in NODE_OPTIONS, also for the replicas`,
     );
   };
+}
+
+async function loadOfEtcd(
+  state: KeyValueStateMachine,
+  file: ReadableFile,
+  options: LoadOptions,
+  scratch: StateFileOptions | undefined,
+): Promise<LoadedSnapshot> {
+  const { path, hashCheck } = options;
   try {
     const database = await EtcdDatabase.open(file, hashCheck !== 'skipped');
     const isOwn = await database.isOwn();
@@ -119,7 +135,7 @@ async function loadOfEtcd(
       );
     if (!database.bolt.hasHash && isOwn && hashCheck === undefined)
       throw new RangeError('its hash is missing');
-    await loadDatabase(state, database, onStep);
+    await loadDatabase(state, database, keepingSteps(state, options, scratch));
     return { state, digest: Buffer.from(state.digest()).toString('hex'), isOwn };
   } catch (error) {
     const isOfSystem = error instanceof Error && 'syscall' in error;

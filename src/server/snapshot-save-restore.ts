@@ -26,6 +26,7 @@ import { openClientChannel, type ClientCredentials } from '../rpc/client-channel
 import type { Timer } from '../runtime/clock.js';
 import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots/files.js';
 import { restoredClusterId } from './cluster-id.js';
+import { loadGroup, type GroupOptions } from './group-restore.js';
 import { checkMembers, type MemberOption } from './members.js';
 import { keepScratchFile, withScratchState } from './scratch-state.js';
 import { loadSnapshot, SnapshotError, type LoadOptions } from './snapshot-load.js';
@@ -171,7 +172,7 @@ function verifiedChunk(chunk: SnapshotChunk): SnapshotChunk {
   throw brokenTransfer(`checksum mismatch in chunk ${chunk.number}`);
 }
 
-export interface RestoreOptions extends LoadOptions {
+export interface RestoreOptions extends LoadOptions, GroupOptions {
   /** A new or empty directory. */
   readonly dataDirectory: string;
   readonly id: number;
@@ -225,13 +226,20 @@ async function restoreWith(
   members: readonly Member[],
   scratch: StateFileOptions,
 ): Promise<RestoredSnapshot> {
-  const { state, digest, isOwn } = await loadSnapshot(options, members, scratch);
+  const isWhole = options.group === undefined && (options.newerPaths ?? []).length === 0;
+  const selected = isWhole ? undefined : await loadGroup(options, members, scratch);
+  const { state, digest, isOwn } = selected ?? (await loadSnapshot(options, members, scratch));
   if (state.administration.isImporting)
     throw new SnapshotError(`${options.path} holds an unfinished migration`);
   const { dataDirectory, clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
   checkBump(bumpRevision, revisionOf(state));
   state.beginCluster(bumpRevision);
-  const clusterId = restoredClusterId(digest + clusterToken, members, bumpRevision);
+  const clusterId = restoredClusterId(
+    `${digest}${clusterToken}${options.group ?? ''}`,
+    members,
+    bumpRevision,
+  );
+  selected?.place(clusterId, `${bumpRevision} ${clusterToken}`);
   const lock = await lockDirectory(dataDirectory);
   try {
     return await initializeDirectory(options, members, clusterId, state, scratch);

@@ -6,7 +6,7 @@ import type { StoreOperation } from './mvcc/operation.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
-import type { DataOrigin, Sharding } from './shards/messages.js';
+import type { DataOrigin, Sharding, ShardMap } from './shards/messages.js';
 import type { StateVersion } from './versions.js';
 
 /** The part of the replicated state that decides who may use which keys of the store, from state version 7 on. Immutable. */
@@ -24,6 +24,8 @@ export interface Administration {
   readonly sharding?: Sharding | undefined;
   /** Absent unless the cluster was restored from a file. */
   readonly origin?: DataOrigin | undefined;
+  /** Only in a backup of several groups. */
+  readonly layout?: ShardMap | undefined;
 }
 
 export const initialAdministration: Administration = {

@@ -29,7 +29,9 @@ import { setVersion } from './parts/version.js';
 import { inheritedLimits, usedBytes, type ClusterLimits } from './quota.js';
 import type { RecentRequests } from './recent-requests.js';
 import { Sessions } from './sessions.js';
-import { configureStore } from './shards/commands.js';
+import { configureStore, mayErase } from './shards/commands.js';
+import { turnIntoCopies } from './shards/leases.js';
+import type { DataOrigin, Sharding } from './shards/messages.js';
 import { withOrigin } from './shards/origin.js';
 import { prefetchSlot } from './slot-prefetch.js';
 import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.js';
@@ -288,9 +290,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#state.sessions = new Sessions(this.#options.sessionParameters);
     setVersion(this.#state, latestVersion);
     this.#state.membership = foundersOf(this.#options, nextId);
-    const { sharding, ...administration } = this.#state.administration;
+    const { sharding, layout, ...administration } = this.#state.administration;
+    if (sharding ?? layout) this.#state.administration = administration;
     if (sharding !== undefined && this.versions !== undefined) {
-      this.#state.administration = administration;
       configureStore(this.versions, undefined);
       for (const { id, ttlSeconds, share } of this.versions.leases.view().entries())
         if (share) this.versions.leases.renew(id, ttlSeconds);
@@ -306,6 +308,19 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
         this.#clusterId,
       );
     this.#state.limits = inheritedLimits;
+  }
+
+  /** After `beginCluster`, for keys that were imported from several files, or for one group. The change is not in the log. */
+  beginGroup(
+    source: Pick<DataOrigin, 'clusterId' | 'group' | 'vacancy'>,
+    sharding: Sharding | undefined,
+  ): void {
+    const { versions, administration } = this;
+    const origin = administration.origin && { ...administration.origin, ...source };
+    this.#state.administration = { ...administration, origin, sharding };
+    if (versions === undefined) return;
+    if (source.vacancy !== undefined) turnIntoCopies(versions);
+    configureStore(versions, sharding);
   }
 }
 
@@ -329,7 +344,7 @@ function spendIfShort(
     if (operation.kind === 'transaction') spendOnTransaction(store, operation.transaction, work);
     else if (operation.kind === 'revoke-lease' || operation.kind === 'expire-lease')
       spendOnLease(store, operation.id, work);
-    if (work.isSpent) return false;
+    if (work.isSpent || (operation.kind === 'shard' && mayErase(operation.command))) return false;
   }
   budget.add(work);
   return true;

@@ -24,7 +24,7 @@ import {
 import { liveBytesOf, type Version } from './mvcc/version.js';
 import { entryBytes } from './quota.js';
 import { rangesHeldBy, RequestMemory, type MemoryBudget } from './request-memory.js';
-import { readsLostHistory } from './shards/ownership.js';
+import { readsLostHistory, servesTransaction } from './shards/ownership.js';
 import { movedReplyOf, ranElsewhere } from './shards/replies.js';
 import type { StateVersion } from './versions.js';
 
@@ -56,7 +56,10 @@ export interface ViewSource {
   readonly hasShortHistory: boolean;
   /** Absent if the engine has no users and imports. */
   readonly administration?: Administration;
-  readonly version?: Pick<StateVersion, 'hasAdministration' | 'fencesRenewals' | 'defersDeletions'>;
+  readonly version?: Pick<
+    StateVersion,
+    'hasAdministration' | 'fencesRenewals' | 'defersDeletions' | 'erasesMovedKeys'
+  >;
 }
 
 /**
@@ -301,7 +304,7 @@ export class ReadView {
     const { sharding } = this.administration;
     if (sharding && ranElsewhere(sharding, transaction, outcome))
       return movedReplyOf(sharding, this.#pin(), transaction, outcome);
-    return replyOf(this.#pin(), transaction, outcome);
+    return this.#mayBePurged(transaction, outcome) ? undefined : replyOf(this.#pin(), transaction, outcome);
   }
 
   /** As `evaluate` and `replyOf` together, for a transaction whose operations are all reads. Long ranges are read in slices. */
@@ -319,7 +322,7 @@ export class ReadView {
   /** As `replyOf`. Long ranges are read in slices. */
   replyInSlices(transaction: Transaction, outcome: Outcome): Promise<TransactionReply | undefined> {
     const { sharding } = this.administration;
-    if (sharding && ranElsewhere(sharding, transaction, outcome))
+    if ((sharding && ranElsewhere(sharding, transaction, outcome)) || this.#mayBePurged(transaction, outcome))
       return Promise.resolve(this.replyOf(transaction, outcome));
     return replyInSlices(this.#pin(), transaction, outcome, this.clock);
   }
@@ -331,6 +334,17 @@ export class ReadView {
     sum.add(kept);
     await new TimeSlices(this.clock).forEach(others, (hash) => sum.subtract(hash));
     return sum;
+  }
+
+  /** Whether the keys of a transaction have left, and this replica may no longer have their history (S20). */
+  #mayBePurged(transaction: Transaction, { revision }: Outcome): boolean {
+    const { sharding } = this.administration;
+    return (
+      sharding !== undefined &&
+      this.source.version?.erasesMovedKeys === true &&
+      revision < this.#pin().purgeRevision &&
+      !servesTransaction(sharding, transaction)
+    );
   }
 
   #pin(): VersionedStore {

@@ -43,6 +43,10 @@ export interface StateVersion {
   readonly hasBacklog: boolean;
   /** A state file can hold a large deletion as a rule, and receives its tombstones in later commits. Results do not change. */
   readonly defersDeletions: boolean;
+  /** A move erases the copy that it leaves with its history, and a snapshot of a group lists the chunks of the history. */
+  readonly erasesMovedKeys: boolean;
+  /** A backup has the map, and a group can be absent from its place in it, because it is lost or not restored yet. */
+  readonly hasVacantGroups: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -74,6 +78,8 @@ const initial: StateVersion = {
   hasSummarizedKeys: false,
   hasBacklog: false,
   defersDeletions: false,
+  erasesMovedKeys: false,
+  hasVacantGroups: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -148,6 +154,13 @@ const withSummarizedKeys: StateVersion = {
 
 const withDeferredDeletions: StateVersion = { ...withSummarizedKeys, number: 13, defersDeletions: true };
 
+const withErasures: StateVersion = {
+  ...withDeferredDeletions,
+  number: 14,
+  erasesMovedKeys: true,
+  hasVacantGroups: true,
+};
+
 const all = [
   initial,
   withWriteHashes,
@@ -162,10 +175,11 @@ const all = [
   withBatchSessions,
   withSummarizedKeys,
   withDeferredDeletions,
+  withErasures,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withDeferredDeletions;
+export const latestVersion = withErasures;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

@@ -2,12 +2,16 @@ import { expect } from 'chai';
 import { AuthService, KVService, LeaseService } from '../../gen/etcdserverpb/rpc.js';
 import { KVServiceService as keyValues } from '../../gen/synod/kv/v1/kv.js';
 import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
+import { Phase } from '../../gen/synod/shard/v1/state.js';
 import type { EngineName } from '../../src/replica/engine.js';
+import { mapCommand } from '../../src/replica/shards/local-group.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import type { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';
-import { groupOf } from '../../src/state/shards/map.js';
+import { withPrefix } from '../../src/state/mvcc/key-range.js';
+import { groupOf, isVacant } from '../../src/state/shards/map.js';
 import { mapOf } from '../../src/state/shards/map-versions.js';
-import { put } from '../api/etcd/etcd-client.js';
+import { partAt } from '../../src/state/shards/search.js';
+import { put, puts, txn } from '../api/etcd/etcd-client.js';
 import { SimulatedGroups } from '../support/simulated-groups.js';
 
 /** The loss and the replacement of a group, with the mistakes of operators. Tests run these scenarios, and so do mutants. */
@@ -241,7 +245,183 @@ async function powerCutAfterDrain(engine: EngineName, seed: number): Promise<voi
   expect(groups.latest(three).versions!.get('t/a/lock')).to.equal(undefined);
 }
 
+const lossPoints = [
+  ['source', Phase.COPYING],
+  ['target', Phase.INCOMING],
+  ['source', Phase.FROZEN],
+  ['target', Phase.COMPLETE],
+  ['source', Phase.RELEASED],
+  ['target', Phase.SERVING],
+  ['source', Phase.DROPPED],
+] as const;
+
+/** One group of a move is lost soon after one of its steps, while a client writes. The seed chooses the group and the step. */
+async function lossDuringMove(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, three, random, map, write, replace } = await threeGroups(engine, seed);
+  const [lostNumber, targetNumber] = (
+    [
+      [2, 3],
+      [3, 3],
+      [2, 1],
+    ] as const
+  )[seed % 3]!;
+  const [side, phase] = lossPoints[Math.floor(seed / 3) % lossPoints.length]!;
+  const [lost, target] = [lostNumber === 2 ? two : three, targetNumber === 3 ? three : root];
+  const intact = lost === two ? target : two;
+  // More keys than one command erases.
+  const bulk = Array.from({ length: 600 }, (_, index) => `t/a/bulk/${index}`);
+  for (let start = 0; start < bulk.length; start += 100) {
+    const success = bulk.slice(start, start + 100).map((key) => puts(key, 'saved'));
+    await groups.call(two, KVService.txn, txn([], success));
+  }
+  const backup = await groups.save(root);
+  for (const key of ['plain', 't/b/1']) await write(root, key, 'newer');
+  const acknowledged = { count: 0, revision: 0n };
+  const count = async () => {
+    const response = await groups.send(root, KVService.put, put('t/a/1', `${acknowledged.count + 1}`));
+    if (response instanceof CallError) return false;
+    Object.assign(acknowledged, { count: acknowledged.count + 1, revision: response.header!.revision });
+    return true;
+  };
+  await control.run(count());
+  const holdingAt = (cluster: VotingCluster) =>
+    partAt(groups.latest(cluster).group.sharding!.holdings, 't/a/1');
+  let salvaged: Uint8Array[] | undefined;
+  let heal: (() => void) | undefined;
+  const lose = () => {
+    salvaged ??= groups.salvage(lost);
+    heal ??= groups.cut(
+      lost.machines,
+      [root, two, three].flatMap((other) => (other === lost ? [] : other.machines)),
+    );
+  };
+  const delayMs = random.below(2) * random.between(0, 60);
+  for (const { group } of groups.replicasOf(side === 'source' ? two : target))
+    group.options.state.changed.add(() => {
+      const holding = partAt(group.sharding!.holdings, 't/a/1');
+      if (holding.phase === phase && holding.move > lastMove && !heal) control.clock.timer(delayMs, lose);
+    });
+  const { lastMove } = map();
+  await groups.call(root, shards.move, {
+    prefix: Buffer.from('t/a/'),
+    action: { $case: 'group', value: targetNumber },
+  });
+  for (let writes = 0; heal === undefined; writes += 1) {
+    expect(writes, 'writes before the loss').to.be.below(5000);
+    if (!(await control.run(count()))) break;
+  }
+  await control.until(() => heal !== undefined);
+  // A group that is only cut off goes on with its steps, and returns after its replacement.
+  const returns = random.below(2) === 0;
+  if (!returns) groups.kill(lost);
+  await control.pass(3000);
+  const hasCopy = [Phase.CANCELLED, Phase.COMPLETE, Phase.SERVING].includes(holdingAt(intact).phase);
+  const isUnswitched =
+    holdingAt(intact).phase === Phase.RELEASED && partAt(map().shards, 't/a/1').group === 2;
+  const held = Number(groups.latest(intact).versions!.get('t/a/1')?.value);
+  const isSalvaged = random.below(2) === 0;
+  const copy = await groups.restore('copy', isSalvaged ? salvaged! : backup);
+  expect(await control.run(replace(copy, false, lostNumber))).to.equal('');
+  heal!();
+  const clusters = [root, two, three].map((cluster) => (cluster === lost ? copy : cluster));
+  await control.until(
+    () => map().moves.length === 0 && map().shards.every((shard) => shard.group === shard.target),
+  );
+
+  const get = async (key: string, at = root) => (await groups.call(at, keyValues.get, { key })).value;
+  for (const at of clusters) {
+    const value = await get('t/a/1', at);
+    if (hasCopy || isUnswitched) expect(Number(value), 'the copy of the intact group').to.be.at.least(held);
+    else if (isSalvaged) expect(Number(value), 'the salvaged copy').to.be.at.least(acknowledged.count);
+    else expect(value).to.equal('saved');
+  }
+  expect([await get('plain'), await get('t/b/1')]).to.deep.equal([
+    'newer',
+    lost === three && !isSalvaged ? 'saved' : 'newer',
+  ]);
+  expect(
+    (await write(root, 't/a/1')).header!.revision > acknowledged.revision,
+    'the revision rises',
+  ).to.equal(true);
+  const { ID } = (await groups.call(root, LeaseService.leaseLeases, {})).leases[0]!;
+  await groups.call(root, LeaseService.leaseRevoke, { ID });
+  await control.pass(1000);
+  const keysAt = (cluster: VotingCluster) =>
+    [...groups.latest(cluster).versions!.range(withPrefix('t/a/'))].length;
+  expect(clusters.map(keysAt)).to.deep.equal(
+    [1, 2, 3].map((group) => (group === targetNumber ? bulk.length + 1 : 0)),
+  );
+}
+
+/** A target takes over a copy whose source has cancelled the move, and has then ended a lease. */
+async function takeOverOfOldCopy(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, three, map, write, replace } = await threeGroups(engine, seed);
+  const backup = await groups.save(root);
+  const { revision } = (await write(root, 't/a/1', 'copied')).header!;
+  const phaseAt = (cluster: VotingCluster) =>
+    partAt(groups.latest(cluster).group.sharding!.holdings, 't/a/1').phase;
+  for (const { group } of groups.replicasOf(three))
+    group.options.state.changed.add(
+      () => phaseAt(three) === Phase.COMPLETE && groups.cut(two.machines, three.machines),
+    );
+  await groups.call(root, shards.move, { prefix: Buffer.from('t/a/'), action: { $case: 'group', value: 3 } });
+  await control.until(() => phaseAt(three) === Phase.COMPLETE && phaseAt(two) === Phase.CANCELLED);
+  const { ID } = (await groups.call(root, LeaseService.leaseLeases, {})).leases[0]!;
+  await groups.call(root, LeaseService.leaseRevoke, { ID });
+  const lastRevision = (await write(two, 't/a/1', 'lost')).header!.revision;
+  groups.kill(two);
+  expect(await control.run(replace(await groups.restore('copy', backup)))).to.equal('');
+  await control.until(() => map().moves.length === 0);
+  expect([...groups.latest(three).group.options.state.store.texts()]).to.deep.equal([
+    ['t/a/1', 'copied'],
+    ['t/b/1', 'saved'],
+  ]);
+  const { oldest } = partAt(groups.latest(three).group.sharding!.holdings, 't/a/1');
+  expect(oldest).to.be.above(Math.max(Number(revision), Number(lastRevision)) + 2 ** 30);
+}
+
+/** The source has released the keys, and asks group 1 to switch just after their target was given up. */
+async function lateSwitch(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, three, map, write, replace } = await threeGroups(engine, seed);
+  const backup = await groups.save(root);
+  await write(root, 't/a/1', 'newer');
+  const phaseAt = (cluster: VotingCluster) =>
+    partAt(groups.latest(cluster).group.sharding!.holdings, 't/a/1').phase;
+  for (const { group } of groups.replicasOf(two))
+    group.options.state.changed.add(() => phaseAt(two) === Phase.RELEASED && groups.kill(three));
+  await groups.call(root, shards.move, { prefix: Buffer.from('t/a/'), action: { $case: 'group', value: 3 } });
+  await control.until(() => phaseAt(two) === Phase.RELEASED);
+  const value = { move: map().lastMove, floor: 0, problem: '' };
+  const replaced = replace(await groups.restore('copy', backup), false, 3);
+  await control.until(() => isVacant(groupOf(map(), 3)));
+  const late = groups.latest(root).group.apply(mapCommand({ $case: 'switch', value }));
+  await control.run(late.catch(() => undefined));
+  expect(await control.run(replaced)).to.equal('');
+  await control.until(() => map().moves.length === 0 && partAt(map().shards, 't/a/1').group === 3);
+  expect(await groups.call(root, keyValues.get, { key: 't/a/1' })).to.include({ value: 'newer' });
+  expect(groups.latest(two).versions!.keyCount).to.equal(0);
+}
+
+async function lossOfBothGroupsOfMove(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, three, map, replace } = await threeGroups(engine, seed);
+  const backup = await groups.save(root);
+  for (const cluster of [two, three]) groups.kill(cluster);
+  await groups.call(root, shards.move, { prefix: Buffer.from('t/a/'), action: { $case: 'group', value: 3 } });
+  const [second, third] = [await groups.restore('second', backup), await groups.restore('third', backup)];
+  expect(await control.run(replace(second))).to.include('If group 3 is down, start it, or replace it too');
+  expect([await control.run(replace(third, false, 3)), await control.run(replace(second))]).to.deep.equal([
+    '',
+    '',
+  ]);
+  await control.until(() => map().moves.length === 0 && partAt(map().shards, 't/a/1').group === 3);
+  expect(await groups.call(root, keyValues.get, { key: 't/a/1' })).to.include({ value: 'saved' });
+}
+
 export const groupScenarios = {
+  'loss-during-move': lossDuringMove,
+  'take-over-of-old-copy': takeOverOfOldCopy,
+  'late-switch': lateSwitch,
+  'loss-of-both-groups': lossOfBothGroupsOfMove,
   'power-cut-after-drain': powerCutAfterDrain,
   'replacement-by-strangers': replacementByStrangers,
   'replacement-by-used-copies': replacementByUsedCopies,

@@ -14,6 +14,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { loginFromWire } from '../../state/codec/administration-wire.js';
 import type { ReadView } from '../../state/read-view.js';
 import { enrolmentProblem, noResult, notUpgraded } from '../../state/shards/commands.js';
+import { awaitsRoot } from '../../state/shards/holdings.js';
 import { reclaimProblem, unknownOrigin } from '../../state/shards/reclaim.js';
 import { keyRangeOf } from '../../state/shards/spans.js';
 import type { AccessControl } from '../access/access-control.js';
@@ -76,6 +77,18 @@ async function enrol(
   if (enrolment.hasAccessFile !== hasAccessFile)
     throw shardsRefused('all groups need the same access file; start its replicas with the same --access');
   const { reclaim, isTrial } = enrolment;
+  const { sharding, origin } = view.administration;
+  const { vacancy = '' } = origin ?? {};
+  const isWaiting = sharding?.group === 0 && (awaitsRoot(sharding) || sharding.rootClusterId === root);
+  if (isWaiting && enrolment.groups.includes(vacancy)) {
+    if (!isTrial && awaitsRoot(sharding)) await local.apply({ kind: { $case: 'enrol', value: root } });
+    return { ...noResult, group, vacancy, hasCheckedOrigin: true };
+  }
+  if (reclaim === undefined && awaitsRoot(sharding))
+    throw shardsRefused(
+      `it was restored as group ${origin?.group ?? 0}, for which this cluster does not wait. Restore all groups from the same files and ` +
+        'with the same --bump-revision, or replace a lost group with --as',
+    );
   if (reclaim !== undefined) {
     const problem = reclaimProblem(view.administration, view, reclaim);
     if (problem === unknownOrigin) throw await unknownOriginError(view, reclaim, local.clock);

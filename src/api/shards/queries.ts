@@ -25,7 +25,7 @@ export type ExecuteQuery = (query: Query, signal: CancelSignal) => Promise<Uint8
 export const needsLeader = ({ $case }: Query): boolean =>
   $case === 'level' || $case === 'sample' || $case === 'balance';
 
-export const noResponse: SpanResponse = { revision: 0, events: [], keys: [] };
+export const noResponse: SpanResponse = { revision: 0, events: [], keys: [], valueBytes: [] };
 
 export const highestRevision = (responses: readonly { readonly revision: number }[]): number =>
   responses.reduce((found, { revision }) => Math.max(found, revision), 0);

@@ -12,7 +12,7 @@ import { parseField } from '../../rpc/decoding.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { contains } from '../../state/mvcc/key-range.js';
-import { liveBytesOf, type Version } from '../../state/mvcc/version.js';
+import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import { isWritable, servesSince } from '../../state/shards/holdings.js';
 import { movedChanges, type Changes } from '../../state/shards/moved-changes.js';
@@ -172,11 +172,14 @@ async function pageOf(
   revision: number,
   hasValues: boolean,
 ): Promise<SpanResponse> {
-  const page: SpanResponse = { revision, events: [], keys: [] };
+  const page: SpanResponse = { revision, events: [], keys: [], valueBytes: [] };
   let bytes = 0;
   const visit = (version: Version): void => {
     if (bytes >= pageBytes) page.keys.push(version.key);
-    else page.events.push({ change: movedVersion(version, hasValues), before: undefined });
+    else {
+      page.events.push({ change: movedVersion(version, hasValues), before: undefined });
+      if (!hasValues) page.valueBytes.push(valueBytesOf(version));
+    }
     bytes += versionOverheadBytes + (hasValues ? liveBytesOf(version) : version.key.length);
   };
   await view.scan(

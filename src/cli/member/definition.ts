@@ -6,6 +6,7 @@ import {
   jsonOption,
   parseDirectory,
   parseId,
+  repeated,
   valueOption,
   withUsageError,
 } from '../flags.js';
@@ -56,13 +57,6 @@ const changeDefinitions = (): CommandDefinition[] => [
     load: async () => (await commands()).removeCommand,
   },
 ];
-
-/** Returns a parser that collects the values of a repeated flag or argument. */
-function repeated<Value>(
-  parse: (text: string) => Value,
-): (text: string, before: Value[] | undefined) => Value[] {
-  return (text, before = []) => [...before, withUsageError(parse)(text)];
-}
 
 export const memberDefinition = (): CommandGroup => ({
   name: 'member',

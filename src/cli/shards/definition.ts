@@ -23,7 +23,7 @@ export const groupDefinition = (): CommandGroup => ({
     },
     {
       name: 'add',
-      description: 'make an empty cluster a group of this one, and give it its share of the shards',
+      description: 'make an empty cluster a group with its share of the shards, or add a restored group',
       arguments: [
         new Argument('<endpoint>', 'client address of one of its replicas').argParser(
           withUsageError(parseEndpoint),

@@ -21,15 +21,11 @@ import { atRest, stayText, untilSpread, type WaitFlags } from './waiting.js';
 export async function listCommand(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   const map = await queryMap(flags, terminal);
   const balance = await balanceIfPermitted(flags, terminal);
-  const groups = map.groups.map(({ number, clusterId, clientAddresses, isDraining }) => {
+  const groups = map.groups.map(({ number, clusterId, peerAddresses, clientAddresses, isDraining }) => {
     const shards = map.shards.filter(({ group }) => group === number).length;
-    const state = balance?.silentGroups.includes(number)
-      ? 'down'
-      : isDraining
-        ? shards > 0
-          ? 'draining'
-          : 'drained'
-        : 'active';
+    const served = isDraining ? (shards > 0 ? 'draining' : 'drained') : 'active';
+    const silent = peerAddresses.length === 0 ? 'vacant' : balance?.silentGroups.includes(number) && 'down';
+    const state = silent || served;
     return { group: number, state, shards, clusterId, endpoints: clientAddresses };
   });
   const rows = groups.map(({ group, state, shards, endpoints }) => [
@@ -63,7 +59,7 @@ async function replace(
       `checking for ${formatDuration(lostAfterMs)} that the group is lost; Ctrl-C does not stop the replacement`,
     );
     try {
-      const patient = { ...flags, timeout: lostAfterMs + flags.timeout };
+      const patient = { ...flags, timeout: 2 * lostAfterMs + flags.timeout };
       return await call(service.join, { ...request, acceptsUnknownOrigin }, patient, terminal);
     } finally {
       terminal.progress('');
@@ -94,11 +90,15 @@ export async function addCommand(endpoint: string, flags: AddFlags, terminal: Te
     ? call(service.join, { peerAddresses }, flags, terminal)
     : replace({ peerAddresses, replaces: flags.as }, endpoint, flags, terminal));
   const [group = 0] = groups;
-  await untilSpread(flags, terminal);
+  const vacant = (await queryMap(flags, terminal)).groups.filter((one) => one.peerAddresses.length === 0);
+  // Moves wait for vacant groups.
+  if (vacant.length === 0) await untilSpread(flags, terminal);
+  for (const { number } of vacant)
+    terminal.note(`group ${number} is still vacant; restore it, and add it too`);
   return printResult(terminal, flags, { group }, `${endpoint} is in group ${group}\n`);
 }
 
-/** A move from a lost group never ends, and a group with an unfinished move cannot be replaced. */
+/** A drain would wait for a lost group in vain. */
 async function checkResponds(group: number, flags: ClientFlags, terminal: Terminal): Promise<void> {
   if ((await balanceIfPermitted(flags, terminal))?.silentGroups.includes(group) !== true) return;
   if ((await queryMap(flags, terminal)).shards.some((shard) => shard.group === group))

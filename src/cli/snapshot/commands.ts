@@ -1,35 +1,18 @@
-import { access, stat } from 'node:fs/promises';
+import { access } from 'node:fs/promises';
 import type { Command } from 'commander';
-import type { EngineName } from '../../replica/engine.js';
 import { CallError } from '../../rpc/call-error.js';
 import { describeCallError } from '../../rpc/describe-error.js';
-import { peerAddressOf } from '../../server/addresses.js';
 import { saveDirectory } from '../../server/directory-snapshot.js';
-import type { MemberOption } from '../../server/members.js';
-import {
-  restoreSnapshot,
-  saveSnapshot,
-  SnapshotError,
-  type SnapshotFormat,
-} from '../../server/snapshot-save-restore.js';
+import { saveSnapshot, SnapshotError, type SnapshotFormat } from '../../server/snapshot-save-restore.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
 import { clientCredentials, type CredentialFlags } from '../credentials.js';
-import { replicaAddresses } from '../dev/command.js';
-import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
-import {
-  CommandFailure,
-  directoryRefused,
-  exitCodes,
-  storageFailure,
-  wrongUsage,
-  type ExitCode,
-} from '../errors.js';
+import { CommandFailure, exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
 import { describeSystemError, formatDuration, formatSize } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { startFailure } from '../serve/failure.js';
 import { fetchViewStatus, viewLine } from '../status/view-client.js';
-import { printResult, whenAborted, type Terminal } from '../terminal.js';
+import { printResult, type Terminal } from '../terminal.js';
 
 export interface SaveFlags extends CredentialFlags {
   readonly endpoints: readonly string[];
@@ -42,17 +25,6 @@ export interface SaveFlags extends CredentialFlags {
   readonly json?: boolean;
   readonly format: SnapshotFormat;
   readonly force?: boolean;
-}
-
-export interface RestoreFlags {
-  readonly dataDir: string;
-  readonly id?: number;
-  readonly peers?: readonly MemberOption[];
-  readonly replicas?: number;
-  readonly port: number;
-  readonly engine: EngineName;
-  readonly bumpRevision?: number;
-  readonly json?: boolean;
 }
 
 /** @throws CommandFailure */
@@ -152,106 +124,6 @@ async function snapshotEndpoints(flags: SaveFlags, terminal: Terminal): Promise<
   });
 }
 
-/** @throws CommandFailure */
-export async function restoreCommand(
-  file: string,
-  flags: RestoreFlags,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  const { dataDir, engine } = flags;
-  const target = targetOf(flags);
-  if (!(await exists(file))) throw wrongUsage(`${file}: no such file`);
-  const names = await listDirectory(dataDir);
-  if (names.length > 0) {
-    throw directoryRefused(
-      `${dataDir} is not empty (it contains ${firstNames(names)}); choose an empty or new directory`,
-    );
-  }
-  const interrupted = whenAborted(terminal.interrupted).then(() => {
-    const message = `interrupted; ${dataDir} is incomplete; remove it`;
-    throw new CommandFailure({ kind: 'interrupted', message });
-  });
-  const { through, keys, revision, digest, clusterId } = await withProgress(flags, terminal, (show) =>
-    Promise.race([restoreAll(file, flags, target, show), interrupted]),
-  ).catch((error: unknown) => {
-    throw fileFailure(error, file);
-  });
-  if (target.layout !== undefined) await writeClusterConfig(dataDir, { clusterId, engine, ...target.layout });
-  printFields({ file, through, keys, revision, digest, clusterId }, flags, terminal);
-  if (!flags.json) terminal.note(target.next(clusterId));
-  return exitCodes.done;
-}
-
-type Restored = Awaited<ReturnType<typeof restoreSnapshot>>;
-
-async function restoreAll(
-  path: string,
-  { engine, bumpRevision }: RestoreFlags,
-  { peers, directories }: Target,
-  show: ShowProgress,
-): Promise<Restored> {
-  const size = formatSize((await stat(path)).size);
-  let restored: Restored | undefined;
-  for (const { id, directory: dataDirectory } of directories) {
-    restored = await restoreSnapshot({
-      path,
-      dataDirectory,
-      id,
-      peers,
-      engine,
-      bumpRevision,
-      onProgress: (bytes, phase) => {
-        const done = formatSize(bytes);
-        show(`replica ${id}: ${phase === 'reading' ? `read ${done} of ${size}` : `wrote ${done}`}`);
-      },
-    });
-  }
-  if (restored === undefined) throw new Error('no replica to restore');
-  return restored;
-}
-
-/** The directories to create. */
-interface Target {
-  readonly peers: readonly MemberOption[];
-  readonly directories: readonly { readonly id: number; readonly directory: string }[];
-  /** Set for a whole cluster for `dev`. */
-  readonly layout: { readonly replicas: number; readonly port: number } | undefined;
-  /** The command that starts the cluster. */
-  readonly next: (clusterId: string) => string;
-}
-
-/** @throws CommandFailure unless the flags specify a single replica or a whole cluster */
-function targetOf({ dataDir, id, peers, replicas, port }: RestoreFlags): Target {
-  if (replicas !== undefined) {
-    const members = replicaAddresses({ port, replicas }).map((address, index) => ({
-      id: index + 1,
-      address: peerAddressOf(address),
-    }));
-    return {
-      peers: members,
-      directories: members.map((member) => ({
-        id: member.id,
-        directory: replicaDirectory(dataDir, member.id),
-      })),
-      layout: { replicas, port },
-      next: () =>
-        `start the cluster with:\n  ./synod dev --data-dir ${dataDir} --replicas ${replicas} --port ${port}`,
-    };
-  }
-  if (id === undefined || peers === undefined) {
-    throw wrongUsage('specify the replica with --id and --peers, or restore a whole cluster with --replicas');
-  }
-  const list = peers.map((peer) => `${peer.id}=${peer.address}`).join(',');
-  return {
-    peers,
-    directories: [{ id, directory: dataDir }],
-    layout: undefined,
-    next: (clusterId) =>
-      'restore the other replicas from the same file and with the same --bump-revision; start this one with:\n' +
-      `  ./synod serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}`,
-  };
-}
-
 /** Prints fields as JSON, or one per line. */
 export function printFields(
   fields: Readonly<Record<string, string | number>>,
@@ -263,10 +135,10 @@ export function printFields(
 }
 
 type OnProgress = (bytes: number) => void;
-type ShowProgress = (text: string) => void;
+export type ShowProgress = (text: string) => void;
 
 /** Gives `transfer` a line of progress at a terminal; with --json none. */
-async function withProgress<Value>(
+export async function withProgress<Value>(
   { json }: Pick<SaveFlags, 'json'>,
   terminal: Terminal,
   transfer: (show: ShowProgress) => Promise<Value>,
@@ -315,7 +187,7 @@ export async function requireDirectory(dataDir: string): Promise<void> {
   if (!(await exists(dataDir))) throw wrongUsage(`${dataDir}: no such directory`);
 }
 
-async function exists(path: string): Promise<boolean> {
+export async function exists(path: string): Promise<boolean> {
   return access(path).then(
     () => true,
     () => false,

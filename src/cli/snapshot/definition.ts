@@ -10,6 +10,7 @@ import {
   parseId,
   parsePeers,
   portOption,
+  repeated,
   replicasOption,
   valueOption,
   votingEngines,
@@ -76,10 +77,19 @@ export const snapshotDefinition = (): CommandGroup => ({
           'add this to the revision and compact the history; 0 keeps both, and is the default for a file that etcd wrote',
           integer(0, 1e14),
         ).default(undefined, String(defaultRevisionBump)),
+        valueOption(
+          '--group <group>',
+          'shards: restore only the keys of this group; group 1 also gets the map and its rules',
+          integer(1, 1024),
+        ),
+        new Option(
+          '--newer <file>',
+          'shards: take keys from this salvaged file of a group if they are newer there; can be repeated',
+        ).argParser(repeated(String)),
         jsonOption(),
       ],
       example: 'synod snapshot restore backup.synod --data-dir restored --replicas 3',
-      load: async () => (await import('./commands.js')).restoreCommand,
+      load: async () => (await import('./restore.js')).restoreCommand,
     },
   ],
 });

@@ -1,7 +1,7 @@
 import type { Level, Load, Report, QuotaUse } from '../../../gen/synod/group/v1/group.js';
-import type { Assignment } from '../../../gen/synod/shard/v1/state.js';
+import type { Assignment, Group } from '../../../gen/synod/shard/v1/state.js';
 import type { Measurements } from '../../state/shards/accounts.js';
-import { groupOf, rootGroup } from '../../state/shards/map.js';
+import { groupOf, isVacant, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { margins, Planner } from '../../state/shards/planner.js';
 import { partAt } from '../../state/shards/search.js';
@@ -21,7 +21,8 @@ export class Coordinator {
   readonly #loads = new Map<string, Load>();
   readonly #quotas = new Map<number, QuotaUse>();
   readonly #retries = new Retries();
-  readonly #heardMs = new Map<number, number>();
+  /** By cluster id, so that the silence of a lost group is not held against its successor. */
+  readonly #heardMs = new Map<string, number>();
   #level = 0;
   #seconds = 0;
   #unevenSinceMs: number | undefined;
@@ -36,7 +37,9 @@ export class Coordinator {
 
   get measurements(): Measurements {
     const nowMs = this.local.clock.now();
-    const numbers = mapOf(this.local.sharding).groups.map(({ number }) => number);
+    const { groups } = mapOf(this.local.sharding);
+    const isSilent = (group: Group): boolean =>
+      isVacant(group) || nowMs - (this.#heardMs.get(group.clusterId) ?? nowMs) > silentAfterMs;
     const loadOf = ({ start, end }: Assignment): Load | undefined => {
       const load = this.#loads.get(start);
       return load?.end === end ? load : undefined;
@@ -44,11 +47,9 @@ export class Coordinator {
     return {
       loadOf,
       quotas: new Map(
-        numbers.flatMap((number) => this.#quotas.get(number) ?? []).map((use) => [use.group, use]),
+        groups.flatMap(({ number }) => this.#quotas.get(number) ?? []).map((use) => [use.group, use]),
       ),
-      silent: new Set(
-        numbers.filter((number) => nowMs - (this.#heardMs.get(number) ?? nowMs) > silentAfterMs),
-      ),
+      silent: new Set(groups.filter(isSilent).map(({ number }) => number)),
     };
   }
 
@@ -69,17 +70,17 @@ export class Coordinator {
     const { groups } = mapOf(local.sharding);
     const period = secondsPerRound(groups.length);
     this.#seconds += 1;
-    for (const [index, { number }] of groups.entries())
-      local.tasks.start(`level group ${number}`, () =>
-        this.#poll(number, (this.#seconds + number) % period === 0, pollDelayMs(index)),
+    for (const [index, group] of groups.entries())
+      local.tasks.start(`level group ${group.number}`, () =>
+        this.#poll(group, (this.#seconds + group.number) % period === 0, pollDelayMs(index)),
       );
     if (this.#seconds % period === 0) local.tasks.start('balance the shards', () => this.#balance());
   }
 
-  async #poll(group: number, wantsLoads: boolean, delayMs: number): Promise<void> {
+  async #poll({ number: group, clusterId }: Group, wantsLoads: boolean, delayMs: number): Promise<void> {
     const { local } = this;
     if (delayMs > 0) await local.clock.sleep(delayMs);
-    if (!this.#heardMs.has(group)) this.#heardMs.set(group, local.clock.now());
+    if (!this.#heardMs.has(clusterId)) this.#heardMs.set(clusterId, local.clock.now());
     const level = {
       revision: Math.max(this.#level, local.revision),
       compacted: local.sharding?.compacted ?? 0,
@@ -88,7 +89,7 @@ export class Coordinator {
     const { revision, loads, quotas } = await this.ask(group, level);
     for (const use of quotas) this.#quotas.set(group, { ...use, group });
     this.#level = Math.max(this.#level, revision);
-    this.#heardMs.set(group, local.clock.now());
+    this.#heardMs.set(clusterId, local.clock.now());
     for (const load of loads) {
       const before = this.#loads.get(load.start);
       // A new owner or leader needs some seconds to know the rate.

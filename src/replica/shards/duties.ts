@@ -1,7 +1,7 @@
 import type { ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import type { Timer } from '../../runtime/clock.js';
 import { copyStamp } from '../../state/shards/commands.js';
-import { groupOf, rootGroup } from '../../state/shards/map.js';
+import { groupOf, movesOf, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
 import { MapCopies } from './map-copies.js';
@@ -12,6 +12,8 @@ const intervalMs = { moving: 100, idle: 500 } as const;
 const settleMs = 200;
 /** Timers can fire slightly early. */
 const secondMs = 980;
+/** The responses to the last transactions before a move, and to their retries, are built from the erased history. */
+const defaultPurgeDelayMs = 5000;
 
 /** What a replica does for the shards in the background. Nothing runs in a cluster without shards. */
 export class ShardDuties {
@@ -19,6 +21,8 @@ export class ShardDuties {
   readonly copies: MapCopies;
   #timer: Timer | undefined;
   #secondMs = -Infinity;
+  /** The erasures through this revision were known at this time. */
+  #erased = { revision: 0, atMs: 0 };
 
   constructor(
     private readonly local: LocalGroup,
@@ -47,7 +51,7 @@ export class ShardDuties {
     const { local, applyIn } = this;
     const { isLeader, number: own } = local;
     const map = mapOf(local.sharding);
-    const moves = map.moves.filter(({ source, target }) => source === own || target === own);
+    const moves = movesOf(map, own);
     this.#movers = new Map(
       moves.map((move) => [move.number, this.#movers.get(move.number) ?? new Mover(move, local, applyIn)]),
     );
@@ -62,9 +66,19 @@ export class ShardDuties {
       this.#secondMs = local.clock.now();
       local.eachSecond.emit();
     }
+    this.#purge();
     if (!isLeader) return;
     local.tasks.start('announce the addresses', () => this.#announce(map));
     if (own === rootGroup) this.copies.sendDue();
+  }
+
+  #purge(): void {
+    const { clock, options } = this.local;
+    const { state, settings } = options;
+    const { purgeDelayMs = defaultPurgeDelayMs } = settings;
+    if (!state.isBetweenSlots || clock.now() < this.#erased.atMs + purgeDelayMs) return;
+    state.versions?.purge(this.#erased.revision);
+    this.#erased = { revision: this.local.revision, atMs: clock.now() };
   }
 
   /** A client address is unknown while its replica is down, which is no reason to remove it. */

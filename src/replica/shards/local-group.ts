@@ -27,17 +27,20 @@ import { usedBytes } from '../../state/quota.js';
 import { shardCommandProblem } from '../../state/shards/command-check.js';
 import { notUpgraded } from '../../state/shards/commands.js';
 import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
-import { rootGroup } from '../../state/shards/map.js';
+import { isVacant, rootGroup } from '../../state/shards/map.js';
 import { readPiece, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
+import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { invalidArgument, logCallError } from '../call-errors.js';
 import type { ReplicaSettings } from '../replica-options.js';
-import type { TransferChunk } from '../snapshots/transfer.js';
 import { RequestSampler } from './request-sampler.js';
 import { Tasks } from './tasks.js';
 
 export interface LocalGroupOptions {
-  readonly settings: Pick<ReplicaSettings, 'clock' | 'random' | 'logger' | 'pieceBytes' | 'trace'>;
+  readonly settings: Pick<
+    ReplicaSettings,
+    'clock' | 'random' | 'logger' | 'pieceBytes' | 'purgeDelayMs' | 'trace'
+  >;
   readonly state: KeyValueStateMachine;
   readonly registry: PeerRegistry;
   readonly log: Pick<ReplicatedLog<Result>, 'propose'>;
@@ -86,8 +89,8 @@ export class LocalGroup {
   readonly sampler: RequestSampler;
   readonly tasks: Tasks;
   readonly clock: Clock;
-  /** Saves the keys of all groups. The API provides it, because it has the links to them. */
-  saveAll: ((signal: CancelSignal) => AsyncIterable<TransferChunk>) | undefined;
+  /** Reads the keys of all groups. The API provides it, because it has the links to them. */
+  readAll: ((signal: CancelSignal) => Promise<SavedKeys>) | undefined;
   /** Set when another group reports that a later map lacks this one, which has no keys. Not stored: a replica asks again after its start. */
   isRemoved = false;
   #advancing: Promise<unknown> | undefined;
@@ -188,7 +191,11 @@ export class LocalGroup {
     const { state, log, settings, closing } = this.options;
     const problem = parseField(() => shardCommandProblem(command));
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
-    if (!state.version.hasShards) throw shardsRefused(notUpgraded);
+    // Replicas of earlier releases would not store such a map.
+    const hasVacancy =
+      command.kind?.$case === 'copy' && command.kind.value.map?.groups.some(isVacant) === true;
+    if (!state.version.hasShards || (hasVacancy && !state.version.hasVacantGroups))
+      throw shardsRefused(notUpgraded);
     const expired = new Cancellation();
     const timer = settings.clock.timer(proposalTimeoutMs, () => expired.abort());
     const ended = anySignal(expired, closing);

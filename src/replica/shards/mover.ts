@@ -1,8 +1,8 @@
 import { Phase, Step, type Holding, type Move, type MoveStep } from '../../../gen/synod/shard/v1/state.js';
 import { usedHistoryLimitBytes } from '../../state/limits.js';
 import { ReadView } from '../../state/read-view.js';
-import { holdingOf, isLeaving } from '../../state/shards/holdings.js';
-import { rootGroup } from '../../state/shards/map.js';
+import { holdingOf, isLeaving, isReadable } from '../../state/shards/holdings.js';
+import { groupOf, isVacant, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { pieceBytes } from '../../state/shards/pieces.js';
 import { neededBytesOf, noRoomIn } from '../../state/shards/room.js';
@@ -31,6 +31,7 @@ export class Mover {
   /** Does what this group can do now, and must be called again while the map has the move. @throws CallError */
   async run(): Promise<void> {
     const { move, local } = this;
+    if (this.#isAlone) return this.#endAlone();
     if (local.number === move.target) {
       // The source can have failed after the activation.
       const { phase, floor = 0 } = this.#holding ?? {};
@@ -62,6 +63,26 @@ export class Mover {
       await this.#step(move.source, Step.CANCEL, {
         problem: 'the history grew too fast during the move; split the shard, or retry under less load',
       });
+  }
+
+  /** The other group is lost, so this one keeps the keys if it has a complete copy, unless the map says otherwise (S27). */
+  async #endAlone(): Promise<void> {
+    const { move, local } = this;
+    const isSource = local.number === move.source;
+    // Neither step changes a move that is far enough to matter, and both return its state as of the log.
+    let holding = await this.#step(local.number, isSource ? Step.CANCEL : Step.EXPECT);
+    if (!this.#isSwitched) holding = await this.#step(local.number, Step.TAKE_OVER);
+    if (holding?.phase === Phase.RELEASED && !this.#isSwitched) return;
+    holding = isSource
+      ? await this.#repeat(local.number, Step.DROP, Phase.RELEASED)
+      : await this.#repeat(local.number, Step.DISCARD, Phase.DISCARDING);
+    if (holding?.phase === Phase.SERVING) await this.#switch(local.revision);
+    await this.#finish('');
+    const isKept = holding !== undefined && isReadable(holding);
+    local.options.settings.logger.warn('shard-move-ended', 'ended a move whose other group is lost', {
+      ...this.#details,
+      isKept,
+    });
   }
 
   /** Returns the state of the source. */
@@ -129,12 +150,8 @@ export class Mover {
   }
 
   async #switch(floor: number): Promise<void> {
-    const { move, local } = this;
-    if (partsIn(mapOf(local.sharding).shards, move).some(({ group }) => group !== move.target))
-      await this.applyIn(
-        rootGroup,
-        mapCommand({ $case: 'switch', value: { move: move.number, floor, problem: '' } }),
-      );
+    const value = { move: this.move.number, floor, problem: '' };
+    if (!this.#isSwitched) await this.applyIn(rootGroup, mapCommand({ $case: 'switch', value }));
   }
 
   async #finish(problem: string, frozenMs?: number): Promise<void> {
@@ -144,10 +161,11 @@ export class Mover {
     );
   }
 
-  async #repeat(group: number, step: Step, during: Phase): Promise<void> {
+  async #repeat(group: number, step: Step, during: Phase): Promise<Holding | undefined> {
     let holding: Holding | undefined;
     do holding = await this.#step(group, step);
     while (holding?.phase === during);
+    return holding;
   }
 
   async #step(group: number, step: Step, details?: Partial<MoveStep>): Promise<Holding | undefined> {
@@ -155,6 +173,16 @@ export class Mover {
     const { holding, spareBytes = Infinity } = await this.applyIn(group, { kind: { $case: 'step', value } });
     if (group === this.move.target) this.#spareBytes = spareBytes;
     return holding;
+  }
+
+  get #isSwitched(): boolean {
+    const { move, local } = this;
+    return partsIn(mapOf(local.sharding).shards, move).every(({ group }) => group === move.target);
+  }
+
+  get #isAlone(): boolean {
+    const { move, local } = this;
+    return [move.source, move.target].some((group) => isVacant(groupOf(mapOf(local.sharding), group)));
   }
 
   get #holding(): Holding | undefined {

@@ -91,6 +91,7 @@ export class StateKeeper {
     return (
       this.hasGarbage ||
       this.#deletionCount() > 0 ||
+      this.#hasErasures() ||
       (stored !== undefined && version.hasSummarizedKeys && stored.counts?.isSummarized !== true)
     );
   }
@@ -167,6 +168,12 @@ export class StateKeeper {
 
   #deletionCount(): number {
     return this.options.state.versions?.deletions.length ?? 0;
+  }
+
+  /** Whether a commit would purge erased versions, or store them so that the next one can. */
+  #hasErasures(): boolean {
+    const { stored, erasures = [], purgeable = [] } = this.options.state.versions ?? {};
+    return purgeable.length > 0 || (erasures.at(-1)?.revision ?? 0) > (stored?.progress.revision ?? Infinity);
   }
 
   #commitChanges(): number {
@@ -274,6 +281,9 @@ export class StateKeeper {
     stored.expireHolds();
     do await this.commit();
     while (isCurrent() && this.hasGarbage && stored.progress.swept.modRevision < needed);
+    state.versions?.purge(lastRevision);
+    while (isCurrent() && (state.versions?.purgeable[0]?.revision ?? Infinity) <= lastRevision)
+      await this.commit();
     const copy: Copy = { file: await files.create(), nextKey: '\0' };
     try {
       this.#copy = copy;

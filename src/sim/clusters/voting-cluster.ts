@@ -332,6 +332,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
       sliceLimits: this.#options.sliceLimits,
       pieceBytes: this.#options.group?.pieceBytes,
+      purgeDelayMs: this.#options.group?.purgeDelayMs,
       reads: this.#options.reads,
       onApplied: (slot, commands, results) => {
         recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });

@@ -15,6 +15,7 @@ export interface GroupOptions {
   /** Of the hosts and the cluster id. */
   readonly namePrefix: string;
   readonly pieceBytes: number;
+  readonly purgeDelayMs?: number;
   readonly connectFrom: (host: string, process: SimulatedProcess) => ConnectToGroup;
   readonly onStarted: (replica: Replica) => void;
 }

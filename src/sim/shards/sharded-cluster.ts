@@ -200,6 +200,7 @@ export class ShardedCluster implements SimulatedCluster, Activity {
       group: {
         namePrefix: `group-${number}-`,
         pieceBytes: 4000 << (this.plan.seed % 4),
+        purgeDelayMs: 1000 * (this.plan.seed % 3),
         connectFrom: (host, process) => this.#connectFrom(host, process),
         onStarted: (replica) => this.#monitor.follow(number, replica),
       },

@@ -173,7 +173,7 @@ export function encodeAdministration(value: Administration): Uint8Array {
 /** @throws Error if the bytes are invalid */
 export function decodeAdministration(bytes: Uint8Array): Administration {
   if (bytes.length === 0) return initialAdministration;
-  const { auth, pending, sharding, origin, ...rest } = wire.Administration.decode(bytes);
+  const { auth, pending, sharding, origin, layout, ...rest } = wire.Administration.decode(bytes);
   if (auth === undefined) throw new Error('the users and roles are missing');
   return {
     ...rest,
@@ -181,5 +181,6 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     pending: pending.map(changeFromWire),
     ...(sharding && { sharding }),
     ...(origin && { origin }),
+    ...(layout && { layout }),
   };
 }

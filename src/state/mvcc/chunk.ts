@@ -86,6 +86,27 @@ export class Chunk {
     return copy;
   }
 
+  /** Returns a copy without what some of its changes have counted. The changes themselves stay. */
+  without(share: Chunk): Chunk {
+    const copy = this.after(0);
+    copy.released.subtract(share.released);
+    for (const name of ['releasedVersions', 'changeCount', 'bytes'] as const) copy[name] -= share[name];
+    return copy;
+  }
+
+  /** Returns a copy with the same counters that does not refer to some versions. */
+  purged(isPurged: (version: Version) => boolean): Chunk {
+    const copy = this.after(Infinity);
+    for (const [position, change] of this.changes.entries()) {
+      if (isPurged(change)) continue;
+      const before = this.superseded[position];
+      copy.changes.push(change);
+      copy.superseded.push(before && isPurged(before) ? undefined : before);
+      if (isTombstone(change)) copy.tombstones.push(change);
+    }
+    return copy;
+  }
+
   #release(version: Version): void {
     this.released.add(version);
     this.releasedVersions += 1;
@@ -102,13 +123,20 @@ export const chunkCounters = [
   'supersededCount',
 ] as const;
 
+/** The number of changes before an index of a revision. An erasure can leave gaps in the indexes. */
+const positionIn = (chunk: Chunk | undefined, revision: number, index: number): number =>
+  countBefore(
+    chunk?.changes ?? [],
+    (change) => change.modRevision < revision || (change.modRevision === revision && change.index < index),
+  );
+
 /** The preceding version of the same key, also if it is a tombstone. Undefined if there is none or it is compacted. */
 export function versionBefore(
   chunks: readonly Chunk[],
   { modRevision, index }: Version,
 ): Version | undefined {
   const chunk = chunks[countBefore(chunks, (one) => one.firstRevision <= modRevision) - 1];
-  return chunk?.superseded[countBefore(chunk.changes, (change) => change.modRevision < modRevision) + index];
+  return chunk?.superseded[positionIn(chunk, modRevision, index)];
 }
 
 /** The changes of consecutive chunks; see `VersionedStore.changes`. */
@@ -119,8 +147,7 @@ export function* changesIn(
   compactRevision: number,
 ): Generator<StoreEvent> {
   let next = Math.max(0, countBefore(chunks, ({ firstRevision }) => firstRevision <= revision) - 1);
-  let position =
-    countBefore(chunks[next]?.changes ?? [], ({ modRevision }) => modRevision < revision) + skipped;
+  let position = positionIn(chunks[next], revision, skipped);
   for (let chunk = chunks[next]; chunk !== undefined; chunk = chunks[next]) {
     for (let change = chunk.changes[position]; change !== undefined; change = chunk.changes[position]) {
       const isCompacted = change.modRevision <= compactRevision;

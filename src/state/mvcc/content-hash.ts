@@ -28,6 +28,7 @@ export function* hashesOutside(
   }
   for (const { change, before } of reader.changes(chunks[position]?.firstRevision ?? last + 1, 0, 0)) {
     if (change.modRevision > last) return;
+    if (reader.isErased(change)) continue;
     if (change.modRevision > revision || isTombstone(change)) yield change;
     if (change.modRevision <= revision && before !== undefined) yield before;
   }

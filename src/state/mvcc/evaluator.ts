@@ -20,7 +20,7 @@ import {
   type Relation,
 } from './transaction.js';
 import { noBytes, valueOf, hashBytes, revisionOf, type Version } from './version.js';
-import { comparedBytes, writtenBytes, itemsPerKey } from './work.js';
+import { comparedBytes, writtenBytes } from './work.js';
 
 /** Visits the keys of a compare until `visit` returns false, and returns whether it never did. */
 export type Scan = (compare: Compare, visit: (version: Version) => boolean) => Sliced<boolean>;
@@ -141,7 +141,7 @@ function put(store: VersionedStore, { key, value, lease, keepsLease }: PutOperat
 
 function* deleteRange(store: VersionedStore, range: KeyRange, budget: SliceBudget | undefined): Sliced<void> {
   if (range.end === undefined) {
-    budget?.spend(itemsPerKey(store), range.key.length);
+    budget?.spend(store.reader.itemsPerKey, range.key.length);
     store.delete(range);
     return;
   }
@@ -169,7 +169,7 @@ function* scanNewest(
         next = { key, end: range.end };
         break;
       }
-      budget?.spend(itemsPerKey(store), key.length + bytesPerKey);
+      budget?.spend(store.reader.itemsPerKey, key.length + bytesPerKey);
       if (version !== undefined) versions.push(version);
     }
     if (!versions.every(visit)) return false;

@@ -40,6 +40,11 @@ export class FollowedHistory {
     return [...this.history.inMemory];
   }
 
+  /** See `History.chunkAt`. */
+  chunkAt(revision: number): Chunk {
+    return this.history.chunkAt(revision);
+  }
+
   /** See `VersionedStore.changes`. */
   changes(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
     return this.store.reader.changes(revision, skipped, compactRevision);

@@ -167,6 +167,31 @@ export class History {
     return this.#drop(count);
   }
 
+  /** @param revision at least `firstRevision` */
+  chunkAt(revision: number): Chunk {
+    return this.#chunks[positionOf(this.#chunks, revision)] ?? this.#last;
+  }
+
+  /** Takes what erased changes have counted out of their chunk. */
+  uncount(share: Chunk): void {
+    this.#replace(this.chunkAt(share.firstRevision).without(share));
+    this.#bytes -= share.bytes;
+  }
+
+  /** Forgets some versions. Readers that hold the chunks keep them. */
+  purge(isPurged: (version: Version) => boolean): void {
+    for (const chunk of this.chunks()) this.#replace(chunk.purged(isPurged));
+  }
+
+  #replace(chunk: Chunk): void {
+    const { firstRevision } = chunk;
+    for (const chunks of [this.#chunks, this.#inMemory]) {
+      const position = positionOf(chunks, firstRevision);
+      if (chunks[position]?.firstRevision === firstRevision) chunks[position] = chunk;
+    }
+    if (this.#last.firstRevision === firstRevision) this.#last = chunk;
+  }
+
   /** The present chunks. The last one may still grow. */
   chunks(): readonly Chunk[] {
     return [...this.#chunks];
@@ -182,3 +207,6 @@ export class History {
 }
 
 const noChunks: Chunk[] = [];
+
+const positionOf = (chunks: readonly Chunk[], revision: number): number =>
+  countBefore(chunks, ({ firstRevision }) => firstRevision <= revision) - 1;

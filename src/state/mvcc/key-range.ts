@@ -18,6 +18,13 @@ export const endOf = ({ key, end }: KeyRange): string | undefined =>
 export const contains = ({ key: first, end }: KeyRange, key: string): boolean =>
   end === undefined ? key === first : key >= first && (end === unlimited || key < end);
 
+export function covers(outer: KeyRange, inner: KeyRange): boolean {
+  const [outerEnd, innerEnd] = [endOf(outer), endOf(inner)];
+  return (
+    outer.key <= inner.key && (outerEnd === undefined || (innerEnd !== undefined && innerEnd <= outerEnd))
+  );
+}
+
 export function overlaps(one: KeyRange, other: KeyRange): boolean {
   return contains(one, other.key) || contains(other, one.key);
 }

@@ -9,7 +9,6 @@ import type { KeyRange } from './key-range.js';
 import { isSelected, type DeletedKeys, type DeletedPage } from './range-deletion.js';
 import type { VersionedStore } from './store.js';
 import type { LeaseId } from './version.js';
-import { itemsPerKey } from './work.js';
 
 /** A page is read in one turn, so its other keys and its old tombstones count too. */
 const pageLimitRows = 128;
@@ -55,7 +54,7 @@ function* hasMoreRows(
   for (const [key] of store.reader.newest(range)) {
     if ((rowCount += 1) > limitRows) return true;
     if (budget?.isSpent) yield;
-    budget?.spend(itemsPerKey(store), key.length);
+    budget?.spend(store.reader.itemsPerKey, key.length);
   }
   return false;
 }
@@ -67,7 +66,7 @@ function* defer(store: VersionedStore, keys: DeletedKeys, budget: SliceBudget | 
   store.beginDraft();
   for (const version of store.reader.liveSteps(keys.range, undefined)) {
     if (budget?.isSpent) yield;
-    budget?.spend(itemsPerKey(store), version?.key.length ?? 0);
+    budget?.spend(store.reader.itemsPerKey, version?.key.length ?? 0);
     pageRows += 1;
     if (version === undefined || !isSelected(keys, version)) continue;
     if (pageRows >= limitRows) {

@@ -52,7 +52,8 @@ export class LaterReader {
     const { store, stored, revision } = this;
     const at = { revision, horizon: this.#horizon };
     for (let next: string | undefined = range.key; next !== undefined;) {
-      if (stored.adoptions !== this.#adoptions || !stored.hold(revision + 1)) throw new ReadExpired();
+      if (stored.adoptions !== this.#adoptions || !stored.hold(revision + 1, this.#horizon))
+        throw new ReadExpired();
       const rest: KeyRange = { key: next, end: range.end };
       const page: Version[] = [];
       let [rowCount, bytes] = [0, 0];

@@ -13,7 +13,6 @@ import {
   type Transaction,
 } from './transaction.js';
 import type { LeaseId } from './version.js';
-import { itemsPerKey } from './work.js';
 
 /** An operation that runs once for each write of a session. */
 export type StoreOperation =
@@ -91,7 +90,7 @@ function* deleteLeased(store: VersionedStore, id: LeaseId, budget?: SliceBudget)
   if (budget) store.beginDraft();
   for (const key of sorted.keys()) {
     if (budget?.isSpent) yield;
-    budget?.spend(itemsPerKey(store), key.length);
+    budget?.spend(store.reader.itemsPerKey, key.length);
     store.delete(oneKey(key));
   }
 }

@@ -8,6 +8,7 @@ import { IndexEntry } from './disk/key-index.js';
 import type { ReadAhead } from './disk/read-ahead.js';
 import { StoredVersion } from './disk/record.js';
 import type { StoredVersions } from './disk/stored-versions.js';
+import { isErasedBy, type Erasure } from './erasure.js';
 import { compareKeys, endOf, overlaps, unlimited, type KeyRange } from './key-range.js';
 import { DeferredTombstone, type RangeDeletion } from './range-deletion.js';
 import { endsVersion, isTombstone, live, type Version } from './version.js';
@@ -31,6 +32,7 @@ export interface RecentVersions {
   readonly draft: () => Chunk | undefined;
   /** In the order of their revisions. */
   readonly deletions: readonly RangeDeletion[];
+  readonly erasures: readonly Erasure[];
   /** Whether an import has set keys that neither the file nor the chunks have. */
   readonly hasAdopted?: boolean;
 }
@@ -38,6 +40,7 @@ export interface RecentVersions {
 /** A count prefers the index if reading the changes would take longer. */
 const keysPerChange = 2;
 const leastCountedChanges = 64;
+const coldKeyItems = 32;
 
 /** Reads the versions in memory and, behind them, those in the state file. */
 export class VersionReader {
@@ -69,8 +72,22 @@ export class VersionReader {
     return (
       stored === undefined ||
       heldRevision === undefined ||
-      (stored.adoptions === this.#adoptions && stored.hold(heldRevision))
+      (stored.adoptions === this.#adoptions && stored.hold(heldRevision, this.horizon))
     );
+  }
+
+  /** Whether a version that can still be read is no part of the replicated state. */
+  isErased(version: Version): boolean {
+    // A change in memory can refer to a tombstone that a commit has purged meanwhile.
+    return (
+      isErasedBy(this.recent.erasures, version) ||
+      (isTombstone(version) && this.stored?.isPurged(version) === true)
+    );
+  }
+
+  /** The work for a key; one whose pages come from the disk takes as long as many in memory. */
+  get itemsPerKey(): number {
+    return this.isCold ? coldKeyItems : 1;
   }
 
   /** Returns the newest version of a key, given the newest one in memory or in the file. */

@@ -2,7 +2,7 @@ import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js';
 import { History } from './history.js';
 import type { Leases } from './leases.js';
 import { compareKeys, VersionedStore, type StoreRevisions } from './store.js';
-import { checkOrder, follows, StoreTally, type VersionSink } from './tally.js';
+import { follows, StoreTally, type VersionSink } from './tally.js';
 import type { Version } from './version.js';
 
 /** Entries of a node in the B-tree. */
@@ -47,20 +47,16 @@ export class StoreBuilder extends StoreTally implements VersionSink {
 
   /** Repeats the changes in order, and assigns to each the version that it superseded. */
   #history(): History {
-    const history = new History(this.historyRevision, this.limits);
     let next = 0;
-    let last: Version | undefined;
     this.#changes.sort((one, other) => one.modRevision - other.modRevision || one.index - other.index);
     for (const change of this.#changes) {
-      checkOrder(last, change);
-      if (change.index === 0) history.begin(change.modRevision);
+      const chunk = this.chunkOf(change);
       const candidate = this.#superseded[next];
       const isSuperseded = follows(change, candidate);
       if (isSuperseded) next += 1;
-      history.add(change, isSuperseded ? candidate : undefined);
-      last = change;
+      chunk.add(change, isSuperseded ? candidate : undefined);
     }
     if (next < this.#superseded.length) throw new Error('a version has no successor');
-    return history;
+    return new History(this.historyRevision, this.limits, this.chunks);
   }
 }

@@ -1,10 +1,13 @@
 import { HashSum, type Hash64 } from '../../runtime/hash.js';
+import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { hashesOutside, type ContentHash } from './content-hash.js';
 import { Chunk, type StoreEvent } from './chunk.js';
 import type { StoredVersions } from './disk/stored-versions.js';
+import { ErasedKeys, firstKeysToErase } from './erased-keys.js';
+import { isErasedBy, type Erasure } from './erasure.js';
 import { FollowedHistory } from './followed-history.js';
 import { History, type HistoryLimits } from './history.js';
-import { compareKeys, contains, type KeyRange } from './key-range.js';
+import { compareKeys, contains, covers, type KeyRange } from './key-range.js';
 import { nextInLane } from './lanes.js';
 import { Leases } from './leases.js';
 import { RangeDeletion, type DeletedKeys, type DeletedPage } from './range-deletion.js';
@@ -45,6 +48,7 @@ export interface RestoredStore {
   readonly liveBytes: number;
   readonly versionCount: number;
   readonly sum: Hash64;
+  readonly erasures?: readonly Erasure[];
 }
 
 /** The position that includes the changes of a draft. */
@@ -73,11 +77,14 @@ export class VersionedStore implements StoreCounters {
   lane: number | undefined;
   /** See `StateVersion.defersDeletions`. */
   defersDeletions = false;
+  /** Versions through this revision can be missing from the ranges that the group does not serve. It differs between replicas. */
+  purgeRevision: number;
   /** The newest version of each key, unless it is in the state file. */
   #newest: Tree;
   #reader: VersionReader;
   #unstored: Unstored | undefined;
   #deletions: readonly RangeDeletion[] = [];
+  #erasures: readonly Erasure[];
   readonly #history: History;
   readonly #sum = new HashSum();
   #revision: number;
@@ -95,7 +102,8 @@ export class VersionedStore implements StoreCounters {
     this.leases = restored.leases;
     this.#newest = restored.newest;
     this.#history = restored.history;
-    this.#revision = restored.revision;
+    this.#revision = this.purgeRevision = restored.revision;
+    this.#erasures = restored.erasures ?? [];
     this.#compactRevision = restored.compactRevision;
     this.#keyCount = restored.keyCount;
     this.#liveBytes = restored.liveBytes;
@@ -195,6 +203,7 @@ export class VersionedStore implements StoreCounters {
         chunks: () => chunks,
         draft: () => draft,
         deletions: this.#deletions,
+        erasures: this.#erasures,
         hasAdopted,
       },
       this.stored,
@@ -249,6 +258,16 @@ export class VersionedStore implements StoreCounters {
     return this.defersDeletions && this.stored !== undefined;
   }
 
+  /** The erasures that the next commit may purge. A deferred deletion finds its keys by counting, so it needs all of them. */
+  get purgeable(): readonly Erasure[] {
+    const revision = Math.min(
+      this.purgeRevision,
+      this.stored?.unreadThrough ?? 0,
+      (this.#deletions[0]?.record.revision ?? Infinity) - 1,
+    );
+    return this.#erasures.filter((erasure) => erasure.revision <= revision);
+  }
+
   /** The deletions whose tombstones are not all in the state file, oldest first. */
   get deletions(): readonly RangeDeletion[] {
     return this.#deletions;
@@ -280,6 +299,65 @@ export class VersionedStore implements StoreCounters {
     if (origin.isFirst && version === 0) return;
     this.#keyCount += Number(origin.isFirst) - Number(version === 0);
     this.#newest.set(key.text, this.#change(newest, key, value, createRevision, version, lease, origin));
+  }
+
+  /**
+   * Erases the first keys of a range in a revision of its own, and returns the next key. Only the last slice changes the store.
+   * @param fromKey the keys before it were erased by earlier calls, and have not changed since
+   */
+  *erase(
+    range: KeyRange,
+    fromKey: string,
+    limitKeys: number,
+    budget?: SliceBudget,
+  ): Sliced<string | undefined> {
+    const keys = new ErasedKeys(this.#history);
+    yield* firstKeysToErase(this, keys, { ...range, key: fromKey }, limitKeys, budget);
+    for (const key of keys.liveKeys) {
+      const before = this.#newestOf(key);
+      this.hide(key);
+      const tombstone = this.#newest.get(key);
+      if (tombstone !== undefined) keys.count(tombstone, before);
+    }
+    // Each version is a tombstone now, or superseded in the history, so its chunk has released it.
+    for (const share of keys.shares.values()) {
+      this.#history.uncount(share);
+      this.#unstored?.recount(share.firstRevision);
+      this.#sum.subtract(share.released);
+      this.#versionCount -= share.releasedVersions;
+    }
+    if (this.commit() === 0) this.#revision = this.#nextRevision();
+    const erasure = { range: { ...range, end: keys.nextKey ?? range.end }, revision: this.#revision };
+    this.setErasures([...this.#erasures.filter((earlier) => !covers(erasure.range, earlier.range)), erasure]);
+    return keys.nextKey;
+  }
+
+  /** Deletes a key that has moved. The origin 0 hides its old versions from every read, should it return. */
+  hide(key: string): void {
+    this.carry(hashBytes(key), noBytes, { createRevision: 0, modRevision: 0, version: 0 });
+  }
+
+  /** Those that are not purged yet, oldest first. */
+  get erasures(): readonly Erasure[] {
+    return this.#erasures;
+  }
+
+  setErasures(erasures: readonly Erasure[]): void {
+    this.#erasures = erasures;
+    this.#reader = this.#readerOf(this.stored);
+  }
+
+  /** Allows purging the erasures through a revision: at once in memory, and else by later commits. Must be called between slots. */
+  purge(revision: number): void {
+    const due = this.#erasures.filter((erasure) => erasure.revision <= revision);
+    this.purgeRevision = Math.max(this.purgeRevision, due.at(-1)?.revision ?? 0);
+    if (due.length === 0 || this.#unstored !== undefined) return;
+    const isPurged = (version: Version): boolean => isErasedBy(due, version);
+    for (const { range } of due)
+      for (const version of [...this.#reader.steps(range, undefined)])
+        if (version !== undefined && isPurged(version)) this.#newest.delete(version.key);
+    this.#history.purge(isPurged);
+    this.setErasures(this.#erasures.slice(due.length));
   }
 
   /** Keeps the changes from a revision on for `reader`, despite compactions and the limit. Infinity ends that. */
@@ -468,6 +546,7 @@ export class VersionedStore implements StoreCounters {
         chunks: () => this.#history.inMemory,
         draft: () => this.#draft?.chunk,
         deletions: this.#deletions,
+        erasures: this.#erasures,
       },
       stored,
     );

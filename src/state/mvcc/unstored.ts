@@ -8,6 +8,8 @@ const repeatedChange = 0.375;
 export class Unstored {
   /** See `VersionedStore.adopt`. */
   readonly adopted: Version[] = [];
+  /** The first revisions of the chunks whose counters an erasure has changed. */
+  readonly recounted = new Set<number>();
   /** Approximate memory. */
   bytes = 0;
   /** A further change of a key counts as a part of one, because its commit needs no further page of the index. */
@@ -28,6 +30,11 @@ export class Unstored {
     this.adopted.push(version);
     this.#remainder?.unstored.adopted.push(version);
     this.add(version, undefined);
+  }
+
+  recount(firstRevision: number): void {
+    this.recounted.add(firstRevision);
+    this.#remainder?.unstored.recount(firstRevision);
   }
 
   /** Collects what follows a commit that begins now. Sorting it at the end of the commit would block the event loop. */

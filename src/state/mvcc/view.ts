@@ -41,6 +41,10 @@ export interface StoreView extends StoreCounters {
   superseded(): Iterable<Version>;
   /** As the two above, for a caller that must not block the event loop. */
   steps(kind: 'newest' | 'superseded'): Steps<Version>;
+  /** Replicas forget the other versions at different times. */
+  isKept(version: Version): boolean;
+  /** The first revision of each chunk of the history. */
+  borders(): number[];
   /** For the caller of `steps`. */
   readonly ahead: ReadAhead;
   /** Also returns changes after `revision`. */
@@ -54,6 +58,8 @@ export function viewOf(
 ): StoreView {
   const { revision, historyRevision } = counters;
   const ahead = new ReadAhead(true);
+  const isKept = (version: Version): boolean =>
+    !reader.isErased(version) && !(isTombstone(version) && version.modRevision < historyRevision);
   function* superseding(): Generator<Version> {
     for (const [position, { firstRevision, supersededCount }] of chunks.entries()) {
       const end = chunks[position + 1]?.firstRevision ?? revision + 1;
@@ -69,16 +75,15 @@ export function viewOf(
       kind === 'newest'
         ? reader.steps(withPrefix(''), { revision }, ahead)
         : reader.superseded(superseding(), ahead);
-    for (const version of versions)
-      yield version !== undefined && isTombstone(version) && version.modRevision < historyRevision
-        ? undefined
-        : version;
+    for (const version of versions) yield version !== undefined && isKept(version) ? version : undefined;
   }
   return {
     ...counters,
     reader,
     ahead,
     steps,
+    isKept,
+    borders: () => chunks.map(({ firstRevision }) => firstRevision),
     newest: () => resultsOf(steps('newest')),
     superseded: () => resultsOf(steps('superseded')),
   };

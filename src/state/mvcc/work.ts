@@ -11,11 +11,6 @@ export const comparedBytes = (compare: Compare): number =>
 
 export const writtenBytes = ({ key, value }: PutOperation): number => key.length + (value?.length ?? 0);
 
-/** A key whose pages come from the disk takes as long as this many in memory. */
-const coldKeyItems = 32;
-
-export const itemsPerKey = ({ reader }: VersionedStore): number => (reader.isCold ? coldKeyItems : 1);
-
 /** Spends the work for the keys of a range, but stops counting when the budget is spent. */
 function spendOnRange(
   store: VersionedStore,
@@ -27,7 +22,7 @@ function spendOnRange(
   if (range.end === undefined) return;
   for (const [key] of store.reader.newest(range)) {
     if (budget.isSpent) return;
-    budget.spend(itemsPerKey(store), key.length + bytesPerKey);
+    budget.spend(store.reader.itemsPerKey, key.length + bytesPerKey);
   }
 }
 
@@ -62,6 +57,6 @@ function spendOnBranch(
 export function spendOnLease(store: VersionedStore, id: LeaseId, budget: SliceBudget): void {
   for (const key of store.leases.keys(id)) {
     if (budget.isSpent) return;
-    budget.spend(itemsPerKey(store), key.length);
+    budget.spend(store.reader.itemsPerKey, key.length);
   }
 }

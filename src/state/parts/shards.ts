@@ -27,7 +27,7 @@ export const shardsPart: Part<'shard'> = {
     shard: {
       toWire: ({ command }) => ({ $case: 'shard', value: command }),
       problem: ({ command }) => shardCommandProblem(command),
-      apply({ state }, { command }) {
+      *apply({ state, budget }, { command }) {
         const { version, requests, admits } = state;
         const store = state.store.versions;
         if (!version.hasShards || !store)
@@ -40,8 +40,8 @@ export const shardsPart: Part<'shard'> = {
           state.limits = limits;
           return isAdmitted;
         };
-        const context = { store, requests, lengthenHistory, hasRoom, admits, version };
-        const { administration, result } = applyShardCommand(state.administration, context, command);
+        const context = { store, requests, lengthenHistory, hasRoom, admits, version, budget };
+        const { administration, result } = yield* applyShardCommand(state.administration, context, command);
         state.administration = administration;
         return { kind: 'sharded', result };
       },

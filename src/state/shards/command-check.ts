@@ -14,7 +14,7 @@ import { highestRequestLimits } from '../limits.js';
 import { unlimited } from '../mvcc/key-range.js';
 import { lastRevision } from '../mvcc/lanes.js';
 import { requestIdProblem } from '../validate.js';
-import { groupOf, rootGroup } from './map.js';
+import { groupOf, isVacant, rootGroup } from './map.js';
 import { mapLimits } from './map-changes.js';
 import { isPartition } from './map-differences.js';
 import { requestsIn } from './pieces.js';
@@ -43,6 +43,8 @@ function changeProblem({ kind }: MapChange): string | undefined {
     case 'announce':
     case 'replace':
       return unless(isGroup(kind.value), 'a group has no address');
+    case 'vacate':
+      return unless(kind.value.clusterId !== '' && isVacant(kind.value), 'the vacancy is invalid');
     case 'leave':
       return unless(
         kind.value.numbers.length <= mapLimits.groups,
@@ -77,7 +79,7 @@ function copyProblem({ group, map, administration, revision, basis }: Copy): str
   const isValid =
     map?.shards.every(isSpan) === true &&
     map.moves.every(isSpan) &&
-    map.groups.every(isGroup) &&
+    map.groups.every(({ clusterId }) => clusterId !== '') &&
     group > rootGroup &&
     group <= mapLimits.groups &&
     (basis !== undefined || (isPartition(map.shards) && groupOf(map, group) !== undefined));
@@ -98,7 +100,7 @@ const isVersionOf = (
     : createRevision <= modRevision);
 
 function stepProblem({ step, move, piece, floor }: MoveStep): string | undefined {
-  if (move === undefined || move.number === 0 || !isSpan(move) || step < Step.BEGIN || step > Step.DISCARD)
+  if (move === undefined || move.number === 0 || !isSpan(move) || step < Step.BEGIN || step > Step.TAKE_OVER)
     return 'the move is invalid';
   if (piece === undefined) return revisionProblem(floor);
   const isValid =

@@ -1,5 +1,6 @@
 import {
   Phase,
+  Step,
   type Copy,
   type Group,
   type MapChange,
@@ -8,12 +9,12 @@ import {
   type ShardMap,
   type ShardResult,
 } from '../../../gen/synod/shard/v1/state.js';
+import type { Sliced } from '../../runtime/time-slices.js';
 import type { Administration } from '../administration.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { initialCounters, type VersionedStore } from '../mvcc/store.js';
-import type { StateVersion } from '../versions.js';
-import { holdingOf, isLeaving, noKeys, unjoined } from './holdings.js';
+import { awaitsRoot, holdingOf, isLeaving, noKeys, unjoined } from './holdings.js';
 import { applyLeaseStep } from './leases.js';
 import { firstMap, groupOf, rootGroup } from './map.js';
 import { changeMap } from './map-changes.js';
@@ -22,10 +23,6 @@ import { mapOf, withNextMap } from './map-versions.js';
 import { applyMoveStep, type MoveContext } from './move-steps.js';
 import { isEmpty, type StoreCounts } from './origin.js';
 import { isReclaimed, reclaim, reclaimProblem } from './reclaim.js';
-
-export interface ShardContext extends MoveContext {
-  readonly version: StateVersion;
-}
 
 export const noResult: ShardResult = { holding: undefined, group: undefined };
 
@@ -96,13 +93,18 @@ export function withCompaction(before: Administration, revision: number): Admini
 
 function withChange(
   before: Administration,
-  { store, version }: ShardContext,
+  { store, version }: MoveContext,
   { root, kind, byLoad, lostClusterId }: MapChange,
 ): Administration | string {
   const { sharding = root && onlyGroup(root) } = before;
   if (sharding?.group !== rootGroup) return 'only group 1 changes the map';
   if (before.isImporting) return 'the cluster is closed until `synod migrate` completes';
-  if (kind?.$case === 'replace' && version.hasOrigins && lostClusterId !== undefined) {
+  if (kind?.$case === 'vacate' && !version.hasVacantGroups) return notUpgraded;
+  if (
+    (kind?.$case === 'replace' || kind?.$case === 'vacate') &&
+    version.hasOrigins &&
+    lostClusterId !== undefined
+  ) {
     // The evidence of a loss holds for one cluster, and not for a successor that a concurrent call has installed (S23).
     const { clusterId = lostClusterId } = groupOf(mapOf(sharding), kind.value.number) ?? {};
     if (clusterId !== lostClusterId && clusterId !== kind.value.clusterId)
@@ -117,12 +119,12 @@ function withChange(
 }
 
 /** @param result receives what the proposer needs to know */
-function applied(
+function* applied(
   before: Administration,
-  context: ShardContext,
+  context: MoveContext,
   { kind }: ShardCommand,
   result: ShardResult,
-): Administration | string {
+): Sliced<Administration | string> {
   const { store } = context;
   switch (kind?.$case) {
     case 'advance':
@@ -131,6 +133,8 @@ function applied(
     case 'change':
       return withChange(before, context, kind.value);
     case 'enrol':
+      if (before.sharding && awaitsRoot(before.sharding))
+        return { ...before, sharding: { ...before.sharding, rootClusterId: kind.value } };
       return enrolmentProblem(before, store, kind.value) ?? enrol(before, store, kind.value);
     case 'copy': {
       const map = wholeMap(mapOf(before.sharding), kind.value);
@@ -140,7 +144,7 @@ function applied(
     case 'step': {
       const { move } = kind.value;
       if (before.sharding === undefined || move === undefined) return 'this cluster has no shards';
-      const sharding = applyMoveStep(before.sharding, context, move, kind.value);
+      const sharding = yield* applyMoveStep(before.sharding, context, move, kind.value);
       result.holding = holdingOf(sharding, move);
       return { ...before, sharding };
     }
@@ -157,7 +161,8 @@ function applied(
     }
     case 'reclaim': {
       const isFree = before.sharding
-        ? before.sharding.group === 0 && before.sharding.rootClusterId === kind.value.rootClusterId
+        ? before.sharding.group === 0 &&
+          ['', kind.value.rootClusterId].includes(before.sharding.rootClusterId)
         : !before.isImporting;
       if (!isFree) return 'it is in use; restore the keys to a new cluster';
       // A client can have written since the proposer checked.
@@ -180,13 +185,17 @@ export function configureStore(store: VersionedStore, sharding: Sharding | undef
   store.holdHistory(Math.min(...(sharding?.holdings.filter(isLeaving).map(({ base }) => base) ?? [])));
 }
 
-export function applyShardCommand(
+/** The history of a few keys can be long. */
+export const mayErase = ({ kind }: ShardCommand): boolean =>
+  kind?.$case === 'step' && (kind.value.step === Step.DROP || kind.value.step === Step.DISCARD);
+
+export function* applyShardCommand(
   before: Administration,
-  context: ShardContext,
+  context: MoveContext,
   command: ShardCommand,
-): { readonly administration: Administration; readonly result: ShardResult } {
+): Sliced<{ readonly administration: Administration; readonly result: ShardResult }> {
   const result = { ...noResult };
-  const next = applied(before, context, command, result);
+  const next = yield* applied(before, context, command, result);
   if (typeof next === 'string') return { administration: before, result: { ...noResult, problem: next } };
   configureStore(context.store, next.sharding);
   return { administration: next, result };

@@ -46,6 +46,15 @@ export const isWritable = ({ phase }: Holding): boolean =>
 export const isReadable = (holding: Holding): boolean =>
   isWritable(holding) || holding.phase === Phase.FROZEN;
 
+/** Whether the source of a move has released a range, but still has all of its keys. */
+export function isUndropped({ phase, move, cursor }: Holding, { holdings }: Sharding): boolean {
+  const first = holdings.find((holding) => holding.move === move);
+  return phase === Phase.RELEASED && cursor?.key === first?.start && cursor?.revision === 0;
+}
+
+/** Whether a cluster was restored as a group, and no group 1 has enrolled it yet. */
+export const awaitsRoot = (sharding: Sharding | undefined): boolean => sharding?.rootClusterId === '';
+
 export const holdingsIn = ({ holdings }: Sharding, ranges: readonly KeyRange[]): Holding[] =>
   ranges.flatMap((range) =>
     range.end === undefined ? partAt(holdings, range.key) : partsIn(holdings, spanOf(range)),

@@ -83,6 +83,14 @@ export function copyLease(
   return copy;
 }
 
+/** For a restored group other than group 1, which has the same leases without a share. */
+export function turnIntoCopies(store: VersionedStore): void {
+  for (const lease of store.leases.view().entries()) {
+    store.leases.remove(lease);
+    copyLease(store, nameOf(lease));
+  }
+}
+
 /** After a move: adoptions do not outlast it, because the lease can end while the keys are elsewhere. */
 export function pruneCopies(store: VersionedStore, moved: Span): void {
   for (const lease of store.leases.view().entries()) {

@@ -11,7 +11,7 @@ import type {
 import { countBefore } from '../../runtime/binary-search.js';
 import { compareKeys } from '../mvcc/key-range.js';
 import { laneCount } from '../mvcc/lanes.js';
-import { groupOf, rootGroup, spread, withMoves } from './map.js';
+import { groupOf, isVacant, movesOf, rootGroup, spread, withMoves } from './map.js';
 import { withBorders, withPlan } from './map-plans.js';
 import { overlaps, partsIn, prefixSpan, quotedKey, updated, type Span } from './spans.js';
 import { isBetweenUnits, ruleOf, unitOf } from './units.js';
@@ -64,7 +64,7 @@ function remove(map: ShardMap, number: number): Changed {
   if (number === rootGroup) return 'group 1 holds the map, so it can be drained but not removed';
   const isInUse =
     map.shards.some(({ group, target }) => group === number || target === number) ||
-    map.moves.some(({ source, target }) => source === number || target === number);
+    movesOf(map, number).length > 0;
   if (isInUse || !removed.isDraining)
     return `group ${number} is not drained; run \`synod group drain ${number}\` first`;
   return { ...map, groups: map.groups.filter((group) => group !== removed) };
@@ -75,7 +75,7 @@ export function replacementProblem(map: ShardMap, number: number): string | unde
   if (groupOf(map, number) === undefined) return unknownGroup(number);
   if (number === rootGroup)
     return 'group 1 holds the map, so it cannot be replaced; restore a backup of the cluster';
-  return map.moves.some(({ source, target }) => source === number || target === number)
+  return movesOf(map, number).length > 0
     ? `group ${number} has an unfinished move, so its keys are not known; restore a backup of the cluster`
     : undefined;
 }
@@ -87,6 +87,14 @@ const replace = (map: ShardMap, next: Group): Changed =>
       group.number === next.number ? { ...next, isDraining: group.isDraining } : group,
     ),
   };
+
+/** No group is left to end a move between two lost ones, so the map keeps its present owner. */
+function vacate(map: ShardMap, place: Group): Changed {
+  const next = replace({ ...map, moves: [] }, place);
+  if (typeof next === 'string') return next;
+  const isLost = (number: number): boolean => isVacant(groupOf(next, number));
+  return { ...next, moves: map.moves.filter(({ source, target }) => !isLost(source) || !isLost(target)) };
+}
 
 const announce = (map: ShardMap, { clusterId, peerAddresses, clientAddresses }: Group): Changed => ({
   ...map,
@@ -154,6 +162,8 @@ function advanceMove(
 ): Changed {
   const move = map.moves.find((one) => one.number === number);
   if (move === undefined) return map;
+  // The source can have taken the keys back (S27).
+  if (step === 'switch' && isVacant(groupOf(map, move.target))) return `group ${move.target} is lost`;
   if (step === 'switch') return withShards(map, move, () => ({ group: move.target }));
   const rest = { ...map, moves: map.moves.filter((one) => one !== move) };
   return withShards(rest, move, (shard) =>
@@ -185,6 +195,8 @@ function edited(map: ShardMap, change: MapChange['kind']): Changed {
       return withShards(map, change.value, (shard) => givenUp(shard, cancelledByOperator));
     case 'replace':
       return replace(map, change.value);
+    case 'vacate':
+      return vacate(map, change.value);
     case 'manual':
       return { ...map, isManual: change.value || undefined };
     case 'balance':

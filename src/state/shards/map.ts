@@ -1,4 +1,4 @@
-import type { Assignment, Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
+import type { Assignment, Group, Move, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { allKeys, partsIn } from './spans.js';
 import { ruleOf } from './units.js';
 
@@ -19,6 +19,20 @@ export const firstMap = (root: Group): ShardMap => ({
   ...emptyMap,
   groups: [{ ...root, number: rootGroup }],
 });
+
+/** The place of a group that is lost, or not restored yet. No move begins from or to it. */
+export const vacancy = (number: number, clusterId: string): Group => ({
+  number,
+  clusterId,
+  peerAddresses: [],
+  clientAddresses: [],
+  isDraining: false,
+});
+
+export const isVacant = (group: Group | undefined): boolean => group?.peerAddresses.length === 0;
+
+export const movesOf = ({ moves }: ShardMap, group: number): Move[] =>
+  moves.filter(({ source, target }) => source === group || target === group);
 
 export const groupOf = ({ groups }: Pick<ShardMap, 'groups'>, number: number): Group | undefined =>
   groups[number - 1]?.number === number
@@ -71,6 +85,7 @@ export function withMoves(map: ShardMap): ShardMap {
   for (const shard of map.shards) {
     const { start, end, group: source, target } = shard;
     if (source === target || moving.has(shard) || pairs.has(`${source} ${target}`)) continue;
+    if (isVacant(groupOf(map, source)) || isVacant(groupOf(map, target))) continue;
     pairs.add(`${source} ${target}`);
     moves.push({ number: (lastMove += 1), start, end, source, target });
   }

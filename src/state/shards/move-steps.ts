@@ -8,14 +8,16 @@ import {
   type Piece,
   type Sharding,
 } from '../../../gen/synod/shard/v1/state.js';
+import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
+import { oneKey } from '../mvcc/key-range.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import type { Admission } from '../mvcc/transaction.js';
-import { hashBytes, noBytes } from '../mvcc/version.js';
-import { highest, holdingOf, isLeaving, isReadable } from './holdings.js';
+import type { StateVersion } from '../versions.js';
+import { highest, holdingOf, isLeaving, isReadable, isUndropped } from './holdings.js';
 import { copyLease, pruneCopies, withRaisedFence } from './leases.js';
 import { rootGroup } from './map.js';
 import { importPiece, pieceBytes, type GroupData } from './pieces.js';
-import { keyRangeOf, partsIn, updated, type Span } from './spans.js';
+import { includes, keyRangeOf, partsIn, updated, type Span } from './spans.js';
 
 export interface MoveContext extends GroupData {
   /** Whether the quota has room for this many keys and bytes. */
@@ -23,6 +25,8 @@ export interface MoveContext extends GroupData {
   /** As `hasRoom`, but a refusal raises the alarm, as that of a client's write does. */
   readonly admits: Admission;
   readonly lengthenHistory: () => void;
+  readonly version: StateVersion;
+  readonly budget?: SliceBudget | undefined;
 }
 
 /** How a step changes the holdings of its move; undefined if it has no effect. */
@@ -30,6 +34,8 @@ type Change = Partial<Holding> | undefined;
 
 /** Part of the state version. */
 const keysPerDeletion = 512;
+/** Part of the state version. A lost group can have written above the last revision that it reported. */
+export const revisionMargin = 2 ** 36;
 
 export const cursorAt = (key: string): Cursor => ({ pieces: 0, key, revision: 0, index: 0, request: 0 });
 
@@ -52,11 +58,29 @@ export function deleteSome(store: VersionedStore, { end }: Span, { key: start }:
   const keys: string[] = [];
   for (const { key } of store.range(keyRangeOf({ start, end }))) if (keys.push(key) > keysPerDeletion) break;
   const [next] = keys.splice(keysPerDeletion);
-  // Revision 0 hides the old versions from every read, should the range return.
-  for (const key of keys)
-    store.carry(hashBytes(key), noBytes, { createRevision: 0, modRevision: 0, version: 0 });
+  for (const key of keys) store.hide(key);
   store.commit();
   return next === undefined ? undefined : { cursor: cursorAt(next) };
+}
+
+/** As `deleteSome`, but frees the keys and their history at once if the state version can (S26). */
+function* freeSome({ store, version, budget }: MoveContext, move: Move, cursor: Cursor): Sliced<Change> {
+  if (!version.erasesMovedKeys) return deleteSome(store, move, cursor);
+  // The keys that an earlier state version has deleted still have their history.
+  const fromKey = cursor.revision > 0 ? cursor.key : move.start;
+  const next = yield* store.erase(keyRangeOf(move), fromKey, keysPerDeletion, budget);
+  return next === undefined ? undefined : { cursor: { ...cursorAt(next), revision: store.revision } };
+}
+
+/** The lost group can have changed the keys since they were copied, and ended their leases. Their history therefore begins again (S27). */
+function takeOver(store: VersionedStore, move: Move, phase: Phase): Change {
+  store.advance(store.revision + revisionMargin);
+  for (const key of [...store.leases.allKeys()].filter((one) => includes(move, one)).sort())
+    store.delete(oneKey(key));
+  store.commit();
+  // A watch can start at the oldest revision, and must not receive only these deletions.
+  store.advance(store.revision + 1);
+  return { phase, oldest: store.revision, activatedAt: store.revision };
 }
 
 function importing(context: MoveContext, { target }: Move, piece: Piece): Change {
@@ -70,12 +94,13 @@ function importing(context: MoveContext, { target }: Move, piece: Piece): Change
   return { cursor: piece.next, oldest: piece.base, phase: piece.isLast ? Phase.COMPLETE : Phase.INCOMING };
 }
 
-function changeOf(
+function* changeOf(
   context: MoveContext,
+  sharding: Sharding,
   move: Move,
   holding: Holding,
   { step, piece, floor = 0, problem = '' }: MoveStep,
-): Change {
+): Sliced<Change> {
   const { store } = context;
   const { phase, cursor = cursorAt(move.start) } = holding;
   switch (step) {
@@ -88,7 +113,7 @@ function changeOf(
       return isLeaving(holding) ? { phase: Phase.CANCELLED, problem } : undefined;
     case Step.DROP:
       return phase === Phase.RELEASED
-        ? (deleteSome(store, move, cursor) ?? { phase: Phase.DROPPED })
+        ? ((yield* freeSome(context, move, cursor)) ?? { phase: Phase.DROPPED })
         : undefined;
     case Step.IMPORT:
       return phase === Phase.INCOMING && piece?.next?.pieces === cursor.pieces + 1
@@ -103,23 +128,35 @@ function changeOf(
       if (phase === Phase.INCOMING || phase === Phase.COMPLETE)
         return { phase: Phase.DISCARDING, cursor: cursorAt(move.start) };
       return phase === Phase.DISCARDING
-        ? (deleteSome(store, move, cursor) ?? { phase: Phase.UNSPECIFIED })
+        ? ((yield* freeSome(context, move, cursor)) ?? { phase: Phase.UNSPECIFIED })
         : undefined;
+    case Step.TAKE_OVER:
+      if (!context.version.hasVacantGroups) return undefined;
+      if (phase === Phase.COMPLETE) return takeOver(store, move, Phase.SERVING);
+      return isUndropped(holding, sharding) ? takeOver(store, move, Phase.CANCELLED) : undefined;
     default:
       return undefined;
   }
 }
 
-export function applyMoveStep(before: Sharding, context: MoveContext, move: Move, step: MoveStep): Sharding {
+export function* applyMoveStep(
+  before: Sharding,
+  context: MoveContext,
+  move: Move,
+  step: MoveStep,
+): Sliced<Sharding> {
   const changed = (sharding: Sharding, change: Change): Sharding =>
     change === undefined
       ? sharding
       : { ...sharding, holdings: updated(sharding.holdings, move, () => change) };
   const opened = changed(before, opening(before, context.store, move, step.step));
   const holding = holdingOf(opened, move);
-  const change = holding && changeOf(context, move, holding, step);
+  const change = holding && (yield* changeOf(context, opened, move, holding, step));
   const next = changed(opened, change);
-  const isOver = [Phase.SERVING, Phase.DROPPED, Phase.UNSPECIFIED].some((phase) => phase === change?.phase);
+  const isOver =
+    change?.activatedAt !== undefined ||
+    change?.phase === Phase.DROPPED ||
+    change?.phase === Phase.UNSPECIFIED;
   if (!isOver || next.group === rootGroup) return next;
   pruneCopies(context.store, move);
   return withRaisedFence(next);

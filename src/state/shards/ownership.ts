@@ -45,6 +45,9 @@ export const servesKey = (sharding: Sharding, key: string): boolean =>
 export const acceptsKey = (sharding: Sharding, key: string): boolean =>
   isWritable(partAt(sharding.holdings, key));
 
+export const servesTransaction = (sharding: Sharding, transaction: Transaction): boolean =>
+  holdingsIn(sharding, footprintOf(transaction).ranges).every(isReadable);
+
 /** Whether a group may run an operation now (S4). */
 export function acceptsOperation(sharding: Sharding, operation: SessionOperation): boolean {
   if (operation.kind !== 'transaction') return sharding.group === rootGroup;

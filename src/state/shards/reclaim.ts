@@ -3,13 +3,12 @@ import { atOnce } from '../../runtime/time-slices.js';
 import type { Administration } from '../administration.js';
 import { expireLease } from '../mvcc/operation.js';
 import type { VersionedStore } from '../mvcc/store.js';
-import { noKeys, unjoined } from './holdings.js';
-import { cursorAt, deleteSome } from './move-steps.js';
+import { awaitsRoot, noKeys, unjoined } from './holdings.js';
+import { cursorAt, deleteSome, revisionMargin } from './move-steps.js';
 import { isEmpty, isUntouched, type StoreCounts } from './origin.js';
-import { haveSameKeys, updated } from './spans.js';
+import { haveSameKeys, partsIn, quotedKey, updated } from './spans.js';
 
-/** Part of the state version. The lost group can have written above the last revision that it reported. */
-const revisionMargin = 2 ** 36;
+/** Part of the state version. */
 const leasesPerStep = 256;
 
 const isForeign = ({ phase }: Holding): boolean => phase === Phase.DISCARDING;
@@ -27,7 +26,7 @@ export function reclaimProblem(
 ): string | undefined {
   const { sharding, origin, auth, isImporting } = administration;
   const remedy = 'restore a backup of this cluster, or a salvaged file of the lost group, to a new cluster';
-  if (sharding !== undefined || isImporting) {
+  if ((sharding !== undefined && !awaitsRoot(sharding)) || isImporting) {
     // An earlier step has checked the origin, but possibly for another group.
     const kept = sharding?.holdings.filter(({ phase }) => phase === Phase.COMPLETE) ?? [];
     const continues =
@@ -41,6 +40,13 @@ export function reclaimProblem(
       return `its data comes from cluster ${origin.clusterId}, and this is cluster ${rootClusterId}; ${remedy}`;
     if (origin.group !== undefined && group !== undefined && origin.group !== group)
       return `its data comes from group ${origin.group}; ${remedy}`;
+    const [lacked] = spans.flatMap((span) =>
+      partsIn(sharding?.holdings ?? [], span).flatMap(({ start, phase }) =>
+        phase === Phase.COMPLETE ? [] : start > span.start ? start : span.start,
+      ),
+    );
+    if (lacked !== undefined)
+      return `it lacks the keys from ${quotedKey(lacked)}, which have moved since the backup; restore the backup without --group`;
     if (!isUntouched(origin, administration, store))
       return `it has been written to since its restore; ${remedy}`;
   }
@@ -58,7 +64,7 @@ function opening({ rootClusterId, spans, lastMove }: Reclaim): Sharding {
  * they were saved. The first copy of the map activates the rest.
  */
 export function reclaim(before: Sharding | undefined, store: VersionedStore, command: Reclaim): Sharding {
-  const sharding = before ?? opening(command);
+  const sharding = before === undefined || awaitsRoot(before) ? opening(command) : before;
   let count = 0;
   for (const { id, renewal } of store.leases.view().entries()) {
     if ((count += 1) > leasesPerStep) break;

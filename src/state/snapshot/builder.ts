@@ -83,6 +83,14 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
   }
 }
 
+function asInvalid(add: () => void): void {
+  try {
+    add();
+  } catch (error) {
+    throw new InvalidSnapshot(errorMessage(error));
+  }
+}
+
 /** Builds a state from the chunks of a snapshot, separately from the current state. Unusable after an error. */
 export class StateBuilder implements SnapshotBuilder {
   /** Undefined before the first chunk. */
@@ -110,8 +118,9 @@ export class StateBuilder implements SnapshotBuilder {
       session: (session) => this.#sessions.restore(session),
       request: (request) => this.#requests.add(request),
       entry: (entry) => this.#entries.add(entry),
+      borders: (revisions) => asInvalid(() => this.#versions?.addBorders(revisions)),
       lease: (lease) => this.#versions?.leases.restore(lease),
-      version: (kind, version) => this.#add(kind, version),
+      version: (kind, version) => asInvalid(() => this.#versions?.add(kind, version)),
     });
   }
 
@@ -182,14 +191,6 @@ export class StateBuilder implements SnapshotBuilder {
     if (this.#phase.kind !== 'finished') throw new Error('only a finished snapshot can be installed');
     this.replaceState(this.#phase.state);
     this.#phase = { kind: 'over', why: 'it was installed' };
-  }
-
-  #add(...version: Parameters<VersionSink['add']>): void {
-    try {
-      this.#versions?.add(...version);
-    } catch (error) {
-      throw new InvalidSnapshot(errorMessage(error));
-    }
   }
 
   #open(header: SnapshotHeader): void {

@@ -6,6 +6,7 @@ import type { WriteResult } from '../operation.js';
 import type { RequestsView } from '../recent-requests.js';
 import type { RecordedReply } from '../session-entry.js';
 import type { SessionsView } from '../sessions.js';
+import type { StateVersion } from '../versions.js';
 import type {
   ChunkContent,
   ReplyFragment,
@@ -17,6 +18,7 @@ import { contentLimitBytes, pack, slices, type Sized } from './packing.js';
 
 /** The parts of a state that can exceed a chunk. */
 export interface StateContent {
+  readonly version: StateVersion;
   readonly administration: Administration;
   readonly store: StoreSnapshot;
   readonly sessions: SessionsView;
@@ -91,7 +93,7 @@ function* requestFragments({ requests }: RequestsView): Generator<Sized<RequestF
 
 /** Divides everything between header and footer into chunks. */
 export function* contentChunks(
-  { administration, sessions, requests, store }: StateContent,
+  { version, administration, sessions, requests, store }: StateContent,
   limit = fragmentsLimit,
 ): Steps<ChunkContent> {
   const bytes = encodeAdministration(administration);
@@ -99,5 +101,8 @@ export function* contentChunks(
     yield { kind: 'administration', bytes: bytes.subarray(start, start + contentLimitBytes) };
   for (const items of pack(sessionFragments(sessions), limit)) yield { kind: 'sessions', sessions: items };
   for (const items of pack(requestFragments(requests), limit)) yield { kind: 'requests', requests: items };
+  const borders = version.erasesMovedKeys && administration.sharding ? (store.versions?.borders() ?? []) : [];
+  for (let start = 0; start < borders.length; start += limit)
+    yield { kind: 'borders', revisions: borders.slice(start, start + limit) };
   yield* store.chunks(limit);
 }

@@ -90,6 +90,8 @@ export type ChunkContent =
   | { readonly kind: 'sessions'; readonly sessions: readonly SessionFragment[] }
   | { readonly kind: 'requests'; readonly requests: readonly RequestFragment[] }
   | { readonly kind: 'entries'; readonly entries: readonly EntryFragment[] }
+  /** See `StoreView.borders`. */
+  | { readonly kind: 'borders'; readonly revisions: readonly number[] }
   | { readonly kind: 'leases'; readonly leases: readonly Lease[] }
   | VersionsContent
   /** Leading bytes of the key of the next version, which has only the rest. */

@@ -28,6 +28,7 @@ export interface SnapshotSink {
   request(request: RecordedRequest): void;
   /** Only in format 1. */
   entry(entry: EntryFragment): void;
+  borders?(revisions: readonly number[]): void;
   lease(lease: Lease): void;
   version(kind: VersionsContent['kind'], version: Version): void;
 }
@@ -38,6 +39,7 @@ const sections = [
   'sessions',
   'requests',
   'entries',
+  'borders',
   'leases',
   'newest',
   'superseded',
@@ -171,6 +173,13 @@ export class SnapshotReader {
       case 'entries':
         check(chunk.entries.length > 0 && !isVersioned, () => 'a chunk is empty or of another format');
         this.#takeEntries(chunk.entries);
+        return;
+      case 'borders':
+        check(
+          chunk.revisions.length > 0 && stateVersionOf(header.stateVersion).erasesMovedKeys,
+          () => 'a chunk is empty or of another format',
+        );
+        this.sink.borders?.(chunk.revisions);
         return;
       case 'leases':
         check(chunk.leases.length > 0 && isVersioned, () => 'a chunk is empty or of another format');

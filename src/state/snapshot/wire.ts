@@ -180,6 +180,8 @@ function contentToWire(content: ChunkContent): ChunkMessage['kind'] {
         $case: 'entries',
         value: { entries: content.entries.map(({ key, value }) => ({ key: key.text, value: value.text })) },
       };
+    case 'borders':
+      return { $case: 'borders', value: { revisions: [...content.revisions] } };
     case 'leases':
       return { $case: 'leases', value: { leases: [...content.leases] } };
     case 'newest':
@@ -213,6 +215,8 @@ function contentFromWire(kind: ChunkMessage['kind']): ChunkContent {
         kind: 'entries',
         entries: kind.value.entries.map(({ key, value }) => ({ key: hashText(key), value: hashText(value) })),
       };
+    case 'borders':
+      return { kind: 'borders', revisions: kind.value.revisions };
     case 'leases':
       return { kind: 'leases', leases: kind.value.leases };
     case 'newest':

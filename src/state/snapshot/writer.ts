@@ -14,7 +14,7 @@ import { SessionEntry } from '../session-entry.js';
 import type { RestoredSession } from '../sessions.js';
 import { RecentRequests, type RecordedRequest } from '../recent-requests.js';
 import { countersOfEntries, entryHash } from '../legacy/entries.js';
-import { stateVersionOf, type StateVersion } from '../versions.js';
+import { stateVersionOf } from '../versions.js';
 import { contentChunks, type StateContent } from './chunks.js';
 import {
   type EntryFragment,
@@ -30,7 +30,6 @@ import { decodeChunk, encodeChunk } from './wire.js';
 /** An immutable view of the whole state. */
 export interface StateView extends StateContent {
   readonly through: Slot | undefined;
-  readonly version: StateVersion;
   readonly membership: Membership;
   readonly limits: ClusterLimits | undefined;
   readonly sessionParameters: SessionParameters;

@@ -99,8 +99,11 @@ export class PairedStates {
     return this.apply(this.issue(operation));
   }
 
-  async runInSlices(operation: SessionOperation, between: () => Promise<void>) {
-    const bytes = this.#issuer.issue(operation);
+  runInSlices(operation: SessionOperation, between: () => Promise<void>) {
+    return this.applyInSlices(this.#issuer.issue(operation), between);
+  }
+
+  async applyInSlices(bytes: Uint8Array, between: () => Promise<void>) {
     const slot = this.#log.push(bytes) - 1;
     const budget = new SliceBudget({ items: 2, bytes: 1e9, pauseMs: 0 });
     const work = this.state.applyInSlices(slot, [bytes], budget);
@@ -148,18 +151,19 @@ export class PairedStates {
 
   /** Checks that the file has exactly the rows that the state needs. */
   async expectNoLeak() {
+    this.store.purge(Infinity);
     await this.sweep();
     const count = (section: string) => [...rowsOf(this.store.stored!, section, after(section))].length;
     const view = this.memory.versions!.view();
     const newest = [...view.newest()];
     const long = [...newest, ...view.superseded()].filter(({ value }) => value.length > shortValueBytes);
-    expect(['c', 'k', 'l', 'p', 'r', 't', 'v'].map(count)).to.deep.equal([
+    expect(['c', 'k', 'l', 'p', 'r', 't', 'v', 'x'].map(count)).to.deep.equal([
       ...[
         this.memory.versions!.history.chunks().length,
         newest.length,
         newest.filter(({ lease }) => lease !== undefined).length,
       ],
-      ...[0, view.versionCount, 0, long.length],
+      ...[0, view.versionCount, 0, long.length, 0],
     ]);
     expect(this.store.unstored?.bytes).to.equal(0);
     const { counts, index } = this.store.stored!;

@@ -1,15 +1,23 @@
 import { expect } from 'chai';
+import { Phase, Step, type Move, type MoveStep } from '../../../gen/synod/shard/v1/state.js';
 import { keptVersions } from '../../../src/etcd-data/kept-versions.js';
+import { mapCommand } from '../../../src/replica/shards/local-group.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { atOnce, TimeSlices } from '../../../src/runtime/time-slices.js';
+import { encodeCommand } from '../../../src/state/codec/command.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import type { TransactionOperation } from '../../../src/state/mvcc/transaction.js';
 import type { SessionOperation } from '../../../src/state/operation.js';
 import { ReadView } from '../../../src/state/read-view.js';
+import { holdingOf } from '../../../src/state/shards/holdings.js';
+import { cursorAt } from '../../../src/state/shards/move-steps.js';
+import { endless } from '../../../src/state/shards/spans.js';
+import { encodeChunk } from '../../../src/state/snapshot/wire.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { putting, transaction } from '../../state/driven-state.js';
+import { groupNamed } from '../../state/shards/two-groups.js';
 import { bytesOf, everything, instantClock, PairedStates, textOf } from './paired-states.js';
 
 /** The longest key that is indexed whole. */
@@ -32,23 +40,30 @@ const keys = [
 ];
 const leases = ['1', '12', '-1'];
 
-/** Random commands between, and during, commits, restarts, transfers, defragmentations and the conversion of an earlier file. */
+/** Random commands between, and during, commits, restarts, transfers, defragmentations, moves and the conversion of an earlier file. */
 export class RandomRun {
   readonly pair: PairedStates;
   readonly #compacts: boolean;
+  readonly #hasMoves: boolean;
+  #lastMove = 0;
+  /** Replicas purge erased keys at different times, so only later revisions can be compared. */
+  #erasedRevision = 0;
 
   constructor(
     disk: Disk,
     private readonly random: Random,
   ) {
-    this.pair = new PairedStates(disk, this.#oneOf([100, 1000, 4000]), this.#oneOf([11, 13, 13]));
+    this.pair = new PairedStates(disk, this.#oneOf([100, 1000, 4000]), this.#oneOf([11, 13, 14]));
     this.#compacts = random.below(2) === 0;
+    this.#hasMoves = random.below(2) === 0;
+    const command = mapCommand({ $case: 'join', value: { groups: [groupNamed('two')] } }, groupNamed('one'));
+    if (this.#hasMoves) this.pair.apply({ kind: 'shard', command });
   }
 
   async run(rounds: number) {
     const { pair } = this;
     for (let round = 0; round < rounds; round += 1) {
-      if (this.random.below(rounds) === 0) pair.apply({ kind: 'raise-version', stateVersion: 13 });
+      if (this.random.below(rounds) < 2) pair.apply({ kind: 'raise-version', stateVersion: 14 });
       await this.write();
       await this.#oneOf([
         () => this.#during(pair.keeper.commit()),
@@ -70,9 +85,53 @@ export class RandomRun {
 
   async write() {
     for (let count = this.random.below(12); count > 0; count -= 1) {
+      if (this.#hasMoves && this.random.below(8) === 0) await this.#moveAwayAndBack();
+      if (this.random.below(4) === 0)
+        this.#oneOf([this.pair.store, this.pair.memory.versions!]).purge(Infinity);
       if (this.random.below(2) > 0) this.pair.run(this.#operation());
       else await this.pair.runInSlices(this.#operation(), () => this.#pause());
     }
+  }
+
+  /** The range returns with other keys, and sometimes only at the second attempt. */
+  async #moveAwayAndBack() {
+    const [start, end] = this.#oneOf([
+      ['', endless],
+      ['a', 'c'],
+      ['b', 'e'],
+      ['c', endless],
+    ] as const);
+    const next = (source: number): Move => ({
+      number: (this.#lastMove += 1),
+      start,
+      end,
+      source,
+      target: 3 - source,
+    });
+    const away = next(1);
+    for (const step of [Step.BEGIN, Step.FREEZE, Step.RELEASE, Step.DROP]) await this.#step(away, step);
+    for (let isBack = false; !isBack;) {
+      const [back, { revision }] = [next(2), this.pair.store];
+      const versions = keys
+        .filter((key) => key >= start && key < end && this.random.below(3) === 0)
+        .map((key) => ({ key: Buffer.from(key, 'latin1'), value: Buffer.alloc(this.#oneOf([1, 2000]), 'm') }))
+        .map((moved) => ({ ...moved, createRevision: 1, modRevision: revision, version: 2 }));
+      const requests = Buffer.from(encodeChunk({ kind: 'requests', requests: [] }));
+      const piece = { versions, requests, base: revision, isLast: true, hasLongHistory: false, leases: [] };
+      await this.#step(back, Step.EXPECT);
+      await this.#step(back, Step.IMPORT, { piece: { ...piece, next: { ...cursorAt(end), pieces: 1 } } });
+      isBack = this.random.below(3) > 0;
+      for (const step of isBack ? [Step.ACTIVATE] : [Step.DISCARD, Step.DISCARD])
+        await this.#step(back, step);
+      const { phase } = holdingOf(this.pair.state.administration.sharding!, back)!;
+      expect(phase).to.equal(isBack ? Phase.SERVING : Phase.UNSPECIFIED);
+    }
+    this.#erasedRevision = this.pair.store.revision;
+  }
+
+  async #step(move: Move, step: Step, details?: Partial<MoveStep>) {
+    const command = { kind: { $case: 'step', value: { move, step, piece: undefined, ...details } } } as const;
+    await this.pair.applyInSlices(encodeCommand({ kind: 'shard', command }), () => this.#pause());
   }
 
   async #pause() {
@@ -97,7 +156,8 @@ export class RandomRun {
   }
 
   #compareReads() {
-    const [range, revision, lease] = [this.#range(), this.#revision(), this.#oneOf(leases)];
+    const [range, lease] = [this.#range(), this.#oneOf(leases)];
+    const revision = Math.max(this.#revision(), this.#erasedRevision);
     this.pair.expectSame(({ versions }) => {
       const store = versions!;
       return [
@@ -107,9 +167,10 @@ export class RandomRun {
         ),
         [...store.reader.existingKeys(range, revision)].filter(Boolean),
         [range, everything].map((counted) => atOnce(store.frozen().countKeys(counted, revision))),
-        Array.from(store.changes(revision), ({ change, before }) =>
-          [change.first, before?.first].join(),
-        ).join(),
+        [...store.changes(revision)]
+          .filter(({ change }) => !store.reader.isErased(change))
+          .map(({ change, before }) => [change.first, before?.first].join())
+          .join(),
         [[...store.leases.keys(lease)].sort(), [...store.leases.allKeys()].sort()],
       ];
     });
@@ -118,11 +179,10 @@ export class RandomRun {
   async #longReads(state: KeyValueStateMachine) {
     const view = new ReadView(state, instantClock);
     const exported = [...(await keptVersions(state.versions!.view(), new TimeSlices(instantClock)))()];
-    return [
-      await view.hash(Math.max(1, view.compactRevision)),
-      exported.map(({ modRevision }) => modRevision),
-      exported.map(textOf).sort(),
-    ];
+    const hash = await view.hash(Math.max(1, view.compactRevision));
+    // No group is exported by itself.
+    if (this.#hasMoves) return hash;
+    return [hash, exported.map(({ modRevision }) => modRevision), exported.map(textOf).sort()];
   }
 
   #operation(): SessionOperation {

@@ -155,11 +155,24 @@ describe('a move between two groups', () => {
         .replyOf(transaction, outcome)
         ?.operations[0]!.versions.map(({ value }) => value);
     moveAll(one, two, first);
-    expect([valuesAt(one), valuesAt(two)]).to.deep.equal([['x'], ['x']]);
+    expect([valuesAt(one), valuesAt(two)]).to.deep.equal([undefined, ['x']]);
     two.apply(two.appending('a1'));
     compact(two);
     moveAll(two, one, back);
     expect(valuesAt(one)).to.equal(undefined);
+  });
+
+  it('gives no response from a history that it has purged', () => {
+    const read = { kind: 'read', range: oneKey('a1'), revision: undefined } as const;
+    const transaction: Transaction = { compares: [], success: [read], failure: [] };
+    const outcome: Outcome = { revision: one.store.revision, changes: 0, succeeded: [true] };
+    copyAll(one, two, first);
+    one.step(first, Step.RELEASE);
+    const step = { move: first, step: Step.DROP, piece: undefined };
+    one.apply({ kind: 'shard', command: { kind: { $case: 'step', value: step } } });
+    expect(viewOf(one).replyOf(transaction, outcome)!.operations[0]!.versions).to.have.lengthOf(1);
+    one.store.purge(one.store.revision);
+    expect(viewOf(one).replyOf(transaction, outcome)).to.equal(undefined);
   });
 
   it('rejects a read whose keys leave during its barrier', async () => {

@@ -18,7 +18,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { DataOrigin, Sharding } from "../../shard/v1/state.js";
+import { DataOrigin, Sharding, ShardMap } from "../../shard/v1/state.js";
 
 export const protobufPackage = "synod.admin.v1";
 
@@ -99,7 +99,11 @@ export interface Administration {
     | Sharding
     | undefined;
   /** From state version 10 on, and absent unless the cluster was restored from a file. */
-  origin?: DataOrigin | undefined;
+  origin?:
+    | DataOrigin
+    | undefined;
+  /** From state version 14 on, and only in a backup of several groups: their map, without addresses. */
+  layout?: ShardMap | undefined;
 }
 
 /** Auth contains the users and roles of the Auth API, ordered by name. */
@@ -636,6 +640,7 @@ function createBaseAdministration(): Administration {
     pending: [],
     sharding: undefined,
     origin: undefined,
+    layout: undefined,
   };
 }
 
@@ -664,6 +669,9 @@ export const Administration: MessageFns<Administration> = {
     }
     if (message.origin !== undefined) {
       DataOrigin.encode(message.origin, writer.uint32(66).fork()).join();
+    }
+    if (message.layout !== undefined) {
+      ShardMap.encode(message.layout, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -743,6 +751,14 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.origin = DataOrigin.decode(reader, reader.uint32());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.layout = ShardMap.decode(reader, reader.uint32());
             continue;
           }
         }

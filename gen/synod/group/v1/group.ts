@@ -151,6 +151,8 @@ export interface SpanResponse {
   events: SpanResponse_Event[];
   /** The keys of a lease; for a page, the first key of the next one. */
   keys: string[];
+  /** For a page without values: the size of each. */
+  valueBytes: number[];
 }
 
 export interface SpanResponse_Event {
@@ -1011,7 +1013,7 @@ export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
 };
 
 function createBaseSpanResponse(): SpanResponse {
-  return { revision: 0, compactRevision: undefined, events: [], keys: [] };
+  return { revision: 0, compactRevision: undefined, events: [], keys: [], valueBytes: [] };
 }
 
 export const SpanResponse: MessageFns<SpanResponse> = {
@@ -1027,6 +1029,13 @@ export const SpanResponse: MessageFns<SpanResponse> = {
     }
     for (const v of message.keys) {
       writer.uint32(34).string(v!);
+    }
+    if (message.valueBytes.length !== 0) {
+      writer.uint32(42).fork();
+      for (const v of message.valueBytes) {
+        writer.uint64(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -1075,6 +1084,24 @@ export const SpanResponse: MessageFns<SpanResponse> = {
 
             message.keys.push(reader.string());
             continue;
+          }
+          case 5: {
+            if (tag === 40) {
+              message.valueBytes.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 42) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.valueBytes.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

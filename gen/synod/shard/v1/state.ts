@@ -39,6 +39,8 @@ export enum Step {
   IMPORT = 7,
   ACTIVATE = 8,
   DISCARD = 9,
+  /** TAKE_OVER - From state version 14 on: the other group is lost, so this one serves its complete copy. */
+  TAKE_OVER = 10,
   UNRECOGNIZED = -1,
 }
 
@@ -77,7 +79,7 @@ export interface ShardMap {
   isManual?: boolean | undefined;
 }
 
-/** Group is a set of replicas with one log. */
+/** Group is a set of replicas with one log. Without addresses it is vacant: lost, or not restored yet. */
 export interface Group {
   number: number;
   clusterId: string;
@@ -190,6 +192,8 @@ export interface DataOrigin {
   revision: number;
   lastRenewal: number;
   authChanges: number;
+  /** Of a cluster that was restored as a group: the cluster id of its vacancy in the restored map. */
+  vacancy?: string | undefined;
 }
 
 export interface Move {
@@ -244,7 +248,7 @@ export interface Holding {
 export interface Cursor {
   pieces: number;
   key: string;
-  /** Position in the source's history. */
+  /** Position in the source's history. For a deletion, it is above 0 once keys have been erased. */
   revision: number;
   index: number;
   /** Sequence of the last request id. */
@@ -312,12 +316,15 @@ export interface MapChange {
     | { $case: "balance"; value: Plan }
     | { $case: "manual"; value: boolean }
     | { $case: "replace"; value: Group }
+    | //
+    /** From state version 14 on: gives up a lost group before another cluster replaces it. */
+    { $case: "vacate"; value: Group }
     | undefined;
   /** Takes the place of spreading the shards by count. */
   byLoad?:
     | Plan
     | undefined;
-  /** For `replace`, from state version 10 on: the cluster id that the group must still have. */
+  /** For `replace` and `vacate`, from state version 10 on: the cluster id that the group must still have. */
   lostClusterId?: string | undefined;
 }
 
@@ -405,7 +412,11 @@ export interface ShardResult {
     | boolean
     | undefined;
   /** After a step: what moves may still add to the group. Absent if it has no quota. */
-  spareBytes?: number | undefined;
+  spareBytes?:
+    | number
+    | undefined;
+  /** The enrolled cluster was restored for the vacancy with this cluster id. */
+  vacancy?: string | undefined;
 }
 
 function createBaseSharding(): Sharding {
@@ -1498,7 +1509,7 @@ export const Reclaim: MessageFns<Reclaim> = {
 };
 
 function createBaseDataOrigin(): DataOrigin {
-  return { clusterId: "", group: undefined, revision: 0, lastRenewal: 0, authChanges: 0 };
+  return { clusterId: "", group: undefined, revision: 0, lastRenewal: 0, authChanges: 0, vacancy: undefined };
 }
 
 export const DataOrigin: MessageFns<DataOrigin> = {
@@ -1517,6 +1528,9 @@ export const DataOrigin: MessageFns<DataOrigin> = {
     }
     if (message.authChanges !== 0) {
       writer.uint32(40).uint64(message.authChanges);
+    }
+    if (message.vacancy !== undefined) {
+      writer.uint32(50).string(message.vacancy);
     }
     return writer;
   },
@@ -1572,6 +1586,14 @@ export const DataOrigin: MessageFns<DataOrigin> = {
             }
 
             message.authChanges = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.vacancy = reader.string();
             continue;
           }
         }
@@ -2491,6 +2513,9 @@ export const MapChange: MessageFns<MapChange> = {
       case "replace":
         Group.encode(message.kind.value, writer.uint32(130).fork()).join();
         break;
+      case "vacate":
+        Group.encode(message.kind.value, writer.uint32(154).fork()).join();
+        break;
     }
     if (message.byLoad !== undefined) {
       Plan.encode(message.byLoad, writer.uint32(138).fork()).join();
@@ -2640,6 +2665,14 @@ export const MapChange: MessageFns<MapChange> = {
             }
 
             message.kind = { $case: "replace", value: Group.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.kind = { $case: "vacate", value: Group.decode(reader, reader.uint32()) };
             continue;
           }
           case 17: {
@@ -3161,6 +3194,7 @@ function createBaseShardResult(): ShardResult {
     hasCheckedOrigin: undefined,
     isUnlisted: undefined,
     spareBytes: undefined,
+    vacancy: undefined,
   };
 }
 
@@ -3192,6 +3226,9 @@ export const ShardResult: MessageFns<ShardResult> = {
     }
     if (message.spareBytes !== undefined) {
       writer.uint32(72).uint64(message.spareBytes);
+    }
+    if (message.vacancy !== undefined) {
+      writer.uint32(82).string(message.vacancy);
     }
     return writer;
   },
@@ -3279,6 +3316,14 @@ export const ShardResult: MessageFns<ShardResult> = {
             }
 
             message.spareBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.vacancy = reader.string();
             continue;
           }
         }

@@ -62,7 +62,15 @@ export interface Part {
      * format 5 on, and absent while nothing in it has changed.
      */
     { $case: "administration"; value: Buffer }
+    | //
+    /** In a group of a cluster with shards, from state version 14 on. It precedes the leases. */
+    { $case: "borders"; value: Borders }
     | undefined;
+}
+
+/** Borders has the first revisions of consecutive chunks of the history. */
+export interface Borders {
+  revisions: number[];
 }
 
 /** Opening is the snapshot header. */
@@ -480,6 +488,9 @@ export const Part: MessageFns<Part> = {
       case "administration":
         writer.uint32(82).bytes(message.kind.value);
         break;
+      case "borders":
+        Borders.encode(message.kind.value, writer.uint32(90).fork()).join();
+        break;
     }
     return writer;
   },
@@ -576,6 +587,74 @@ export const Part: MessageFns<Part> = {
 
             message.kind = { $case: "administration", value: Buffer.from(reader.bytes()) };
             continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.kind = { $case: "borders", value: Borders.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseBorders(): Borders {
+  return { revisions: [] };
+}
+
+export const Borders: MessageFns<Borders> = {
+  encode(message: Borders, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revisions.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.revisions) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Borders {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBorders();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.revisions.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.revisions.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

@@ -1,9 +1,8 @@
 import { rowsOf, TableBatch, type Table } from '../../../runtime/table.js';
 import type { TimeSlices } from '../../../runtime/time-slices.js';
-import { Chunk } from '../chunk.js';
 import type { Leases } from '../leases.js';
 import type { StoreRevisions, StoreView, VersionedStore } from '../store.js';
-import { checkOrder, follows, StoreTally, type VersionSink } from '../tally.js';
+import { follows, StoreTally, type VersionSink } from '../tally.js';
 import { isTombstone, liveBytesOf, type Version } from '../version.js';
 import { putCounters, storeOver } from './counters.js';
 import { SpanBuilder } from './key-counts.js';
@@ -23,7 +22,6 @@ import { StoredVersions } from './stored-versions.js';
 /** Writes the content of a `StoreView` into an empty table, in many commits and in bounded memory. */
 export class TableBuilder extends StoreTally implements VersionSink {
   readonly stored: StoredVersions;
-  readonly #chunks = [new Chunk(this.historyRevision)];
   readonly #spans = new SpanBuilder();
   #batch: TableBatch;
   #nextNumber = 0;
@@ -75,18 +73,19 @@ export class TableBuilder extends StoreTally implements VersionSink {
    * step, and must be followed by `complete`.
    */
   *copy(view: StoreView): Generator<number> {
+    this.addBorders(view.borders());
     for (const version of view.steps('newest')) {
       if (version !== undefined) this.#index(this.#place('newest', version), version);
       yield liveBytesOf(version);
     }
     for (const { change } of view.reader.changes(this.historyRevision, 0, Infinity)) {
       if (change.modRevision > this.revision) return;
+      if (view.reader.isErased(change)) continue;
       const before = view.reader.before(change);
-      const kept =
-        before === undefined || (isTombstone(before) && !this.#isChange(before)) ? undefined : before;
+      const kept = before && view.isKept(before) ? before : undefined;
       const previous = kept && this.#place('superseded', kept);
       this.#put(this.#entryOf(change), change, previous);
-      this.#chunkOf(change).count(change, kept);
+      this.chunkOf(change).count(change, kept);
       yield liveBytesOf(change) + liveBytesOf(kept);
     }
   }
@@ -108,7 +107,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
   }
 
   async complete(slices: TimeSlices): Promise<void> {
-    await slices.forEach(this.#chunks, (chunk) => putChunk(this.#batch, chunk));
+    await slices.forEach(this.chunks, (chunk) => putChunk(this.#batch, chunk));
     this.stored.progress = { ...this.stored.progress, nextNumber: this.#nextNumber };
     if (this.isSummarized) this.stored.counts = this.#spans.finish(this.#batch);
     putCounters(this.#batch, this, this.stored.progress);
@@ -117,7 +116,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
 
   /** After `link`. */
   finish(): VersionedStore {
-    return storeOver(this.stored, this, this.#chunks, this.leases);
+    return storeOver(this.stored, this, this.chunks, this.leases);
   }
 
   #isChange({ modRevision }: Version): boolean {
@@ -148,27 +147,17 @@ export class TableBuilder extends StoreTally implements VersionSink {
     if (lease !== undefined) this.#batch.put(leasePrefix(lease) + this.stored.addressOf(entry), key);
   }
 
-  #chunkOf({ modRevision, index }: Version): Chunk {
-    const last = this.#chunks.at(-1);
-    if (last !== undefined && (index > 0 || last.hasRoom(this.limits.chunkBytes))) return last;
-    const chunk = new Chunk(modRevision);
-    this.#chunks.push(chunk);
-    return chunk;
-  }
-
   *#linkChanges(): Generator<number> {
     const candidates = this.#superseded();
     let candidate = candidates.next().value;
-    let last: Version | undefined;
     for (const change of this.stored.changes(this.stored.progress.swept, this.revision)) {
-      checkOrder(last, change);
+      const chunk = this.chunkOf(change);
       const previous = follows(change, candidate) ? candidate : undefined;
-      this.#chunkOf(change).count(change, previous);
+      chunk.count(change, previous);
       if (previous !== undefined) {
         putLink(this.#batch, this.stored.addressOf(change), this.stored.recordAt(change), previous);
         candidate = candidates.next().value;
       }
-      last = change;
       this.#changeCount -= 1;
       yield change.key.length;
     }

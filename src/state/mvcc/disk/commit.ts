@@ -1,8 +1,9 @@
 import { rowsOf, TableBatch } from '../../../runtime/table.js';
 import type { Chunk } from '../chunk.js';
+import type { Erasure } from '../erasure.js';
 import { DeferredTombstone, type RangeDeletion } from '../range-deletion.js';
 import type { VersionedStore } from '../store.js';
-import { isTombstone, live, liveBytesOf, type Version } from '../version.js';
+import { endsVersion, isTombstone, live, liveBytesOf, type Version } from '../version.js';
 import type { StoreTotals } from '../view.js';
 import { putCounters } from './counters.js';
 import type { KeyCounts } from './key-counts.js';
@@ -14,6 +15,7 @@ import {
   removeDeletion,
   type PendingDeletion,
 } from './pending-deletions.js';
+import { Purge, putErasures } from './purge.js';
 import { deleteVersion, putVersion, StoredVersion } from './record.js';
 import { SpanUpdate } from './span-update.js';
 import type { FileProgress, StoredVersions } from './stored-versions.js';
@@ -33,6 +35,10 @@ export class StoreCommit {
   readonly batch: TableBatch;
   readonly #totals: StoreTotals;
   readonly #chunks: readonly Chunk[];
+  readonly #recounted: readonly Chunk[];
+  readonly #erasures: readonly Erasure[];
+  readonly #purgeable: readonly Erasure[];
+  readonly #purge: Purge;
   readonly #adopted: readonly Version[];
   readonly #heads = new Map<string, Head>();
   readonly #deletions: readonly RangeDeletion[];
@@ -44,7 +50,7 @@ export class StoreCommit {
   #nextNumber: number;
 
   /**
-   * @param upkeepLimit compacted changes to delete, deferred tombstones to write, and rows of the index to read for splits, beyond the number of new changes
+   * @param upkeepLimit compacted and erased changes to delete, deferred tombstones to write, and rows of the index to read for splits, beyond the number of new changes
    * @param isSummarized see `StateVersion.hasSummarizedKeys`
    */
   constructor(
@@ -60,6 +66,13 @@ export class StoreCommit {
     this.#chunks = store.history
       .chunks()
       .map((chunk, position, { length }) => (position === length - 1 ? chunk.after(0) : chunk));
+    this.#recounted = [...(store.unstored?.recounted ?? [])]
+      .filter((revision) => revision >= store.historyRevision)
+      .map((revision) => store.history.chunkAt(revision));
+    this.#erasures = store.erasures;
+    this.#purgeable = store.purgeable;
+    this.#purge = new Purge(stored, this.batch, upkeepLimit);
+    stored.beginPurge(this.#purgeable);
     this.#adopted = [...(store.unstored?.adopted ?? [])];
     this.#deletions = store.deletions;
     for (const { record } of this.#deletions)
@@ -78,6 +91,13 @@ export class StoreCommit {
     const upkeepLimit = this.#chunks.reduce((sum, { changes }) => sum + changes.length, this.upkeepLimit);
     yield* this.#spans?.split(upkeepLimit) ?? [];
     yield* this.#sweep(upkeepLimit);
+    for (const erasure of this.#purgeable) yield* this.#purge.run(erasure);
+    putErasures(batch, this.stored.table, this.#unpurged(this.#erasures));
+    // The last chunk has grown meanwhile, but the loop below writes it again.
+    for (const chunk of this.#recounted) {
+      putChunk(batch, chunk);
+      yield 0;
+    }
     for (const version of this.#adopted) yield this.#adopt(version);
     for (const chunk of this.#chunks) {
       if (chunk.firstRevision >= this.#totals.historyRevision) putChunk(batch, chunk);
@@ -93,7 +113,12 @@ export class StoreCommit {
   /** To be called when the batch is committed, and not during a draft. */
   complete(): void {
     this.stored.advance(this.#progress, this.#counts, [...this.#pending.values()]);
+    this.store.setErasures(this.#unpurged(this.store.erasures));
     this.store.evict(this.stored);
+  }
+
+  #unpurged(erasures: readonly Erasure[]): Erasure[] {
+    return erasures.flatMap((erasure) => this.#purge.rests.get(erasure) ?? erasure);
   }
 
   get #progress(): FileProgress {
@@ -203,8 +228,9 @@ export class StoreCommit {
     const { key, modRevision, index } = change;
     const before = this.#heads.get(key);
     const previous = before ?? (superseded && this.#placeOf(superseded));
-    // A moved version can be visible below its position, so no shortcut may skip it.
-    const shortcut = change.origin ? undefined : before === undefined ? previous : before.shortcut;
+    // A moved version can be visible below its position, so no shortcut may skip it. Nor may one lead to a tombstone that can be purged.
+    const shortcut =
+      change.origin || !endsVersion(change) ? undefined : before === undefined ? previous : before.shortcut;
     const isWritten = modRevision >= this.#swept.modRevision;
     if (before === undefined && previous !== undefined) {
       if (superseded?.lease !== undefined)

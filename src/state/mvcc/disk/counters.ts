@@ -2,11 +2,12 @@ import { rowsOf, type Table, type TableBatch } from '../../../runtime/table.js';
 import type { Chunk } from '../chunk.js';
 import { History } from '../history.js';
 import type { Leases } from '../leases.js';
-import { emptyTree, VersionedStore } from '../store.js';
+import { emptyTree, VersionedStore, type RestoredStore } from '../store.js';
 import type { StoreTotals } from '../view.js';
 import { KeyCounts } from './key-counts.js';
 import { addressOf, after, numbersIn, putNumbers, readChunk, sections } from './layout.js';
 import { indexedKeysOf, readDeletions } from './pending-deletions.js';
+import { readErasures } from './purge.js';
 import { StoredVersions, type FileProgress } from './stored-versions.js';
 
 export function putCounters(batch: TableBatch, store: StoreTotals, file: FileProgress): void {
@@ -26,7 +27,7 @@ export function putCounters(batch: TableBatch, store: StoreTotals, file: FilePro
 /** Returns a store whose versions are all in a state file. */
 export function storeOver(
   stored: StoredVersions,
-  totals: StoreTotals,
+  totals: StoreTotals & Pick<RestoredStore, 'erasures'>,
   chunks: Chunk[],
   leases: Leases,
 ): VersionedStore {
@@ -36,7 +37,7 @@ export function storeOver(
   return store;
 }
 
-/** Reads the counters, the chunks, the spans and the deferred deletions, but no key. @throws TableDamage */
+/** Reads the counters, the chunks, the spans, the deferred deletions and the erasures, but no key. @throws TableDamage */
 export function openStore(table: Table, leases: Leases): VersionedStore {
   const bytes = table.get(sections.counters);
   if (bytes === undefined) throw table.damaged('it has no counters');
@@ -64,5 +65,5 @@ export function openStore(table: Table, leases: Leases): VersionedStore {
   const deletions = readDeletions(table);
   const counts = KeyCounts.read(table, totals.keyCount + indexedKeysOf(deletions));
   const stored = new StoredVersions(table, progress, historyRevision, counts, deletions);
-  return storeOver(stored, totals, chunks, leases);
+  return storeOver(stored, { ...totals, erasures: readErasures(table) }, chunks, leases);
 }

@@ -14,6 +14,7 @@ export const sections = {
   spans: 's',
   unlinked: 't',
   values: 'v',
+  erasures: 'x',
 } as const;
 
 /** The first key after all those with a prefix whose last byte is ASCII. */

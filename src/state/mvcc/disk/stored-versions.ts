@@ -1,5 +1,6 @@
 import { pagesOf, ReadExpired, rowsOf, type Table, type TableDamage } from '../../../runtime/table.js';
 import { shortValueBytes } from '../chunk.js';
+import { isErasedBy, type Erasure } from '../erasure.js';
 import { endsVersion, type LeaseId, type Version } from '../version.js';
 import type { KeyCounts } from './key-counts.js';
 import { indexPrefix, KeyIndex, type IndexRow } from './key-index.js';
@@ -32,6 +33,11 @@ export class StoredVersions implements VersionSource {
   neededRevision: () => number = () => this.floor;
   #held = Infinity;
   #heldBefore = Infinity;
+  /** The lowest revisions at which the readers of this and of the last period were frozen. */
+  #horizons = { now: Infinity, before: Infinity };
+  /** The erasures whose records may be missing, as long as a reader can have a version that links to them. */
+  #purged: readonly Erasure[] = [];
+  #purgedRevision = 0;
   /** The size of the compacted history whose records are not deleted yet, by the revision before which it ends. */
   readonly #unsweptBytes = new Map<number, number>();
   /** A transaction looks up its key several times. */
@@ -48,10 +54,14 @@ export class StoredVersions implements VersionSource {
     this.floor = Math.min(historyRevision, deletions[0]?.record.revision ?? Infinity);
   }
 
-  /** Keeps the history from a revision on until the second call of `expireHolds`. Returns false if it is too late. */
-  hold(revision: number): boolean {
-    if (revision < this.floor) return false;
+  /**
+   * Keeps the history from a revision on until the second call of `expireHolds`. Returns false if it is too late.
+   * @param horizon also keeps what was erased after this revision
+   */
+  hold(revision: number, horizon = Infinity): boolean {
+    if (revision < this.floor || horizon < this.#purgedRevision) return false;
     if (revision < this.#held) this.#held = revision;
+    if (horizon < this.#horizons.now) this.#horizons.now = horizon;
     return true;
   }
 
@@ -63,9 +73,9 @@ export class StoredVersions implements VersionSource {
 
   /** Takes a view of which only the counters will be used. */
   withoutHolds<View>(take: () => View): View {
-    const held = this.#held;
+    const [held, horizon] = [this.#held, this.#horizons.now];
     const view = take();
-    this.#held = held;
+    [this.#held, this.#horizons.now] = [held, horizon];
     return view;
   }
 
@@ -73,6 +83,19 @@ export class StoredVersions implements VersionSource {
     // A version holds its value from the time of its lookup.
     this.#last = undefined;
     [this.#heldBefore, this.#held] = [this.#held, Infinity];
+    this.#horizons = { now: Infinity, before: this.#horizons.now };
+  }
+
+  /** The erasures through this revision are in the file, and no reader needs their versions. */
+  get unreadThrough(): number {
+    return Math.min(this.progress.revision, this.#horizons.now, this.#horizons.before);
+  }
+
+  /** Must precede the commit that deletes records of these erasures. */
+  beginPurge(erasures: readonly Erasure[]): void {
+    const added = erasures.filter((one) => !this.#purged.some(({ revision }) => revision === one.revision));
+    this.#purged = [...this.#purged.filter(({ revision }) => revision >= this.floor), ...added];
+    this.#purgedRevision = Math.max(this.#purgedRevision, erasures.at(-1)?.revision ?? 0);
   }
 
   /** How far the floor can rise now. */
@@ -119,14 +142,30 @@ export class StoredVersions implements VersionSource {
     return this.#last.version;
   }
 
-  /** Returns undefined for a tombstone below the floor. */
+  /** Returns undefined for a tombstone that is below the floor, or purged. */
   of(entry: IndexRow): StoredVersion | undefined {
     if (entry instanceof StoredVersion) return entry;
-    return entry.isDeleted && entry.modRevision < this.floor ? undefined : this.at(entry);
+    return entry.isDeleted && entry.modRevision < this.floor
+      ? undefined
+      : this.#unlessPurged(entry, entry.key);
   }
 
   at(place: Place): StoredVersion {
     return StoredVersion.ofRecord(this.recordAt(place), this, place.number);
+  }
+
+  /** Whether the record of a version may be missing, because it was erased. */
+  isPurged(version: Pick<Version, 'key' | 'modRevision'>): boolean {
+    return isErasedBy(this.#purged, version);
+  }
+
+  #unlessPurged(place: Place, key: string): StoredVersion | undefined {
+    return this.isPurged({ key, modRevision: place.modRevision }) ? this.#ifPresent(place) : this.at(place);
+  }
+
+  #ifPresent(place: Place): StoredVersion | undefined {
+    const record = this.table.get(sections.records + this.addressOf(place));
+    return record && StoredVersion.ofRecord(record, this, place.number);
   }
 
   /** The result is valid until the next read. */
@@ -138,16 +177,17 @@ export class StoredVersions implements VersionSource {
 
   /** The preceding version of the same key, or an earlier one that is still above `revision`. */
   before(version: Version, revision = Infinity): StoredVersion | undefined {
-    const { modRevision, index } = version;
+    const { key, modRevision, index } = version;
     if (modRevision < this.floor) return undefined;
     const { previous, shortcut } =
       version instanceof StoredVersion
         ? (version.links ?? linksIn(this.recordAt(version)))
         : linksIn(this.recordAt({ modRevision, number: index }));
-    if (shortcut !== undefined && shortcut.modRevision > revision) return this.at(shortcut);
+    if (shortcut !== undefined && shortcut.modRevision > revision) return this.#unlessPurged(shortcut, key);
     if (previous === undefined) return undefined;
-    const isDroppedTombstone = !endsVersion(version) && previous.modRevision < this.floor;
-    return isDroppedTombstone ? undefined : this.at(previous);
+    if (endsVersion(version)) return this.#unlessPurged(previous, key);
+    // The tombstone before a key that has returned is purged without a trace.
+    return previous.modRevision < this.floor ? undefined : this.#ifPresent(previous);
   }
 
   /** The changes from a place through a revision, in order. */

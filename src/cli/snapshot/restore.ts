@@ -1,0 +1,142 @@
+import { stat } from 'node:fs/promises';
+import type { EngineName } from '../../replica/engine.js';
+import { peerAddressOf } from '../../server/addresses.js';
+import { savedGroups } from '../../server/group-restore.js';
+import type { MemberOption } from '../../server/members.js';
+import { restoreSnapshot } from '../../server/snapshot-save-restore.js';
+import { replicaAddresses } from '../dev/command.js';
+import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
+import { CommandFailure, directoryRefused, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
+import { formatSize } from '../format.js';
+import { whenAborted, type Terminal } from '../terminal.js';
+import { exists, fileFailure, printFields, withProgress, type ShowProgress } from './commands.js';
+
+export interface RestoreFlags {
+  readonly dataDir: string;
+  readonly id?: number;
+  readonly peers?: readonly MemberOption[];
+  readonly replicas?: number;
+  readonly port: number;
+  readonly engine: EngineName;
+  readonly bumpRevision?: number;
+  readonly group?: number;
+  readonly newer?: readonly string[];
+  readonly json?: boolean;
+}
+
+/** @throws CommandFailure */
+export async function restoreCommand(
+  file: string,
+  flags: RestoreFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const { dataDir, engine } = flags;
+  const target = targetOf(flags);
+  const paths = [file, ...(flags.newer ?? [])];
+  for (const path of paths) if (!(await exists(path))) throw wrongUsage(`${path}: no such file`);
+  const names = await listDirectory(dataDir);
+  if (names.length > 0) {
+    throw directoryRefused(
+      `${dataDir} is not empty (it contains ${firstNames(names)}); choose an empty or new directory`,
+    );
+  }
+  const interrupted = whenAborted(terminal.interrupted).then(() => {
+    const message = `interrupted; ${dataDir} is incomplete; remove it`;
+    throw new CommandFailure({ kind: 'interrupted', message });
+  });
+  const { through, keys, revision, digest, clusterId } = await withProgress(flags, terminal, (show) =>
+    Promise.race([restoreAll(file, flags, target, show), interrupted]),
+  ).catch((error: unknown) => {
+    throw fileFailure(error, file);
+  });
+  if (target.layout !== undefined) await writeClusterConfig(dataDir, { clusterId, engine, ...target.layout });
+  printFields({ file, through, keys, revision, digest, clusterId }, flags, terminal);
+  if (flags.json) return exitCodes.done;
+  terminal.note(target.next(clusterId));
+  const advice = groupAdvice(await savedGroups(paths), flags.group);
+  if (advice !== undefined) terminal.note(advice);
+  return exitCodes.done;
+}
+
+function groupAdvice(groups: readonly number[], group: number | undefined): string | undefined {
+  if (groups.length < 2) return undefined;
+  const saved = `the saved cluster had the groups ${groups.join(', ')}`;
+  if (group === undefined)
+    return `${saved}. This is one group with all keys; to keep the groups, restore each with --group`;
+  return group === 1
+    ? `${saved}. Restore each of the others with --group, start it, and run \`synod group add ENDPOINT\``
+    : `it serves no client before \`synod group add ENDPOINT\` at the restored group 1, or with \`--as ${group}\` at the old one`;
+}
+
+type Restored = Awaited<ReturnType<typeof restoreSnapshot>>;
+
+async function restoreAll(
+  path: string,
+  { engine, bumpRevision, group, newer }: RestoreFlags,
+  { peers, directories }: Target,
+  show: ShowProgress,
+): Promise<Restored> {
+  const size = formatSize((await stat(path)).size);
+  let restored: Restored | undefined;
+  for (const { id, directory: dataDirectory } of directories) {
+    restored = await restoreSnapshot({
+      path,
+      dataDirectory,
+      id,
+      peers,
+      engine,
+      bumpRevision,
+      group,
+      newerPaths: newer,
+      onProgress: (bytes, phase) => {
+        const done = formatSize(bytes);
+        const read = group === undefined && newer === undefined ? `read ${done} of ${size}` : `took ${done}`;
+        show(`replica ${id}: ${phase === 'reading' ? read : `wrote ${done}`}`);
+      },
+    });
+  }
+  if (restored === undefined) throw new Error('no replica to restore');
+  return restored;
+}
+
+/** The directories to create. */
+interface Target {
+  readonly peers: readonly MemberOption[];
+  readonly directories: readonly { readonly id: number; readonly directory: string }[];
+  /** Set for a whole cluster for `dev`. */
+  readonly layout: { readonly replicas: number; readonly port: number } | undefined;
+  /** The command that starts the cluster. */
+  readonly next: (clusterId: string) => string;
+}
+
+/** @throws CommandFailure unless the flags specify a single replica or a whole cluster */
+function targetOf({ dataDir, id, peers, replicas, port }: RestoreFlags): Target {
+  if (replicas !== undefined) {
+    const members = replicaAddresses({ port, replicas }).map((address, index) => ({
+      id: index + 1,
+      address: peerAddressOf(address),
+    }));
+    return {
+      peers: members,
+      directories: members.map((member) => ({
+        id: member.id,
+        directory: replicaDirectory(dataDir, member.id),
+      })),
+      layout: { replicas, port },
+      next: () =>
+        `start the cluster with:\n  ./synod dev --data-dir ${dataDir} --replicas ${replicas} --port ${port}`,
+    };
+  }
+  if (id === undefined || peers === undefined) {
+    throw wrongUsage('specify the replica with --id and --peers, or restore a whole cluster with --replicas');
+  }
+  const list = peers.map((peer) => `${peer.id}=${peer.address}`).join(',');
+  return {
+    peers,
+    directories: [{ id, directory: dataDir }],
+    layout: undefined,
+    next: (clusterId) =>
+      'restore the other replicas from the same file and with the same --bump-revision; start this one with:\n' +
+      `  ./synod serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}`,
+  };
+}

@@ -1,0 +1,151 @@
+// Restores one group of a cluster with shards, or takes keys from several files; see `state/shards/restore.ts`.
+
+import { createHash } from 'node:crypto';
+import type { ShardMap } from '../../gen/synod/shard/v1/state.js';
+import { inSteps } from '../etcd-data/database.js';
+import { importerInto } from '../etcd-data/load.js';
+import type { StateFileOptions } from '../replica/state-file/incoming.js';
+import type { Member } from '../replicated-log/peer-registry.js';
+import type { Administration } from '../state/administration.js';
+import { defaultSessionParameters } from '../state/limits.js';
+import { KeyValueStateMachine } from '../state/machine.js';
+import type { ImportedChange } from '../state/mvcc/import.js';
+import { groupOf, rootGroup, vacancy } from '../state/shards/map.js';
+import { layoutOf, newestParts, restoredGroup, restoredRoot } from '../state/shards/restore.js';
+import { partAt } from '../state/shards/search.js';
+import { allKeys, overlaps, quotedKey } from '../state/shards/spans.js';
+import { openSavedFile, savedAdministration, type SavedFile } from './saved-file.js';
+import { keepingSteps, SnapshotError, type LoadedSnapshot, type LoadOptions } from './snapshot-load.js';
+
+export interface GroupOptions {
+  /** Only the keys of this group are restored, and group 1 gets the map. Default: all keys, without shards. */
+  readonly group?: number | undefined;
+  /** Salvaged files of groups. Each range of keys is taken from the file that has its newest copy. */
+  readonly newerPaths?: readonly string[] | undefined;
+}
+
+export interface LoadedGroup extends LoadedSnapshot {
+  /** To be called after `beginCluster`. @param restore is equal for the groups that belong together */
+  readonly place: (clusterId: string, restore: string) => void;
+}
+
+const newestBy = <Item>(items: readonly Item[], numberOf: (item: Item) => number): Item | undefined =>
+  items.toSorted((one, other) => numberOf(one) - numberOf(other)).at(-1);
+
+function layoutIn(files: readonly Pick<Administration, 'layout' | 'sharding'>[]): ShardMap | undefined {
+  const maps = files.flatMap(({ layout, sharding }) => layout ?? sharding?.map ?? []);
+  const map = newestBy(maps, ({ version }) => version);
+  return map && map.groups.length > 0 ? layoutOf(map) : undefined;
+}
+
+/** The numbers of the groups in the map of some files; none if they have no map. */
+export async function savedGroups(paths: readonly string[]): Promise<number[]> {
+  return (
+    layoutIn(await Promise.all(paths.map(savedAdministration)))?.groups.map(({ number }) => number) ?? []
+  );
+}
+
+/** @throws SnapshotError unless all files are of one cluster */
+function clusterIdOf(files: readonly SavedFile[]): string {
+  const [first, ...rest] = files.filter(({ clusterId }) => clusterId !== '');
+  const other = rest.find(({ clusterId }) => clusterId !== first?.clusterId);
+  if (first !== undefined && other !== undefined)
+    throw new SnapshotError(
+      `${first.path} is of cluster ${first.clusterId}, but ${other.path} is of cluster ${other.clusterId}`,
+    );
+  return first?.clusterId ?? '';
+}
+
+/** @throws SnapshotError unless the files have a map with the group */
+function checkedLayout(files: readonly SavedFile[], group: number, path: string): ShardMap {
+  const layout = layoutIn(files);
+  if (layout === undefined)
+    throw new SnapshotError(
+      `${path} has no map, because it was saved without shards or before state version 14; restore it without --group`,
+    );
+  if (groupOf(layout, group) === undefined)
+    throw new SnapshotError(
+      `${path} has no group ${group}; its groups are ${layout.groups.map(({ number }) => number).join(', ')}`,
+    );
+  return layout;
+}
+
+/** Returns whether a key of a file is restored. @throws SnapshotError if no file has some of the keys */
+function selection(
+  files: readonly SavedFile[],
+  layout: ShardMap | undefined,
+  group: number | undefined,
+): (file: SavedFile, key: string) => boolean {
+  const sources = newestParts(files);
+  const wanted = layout?.shards.filter((shard) => shard.group === group) ?? [allKeys];
+  const missing = sources.find((source) => !source.part && wanted.some((span) => overlaps(span, source)));
+  if (missing !== undefined)
+    throw new SnapshotError(
+      `no file has the keys from ${quotedKey(missing.start)}; restore a backup of the cluster, and name the salvaged files with --newer`,
+    );
+  return (file, key) =>
+    partAt(sources, key).part === file &&
+    (layout === undefined || partAt(layout.shards, key).group === group);
+}
+
+/** @throws SnapshotError */
+export async function loadGroup(
+  options: LoadOptions & GroupOptions,
+  members: readonly Member[],
+  scratch: StateFileOptions,
+): Promise<LoadedGroup> {
+  const { path, group, newerPaths = [] } = options;
+  const files = await Promise.all([path, ...newerPaths].map(openSavedFile));
+  const origin = clusterIdOf(files);
+  const layout = group === undefined ? undefined : checkedLayout(files, group, path);
+  const isRestored = selection(files, layout, group);
+  const revision = Math.max(...files.map((file) => file.revision));
+  const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
+  const apply = importerInto(state, keepingSteps(state, options, scratch));
+  const usedLeases = new Set<string>();
+  async function* restored(
+    file: SavedFile,
+    changes: AsyncIterable<ImportedChange>,
+  ): AsyncGenerator<ImportedChange> {
+    for await (const change of changes) {
+      if (!isRestored(file, change.key)) continue;
+      if (change.lease !== undefined) usedLeases.add(change.lease);
+      yield change;
+    }
+  }
+  await apply({ kind: 'begin', compactRevision: revision + 1 });
+  for (const file of files)
+    await file.readChanges(async (changes) => {
+      // A complete step would begin the history, after which no earlier revision can follow.
+      for await (const step of inSteps(restored(file, changes), false)) await apply(step);
+    });
+  await apply({ kind: 'changes', changes: [], isComplete: true });
+  // A lease that has ended since one of the files was saved expires again.
+  const hasAllLeases = (group ?? rootGroup) === rootGroup;
+  const leases = new Map(files.flatMap((file) => file.leases.map(({ id, ttlSeconds }) => [id, ttlSeconds])));
+  await apply({
+    kind: 'leases',
+    leases: [...leases]
+      .filter(([id]) => hasAllLeases || usedLeases.has(id))
+      .sort(([one], [other]) => Number(BigInt(one) - BigInt(other)))
+      .map(([id, ttlSeconds]) => ({ id, ttlSeconds })),
+  });
+  const { auth } = newestBy(files, (file) => file.auth.revision) ?? state.administration;
+  await apply({ kind: 'finish', auth });
+
+  const place = (clusterId: string, restore: string): void => {
+    const saved = files.map((file) => `${file.sharding?.group ?? 0} ${file.revision}`).sort();
+    const vacancyOf = (number: number): string =>
+      `restored-${createHash('sha256')
+        .update(JSON.stringify([origin, saved, restore, number]))
+        .digest('hex')
+        .slice(0, 32)}`;
+    const root = { ...vacancy(rootGroup, clusterId), peerAddresses: members.map(({ address }) => address) };
+    if (layout === undefined || group === undefined) state.beginGroup({ clusterId: origin }, undefined);
+    else if (group === rootGroup)
+      state.beginGroup({ clusterId: origin, group }, restoredRoot(layout, root, vacancyOf));
+    else
+      state.beginGroup({ clusterId: origin, group, vacancy: vacancyOf(group) }, restoredGroup(layout, group));
+  };
+  return { state, digest: Buffer.from(state.digest()).toString('hex'), isOwn: true, place };
+}

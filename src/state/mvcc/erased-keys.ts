@@ -1,0 +1,59 @@
+import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
+import { Chunk } from './chunk.js';
+import type { History } from './history.js';
+import type { KeyRange } from './key-range.js';
+import type { VersionReader } from './reader.js';
+import { isTombstone, type Version } from './version.js';
+
+/** What the state has of the keys that one command erases; see erasure.ts. */
+export class ErasedKeys {
+  /** Those that still exist. */
+  readonly liveKeys: string[] = [];
+  /** What their changes have added to the counters of each chunk, by its first revision. */
+  readonly shares = new Map<number, Chunk>();
+  /** Undefined if no further key of the range has versions. */
+  nextKey: string | undefined;
+
+  constructor(private readonly history: Pick<History, 'chunkAt'>) {}
+
+  count(change: Version, superseded: Version | undefined): void {
+    const { firstRevision } = this.history.chunkAt(change.modRevision);
+    const share = this.shares.get(firstRevision) ?? new Chunk(firstRevision);
+    this.shares.set(firstRevision, share);
+    share.count(change, superseded);
+  }
+}
+
+/**
+ * Reads the history of the first keys of a range, and changes nothing. Replicas forget compacted and erased versions at different
+ * times, so keys that have only those do not count towards the limit.
+ */
+export function* firstKeysToErase(
+  store: { readonly reader: VersionReader; readonly historyRevision: number },
+  keys: ErasedKeys,
+  range: KeyRange,
+  limitKeys: number,
+  budget: SliceBudget | undefined,
+): Sliced<void> {
+  const { reader, historyRevision } = store;
+  const isChange = (version: Version): boolean =>
+    version.modRevision >= historyRevision && !reader.isErased(version);
+  let keyCount = 0;
+  for (const newest of reader.steps(range, undefined)) {
+    if (budget?.isSpent) yield;
+    budget?.spend(reader.itemsPerKey, newest?.key.length ?? 0);
+    if (newest === undefined || (isTombstone(newest) && !isChange(newest))) continue;
+    if ((keyCount += 1) > limitKeys) {
+      keys.nextKey = newest.key;
+      return;
+    }
+    if (!isTombstone(newest)) keys.liveKeys.push(newest.key);
+    for (let change: Version | undefined = newest; change !== undefined && isChange(change);) {
+      const before = reader.before(change);
+      keys.count(change, before);
+      change = before;
+      if (budget?.isSpent) yield;
+      budget?.spend(reader.itemsPerKey, newest.key.length);
+    }
+  }
+}
