@@ -35,7 +35,7 @@ export SYNOD_EXHAUSTIVE SYNOD_SEED
 SLOW_TESTS = $(addprefix scenarios/,durability/points durability/state-file durability/power) \
   $(addprefix processes/,greedy-clients large-requests dev-data log-truncation peer-urls members-salvage kubernetes check sim \
     tls dev-groups dev-data-loss) \
-  api/shards/backup.real replica/impossible-messages.real server/join.real cli/check/command.real cli/sim/worker-pool.real \
+  api/shards/backup.real api/shards/restore.real replica/impossible-messages.real server/join.real cli/check/command.real cli/sim/worker-pool.real \
   page/diagrams page/shards interop/etcd-runbooks interop/install differential/migrate processes/members page/replica \
   differential/snapshots interop/etcd-command linux/deploy/deploy server/layout.real client/restored-cluster.real \
   processes/primary-backup-dev replica/directory/identity.real

@@ -1,7 +1,9 @@
 import { expect } from 'chai';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
+import { restoreSnapshot } from '../../src/server/snapshot-save-restore.js';
 import { etcdAt } from '../api/shards/three-groups.js';
+import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { Groups } from '../support/groups.js';
 import { fixturesDirectory, unpack } from './fixture.js';
 import { fixtureGroups, writeOnce } from './shards-fixture.js';
@@ -13,6 +15,19 @@ describe('groups of an earlier version', () => {
   ])) {
     const fixture = join(fixturesDirectory, generation);
     if (!existsSync(fixture)) continue;
+    for (const path of [`${fixture}.synod`, `${fixture}.etcd`].filter((name) => existsSync(name)))
+      it(`are restored one by one from their backup (${basename(path)} of ${generation})`, async () => {
+        const directory = await temporaryDirectory();
+        const restore = async (group: number) => {
+          const place = { id: 1, peers: [{ id: 1, address: '127.0.0.1:1' }], engine: 'omnipaxos' };
+          return (
+            await restoreSnapshot({ ...place, path, group, dataDirectory: join(directory.path, `${group}`) })
+          ).keys;
+        };
+        expect(await Promise.all([1, 2].map(restore)).finally(() => directory.remove())).to.deep.equal([
+          3, 2,
+        ]);
+      });
     it(`complete their move at new addresses, with history and request ids (${generation})`, () =>
       Groups.with(
         { ...fixtureGroups, prepare: (directory) => unpack(fixture, directory) },

@@ -1,5 +1,6 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { saveSnapshot } from '../../src/server/snapshot-save-restore.js';
 import { EtcdClient, put, range } from '../api/etcd/etcd-client.js';
 import { Groups } from '../support/groups.js';
 import { hangLimitMs } from '../support/run-settings.js';
@@ -26,7 +27,7 @@ export async function writeOnce(groups: Groups) {
   return seen;
 }
 
-/** Two groups, one with a state file, in the middle of a move. A lease has keys in both. */
+/** Two groups, one with a state file, in the middle of a move. A lease has keys in both. Backups in both formats precede the move. */
 export const writeShardsFixture = (fixture: string) =>
   Groups.with(fixtureGroups, async (groups) => {
     await groups.allow('');
@@ -38,6 +39,10 @@ export const writeShardsFixture = (fixture: string) =>
       await clerk.transaction({ then: [{ put, value: '', leaseId }] });
     await groups.move('mov', 2);
     await groups.move('moving/', 1);
+    for (const format of ['synod', 'etcd'] as const) {
+      const output = { path: `${fixture}.${format}`, format, signal: new AbortController().signal };
+      await saveSnapshot({ endpoints: groups.endpoints(1), timeoutMs: hangLimitMs, ...output });
+    }
     groups.onStep = (_, step) => step === 'shard-import' && (groups.isLost = () => true);
     await groups.beginMove('moving/', 2);
     for (let count = 0; count < 20; count += 1)

@@ -225,8 +225,8 @@ export const largeStoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/mvcc/store.js',
-        find: 'this.#deletions[0]?.record.revision ?? Infinity',
-        replace: 'Infinity',
+        find: 'neededRevision, this.#deletions[0]?.record.revision ?? Infinity',
+        replace: 'neededRevision',
       },
     ],
   },
@@ -284,7 +284,13 @@ export const largeStoreMutants: readonly Mutant[] = [
     rule: 'Lists: the state file keeps the revision of a response that is being sent',
     engine,
     detectedBy: 'api/etcd/long-lists',
-    edits: [{ file: 'state/mvcc/later-reader.js', find: '!stored.hold(revision + 1)', replace: 'false' }],
+    edits: [
+      {
+        file: 'state/mvcc/later-reader.js',
+        find: '!stored.hold(revision + 1, this.#horizon)',
+        replace: 'false',
+      },
+    ],
   },
   {
     name: 'list-tail-beyond-its-limit',

@@ -39,9 +39,9 @@ export const logMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/mvcc/restore.js',
-        find: 'if (change.index === 0) history.begin(change.modRevision);',
-        replace: '',
+        file: 'state/mvcc/tally.js',
+        find: 'chunk.hasRoom(this.limits.chunkBytes)',
+        replace: 'true',
       },
     ],
   },

@@ -33,6 +33,16 @@ const [ofBalancing, ofBackups] = [testedBy('sim/balancing'), testedBy('api/shard
 const [planner, backup] = ['state/shards/planner', 'api/shards/backup'];
 const [leases, list, watch] = ['state/shards/leases', 'api/shards/spread-range', 'api/shards/spread-watch'];
 const [steps, pieces, commands] = ['state/shards/move-steps', 'state/shards/pieces', 'state/shards/commands'];
+const [ofErasure, ofRestores] = [testedBy('state/shards/erasure'), testedBy('api/shards/restore.real')];
+const [ofOldCopy, ofRandomFiles] = [
+  inScenario('take-over-of-old-copy'),
+  testedBy('replica/state-file/random'),
+];
+const [joining, store, stored] = [
+  'api/shards/joining',
+  'state/mvcc/store',
+  'state/mvcc/disk/stored-versions',
+];
 const [mover, ledger] = ['replica/shards/mover', 'state/writes/apply'];
 
 export const shardMutants: readonly Mutant[] = [
@@ -125,7 +135,7 @@ export const shardMutants: readonly Mutant[] = [
   ]),
   simulated('shortcut-over-moved-versions', 'S8: the state file finds moved versions', [
     'state/mvcc/disk/commit',
-    'change.origin ? undefined :',
+    'change.origin ||',
     '',
   ]),
   directed('no-cursor', 'S9: pieces follow the cursor', [
@@ -352,8 +362,8 @@ export const shardMutants: readonly Mutant[] = [
   ]),
   ofBackups('backup-loses-values', 'backups: the second pass reads the values', [
     backup,
-    'revision, true, signal',
-    'revision, false, signal',
+    'revision, hasValues, signal))',
+    'revision, false, signal))',
   ]),
   ofStrangers('replaced-by-cluster-in-use', 'S22: only a restored cluster gives up its data', [
     reclaim,
@@ -401,9 +411,9 @@ export const shardMutants: readonly Mutant[] = [
     'of group.peerAddresses.slice(1))',
   ]),
   ofLiveGroup('return-during-reclaim', 'S23: the silence lasts until the map changes', [
-    'api/shards/methods',
+    joining,
     'silence.check();',
-    '',
+    ';',
   ]),
   inScenario('concurrent-replacements')('successor-replaced', 'S23: the evidence holds for one cluster', [
     commands,
@@ -434,5 +444,105 @@ export const shardMutants: readonly Mutant[] = [
     'api/shards/methods',
     'isMoving: moving.has(shard)',
     'isMoving: false',
+  ]),
+  ofErasure('moved-keys-stay', 'S26: a move frees what it leaves behind', [
+    steps,
+    '!version.erasesMovedKeys',
+    'true',
+  ]),
+  ofErasure('erased-from-the-cursor', 'S26: keys that an earlier state version has deleted are erased too', [
+    steps,
+    'cursor.revision > 0 ?',
+    'true ?',
+  ]),
+  ofErasure('snapshot-without-borders', 'S26: a snapshot has the chunks of an erased history', [
+    'state/snapshot/chunks',
+    'version.erasesMovedKeys &&',
+    'false &&',
+  ]),
+  ofErasure('recounted-chunks-not-stored', 'S26: a state file has the counters after an erasure', [
+    store,
+    'this.#unstored?.recount(share.firstRevision);',
+    '',
+  ]),
+  ofErasure('erasures-not-stored', 'S26: a start knows what is erased', [
+    'state/mvcc/disk/counters',
+    'readErasures(table)',
+    '[]',
+  ]),
+  ofErasure('purged-under-a-reader', 'S26: a purge waits for earlier readers', [
+    stored,
+    'this.#horizons.now, this.#horizons.before',
+    'Infinity',
+  ]),
+  ofErasure('read-after-a-purge', 'S26: a reader of purged keys fails', [
+    stored,
+    '|| horizon < this.#purgedRevision',
+    '',
+  ]),
+  ofErasure('purged-under-a-deletion', 'S26: a purge waits for deferred deletions', [
+    store,
+    '(this.#deletions[0]?.record.revision ?? Infinity) - 1',
+    'Infinity',
+  ]),
+  ofRandomFiles('purge-takes-returned-keys', 'S26: a purge leaves the keys that have returned', [
+    'state/mvcc/disk/purge',
+    'if (entry.modRevision <= revision)',
+    '',
+  ]),
+  directed('reply-from-purged-history', 'S20: no response is built from purged keys', [
+    'state/read-view',
+    'revision < this.#pin().purgeRevision',
+    'false',
+  ]),
+  inScenario('loss-during-move')(
+    'move-of-lost-group-stays',
+    'S27: the intact group ends the move of a lost one',
+    [mover, 'if (this.#isAlone)', 'if (false)'],
+  ),
+  inScenario('late-switch')(
+    'switched-to-lost-group',
+    'S27: the map gives no keys to a group that is given up',
+    ['state/shards/map-changes', 'isVacant(groupOf(map, move.target))', 'false'],
+  ),
+  inScenario('late-switch')('released-keys-not-taken-back', 'S27: a source keeps its whole copy', [
+    steps,
+    'isUndropped(holding, sharding)',
+    'false',
+  ]),
+  ofOldCopy('take-over-keeps-leased-keys', 'S27: no key outlives a lease that the lost group has ended', [
+    steps,
+    'store.delete(oneKey(key));',
+    ';',
+  ]),
+  ofOldCopy('take-over-reuses-revisions', 'S27: a take-over passes the revisions of the lost group', [
+    steps,
+    'store.advance(store.revision + revisionMargin);',
+    '',
+  ]),
+  inScenario('loss-of-both-groups')(
+    'move-between-lost-groups-stays',
+    'S27: a move between two lost groups ends',
+    ['state/shards/map-changes', '!isLost(source) || !isLost(target)', 'true'],
+  ),
+  ofRestores('group-of-another-restore', 'S28: only the groups of one restore join', [
+    'server/group-restore',
+    '[origin, saved, restore, number]',
+    '[number]',
+  ]),
+  ofRestores('oldest-copy-restored', 'S28: the newest copy of a range is restored', [
+    'state/shards/restore',
+    'other.through - one.through',
+    'one.through - other.through',
+  ]),
+  directed('restored-group-times-leases', 'S28: only group 1 expires restored leases', [
+    'state/machine',
+    'turnIntoCopies(versions);',
+    ';',
+  ]),
+  ofRestores('replaced-without-moved-keys', 'S22: a restored group has all keys of the lost one', [
+    reclaim,
+    'lacked !== undefined',
+    'false',
   ]),
 ];

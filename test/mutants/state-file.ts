@@ -262,7 +262,7 @@ export const stateFileMutants: readonly Mutant[] = [
     rule: 'R22: a deletion of keys outside the page cache runs in short slices',
     engine,
     detectedBy: 'replica/state-file/cold-reads',
-    edits: [{ file: 'state/mvcc/work.js', find: 'reader.isCold ? coldKeyItems : 1', replace: '1' }],
+    edits: [{ file: 'state/mvcc/reader.js', find: 'this.isCold ? coldKeyItems : 1', replace: '1' }],
   },
   {
     name: 'cold-snapshot-in-long-steps',

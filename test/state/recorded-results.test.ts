@@ -24,6 +24,7 @@ const recorded: Record<number, string> = {
   11: 'a65366f1c8c2d73a',
   12: '872e8b895ff0839a',
   13: 'bb660013bd66ae70',
+  14: 'b26e1e3135cd014f',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>

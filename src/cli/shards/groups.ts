@@ -24,8 +24,8 @@ export async function listCommand(flags: ClientFlags, terminal: Terminal): Promi
   const groups = map.groups.map(({ number, clusterId, peerAddresses, clientAddresses, isDraining }) => {
     const shards = map.shards.filter(({ group }) => group === number).length;
     const served = isDraining ? (shards > 0 ? 'draining' : 'drained') : 'active';
-    const silent = peerAddresses.length === 0 ? 'vacant' : balance?.silentGroups.includes(number) && 'down';
-    const state = silent || served;
+    const known = balance?.silentGroups.includes(number) ? 'down' : served;
+    const state = peerAddresses.length === 0 ? 'vacant' : known;
     return { group: number, state, shards, clusterId, endpoints: clientAddresses };
   });
   const rows = groups.map(({ group, state, shards, endpoints }) => [

@@ -11,10 +11,11 @@ import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
 
 const frozenLimitMs = 1000;
 const stalledLimitMs = 30_000;
-const bytesPerMs = (20 * 1024 * 1024) / 1000;
+const dropDelayLimitMs = 1000;
 
 /** Drives one move. Each command responds with the state of the move, so any replica can continue it at any time. */
 export class Mover {
+  readonly #beganMs: number;
   #progressMs: number;
   #frozenMs: number | undefined;
   /** Of the target, as of its last response. */
@@ -25,7 +26,7 @@ export class Mover {
     private readonly local: LocalGroup,
     private readonly applyIn: ApplyIn,
   ) {
-    this.#progressMs = this.#nowMs;
+    this.#beganMs = this.#progressMs = this.#nowMs;
   }
 
   /** Does what this group can do now, and must be called again while the map has the move. @throws CallError */
@@ -52,14 +53,16 @@ export class Mover {
     if (holding === undefined || !isLeaving(holding)) return;
     if (holding.phase === Phase.FROZEN) this.#frozenMs ??= nowMs;
     if (!local.isLeader) this.#progressMs = nowMs;
-    const { historyBytes = 0, limits } = local.options.state.versions ?? {};
+    const { historyBytes = 0, liveBytes = 0, stored, limits } = local.options.state.versions ?? {};
+    // A large range takes long to copy, and its history is on disk.
+    const usualBytes = Math.max(usedHistoryLimitBytes, limits?.historyBytes ?? 0, stored ? liveBytes : 0);
     const isStuck =
       nowMs - (this.#frozenMs ?? nowMs) >= frozenLimitMs || nowMs - this.#progressMs >= stalledLimitMs;
     const isUnwanted = partsIn(mapOf(local.sharding).shards, move).some(
       ({ target }) => target !== move.target,
     );
     if (isStuck || isUnwanted) await this.#step(move.source, Step.CANCEL);
-    else if (historyBytes > 2 * Math.max(usedHistoryLimitBytes, limits?.historyBytes ?? 0))
+    else if (historyBytes > 2 * usualBytes)
       await this.#step(move.source, Step.CANCEL, {
         problem: 'the history grew too fast during the move; split the shard, or retry under less load',
       });
@@ -96,16 +99,13 @@ export class Mover {
       if (next === undefined) break;
       if (!fits || neededBytesOf(next.piece.versions.length, pieceBytes(next.piece)) > this.#spareBytes)
         return this.#step(move.source, Step.CANCEL, { problem: noRoomIn(move.target) });
-      const dueMs = this.#nowMs + pieceBytes(next.piece) / bytesPerMs;
       [target] = await Promise.all([
         this.#step(move.target, Step.IMPORT, { piece: next.piece }),
         next.isCaughtUp ? undefined : next.prefetchNext(),
       ]);
       this.#progressMs = this.#nowMs;
       local.copiedBytes.set(move.number, (local.copiedBytes.get(move.number) ?? 0) + pieceBytes(next.piece));
-      if (this.#holding?.phase !== Phase.COPYING) continue;
-      if (next.isCaughtUp) await this.#freeze();
-      else await local.options.settings.clock.sleep(Math.max(0, dueMs - this.#nowMs));
+      if (next.isCaughtUp && this.#holding?.phase === Phase.COPYING) await this.#freeze();
     }
     return target?.phase === Phase.COMPLETE ? this.#step(move.source, Step.RELEASE) : this.#holding;
   }
@@ -132,6 +132,8 @@ export class Mover {
     await this.#step(move.target, Step.ACTIVATE, { floor });
     const frozenMs = Math.round(this.#nowMs - (this.#frozenMs ?? this.#nowMs));
     await this.#switch(floor);
+    // The clients of the range find its new group sooner before the source is busy with its keys.
+    await this.local.clock.sleep(Math.min(dropDelayLimitMs, (this.#nowMs - this.#beganMs) / 10));
     await this.#repeat(move.source, Step.DROP, Phase.RELEASED);
     await this.#finish('', frozenMs);
     this.local.counts.moved += 1;

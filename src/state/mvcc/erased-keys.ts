@@ -7,8 +7,8 @@ import { isTombstone, type Version } from './version.js';
 
 /** What the state has of the keys that one command erases; see erasure.ts. */
 export class ErasedKeys {
-  /** Those that still exist. */
-  readonly liveKeys: string[] = [];
+  /** The newest versions of those that still exist. */
+  readonly live: Version[] = [];
   /** What their changes have added to the counters of each chunk, by its first revision. */
   readonly shares = new Map<number, Chunk>();
   /** Undefined if no further key of the range has versions. */
@@ -25,33 +25,35 @@ export class ErasedKeys {
 }
 
 /**
- * Reads the history of the first keys of a range, and changes nothing. Replicas forget compacted and erased versions at different
- * times, so keys that have only those do not count towards the limit.
+ * Reads the whole history of the first keys of a range, and changes nothing. Replicas forget compacted and erased versions at different
+ * times, so those do not count towards the limit.
  */
 export function* firstKeysToErase(
   store: { readonly reader: VersionReader; readonly historyRevision: number },
   keys: ErasedKeys,
   range: KeyRange,
-  limitKeys: number,
+  limitVersions: number,
   budget: SliceBudget | undefined,
 ): Sliced<void> {
   const { reader, historyRevision } = store;
   const isChange = (version: Version): boolean =>
     version.modRevision >= historyRevision && !reader.isErased(version);
-  let keyCount = 0;
+  let versionCount = 0;
   for (const newest of reader.steps(range, undefined)) {
     if (budget?.isSpent) yield;
     budget?.spend(reader.itemsPerKey, newest?.key.length ?? 0);
     if (newest === undefined || (isTombstone(newest) && !isChange(newest))) continue;
-    if ((keyCount += 1) > limitKeys) {
+    if (versionCount >= limitVersions) {
       keys.nextKey = newest.key;
       return;
     }
-    if (!isTombstone(newest)) keys.liveKeys.push(newest.key);
+    if (!isChange(newest)) versionCount += 1;
+    if (!isTombstone(newest)) keys.live.push(newest);
     for (let change: Version | undefined = newest; change !== undefined && isChange(change);) {
       const before = reader.before(change);
       keys.count(change, before);
       change = before;
+      versionCount += 1;
       if (budget?.isSpent) yield;
       budget?.spend(reader.itemsPerKey, newest.key.length);
     }

@@ -308,17 +308,12 @@ export class VersionedStore implements StoreCounters {
   *erase(
     range: KeyRange,
     fromKey: string,
-    limitKeys: number,
+    limitVersions: number,
     budget?: SliceBudget,
   ): Sliced<string | undefined> {
     const keys = new ErasedKeys(this.#history);
-    yield* firstKeysToErase(this, keys, { ...range, key: fromKey }, limitKeys, budget);
-    for (const key of keys.liveKeys) {
-      const before = this.#newestOf(key);
-      this.hide(key);
-      const tombstone = this.#newest.get(key);
-      if (tombstone !== undefined) keys.count(tombstone, before);
-    }
+    yield* firstKeysToErase(this, keys, { ...range, key: fromKey }, limitVersions, budget);
+    for (const version of keys.live) keys.count(this.hide(version), version);
     // Each version is a tombstone now, or superseded in the history, so its chunk has released it.
     for (const share of keys.shares.values()) {
       this.#history.uncount(share);
@@ -332,9 +327,16 @@ export class VersionedStore implements StoreCounters {
     return keys.nextKey;
   }
 
-  /** Deletes a key that has moved. The origin 0 hides its old versions from every read, should it return. */
-  hide(key: string): void {
-    this.carry(hashBytes(key), noBytes, { createRevision: 0, modRevision: 0, version: 0 });
+  /** As `deleteVersion`, for a key that has moved. The origin 0 hides its old versions from every read, should it return. */
+  hide(version: Version): Version {
+    const { key } = version;
+    const tombstone = this.#change(version, hashBytes(key), noBytes, 0, 0, undefined, {
+      revision: 0,
+      isFirst: false,
+    });
+    this.#newest.set(key, tombstone);
+    this.#keyCount -= 1;
+    return tombstone;
   }
 
   /** Those that are not purged yet, oldest first. */

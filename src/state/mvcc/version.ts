@@ -75,7 +75,22 @@ export function withOrigin(version: Version, origin: Origin | undefined): Versio
     .number(origin.revision)
     .low32(Number(origin.isFirst))
     .finish();
-  return { ...version, first, second, origin };
+  // A copy by spreading is slow to create, and slow to read.
+  const { key, value, valueFirst, valueSecond, createRevision, modRevision, index, lease } = version;
+  return {
+    first,
+    second,
+    key,
+    value,
+    valueFirst,
+    valueSecond,
+    createRevision,
+    modRevision,
+    index,
+    version: version.version,
+    lease,
+    origin,
+  };
 }
 
 /**

@@ -12,6 +12,7 @@ import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { oneKey } from '../mvcc/key-range.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import type { Admission } from '../mvcc/transaction.js';
+import type { Version } from '../mvcc/version.js';
 import type { StateVersion } from '../versions.js';
 import { highest, holdingOf, isLeaving, isReadable, isUndropped } from './holdings.js';
 import { copyLease, pruneCopies, withRaisedFence } from './leases.js';
@@ -55,12 +56,13 @@ function opening({ holdings, group }: Sharding, store: VersionedStore, move: Mov
 
 /** Deletes the next keys of a range that this group does not serve. Returns undefined when none is left. */
 export function deleteSome(store: VersionedStore, { end }: Span, { key: start }: Cursor): Change {
-  const keys: string[] = [];
-  for (const { key } of store.range(keyRangeOf({ start, end }))) if (keys.push(key) > keysPerDeletion) break;
-  const [next] = keys.splice(keysPerDeletion);
-  for (const key of keys) store.hide(key);
+  const versions: Version[] = [];
+  for (const version of store.range(keyRangeOf({ start, end })))
+    if (versions.push(version) > keysPerDeletion) break;
+  const [next] = versions.splice(keysPerDeletion);
+  for (const version of versions) store.hide(version);
   store.commit();
-  return next === undefined ? undefined : { cursor: cursorAt(next) };
+  return next === undefined ? undefined : { cursor: cursorAt(next.key) };
 }
 
 /** As `deleteSome`, but frees the keys and their history at once if the state version can (S26). */

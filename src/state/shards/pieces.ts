@@ -7,7 +7,7 @@ import {
   type Piece,
   type Sharding,
 } from '../../../gen/synod/shard/v1/state.js';
-import { bufferOf, fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import { bufferOf, fromBinaryString } from '../../runtime/bytes.js';
 import { hashText } from '../hashed-text.js';
 import { StoredVersion } from '../mvcc/disk/record.js';
 import type { VersionedStore } from '../mvcc/store.js';
@@ -177,12 +177,7 @@ export const pieceBytes = ({ versions }: Piece): number =>
 export function importPiece({ store, requests }: GroupData, piece: Piece): void {
   for (const { modRevision } of piece.versions) store.advance(modRevision);
   for (const moved of piece.versions)
-    store.carry(
-      hashBytes(toBinaryString(moved.key)),
-      hashBytes(toBinaryString(moved.value)),
-      moved,
-      moved.lease,
-    );
+    store.carry(hashBytes(moved.key), hashBytes(moved.value), moved, moved.lease);
   store.commit();
   for (const { id, key, reply } of requestsIn(piece))
     requests.import(id, key, { ...reply, text: hashText(resultText(reply.result)) });

@@ -39,7 +39,7 @@ async function released(stateVersion = 14, beforeMove?: (pair: PairedStates) => 
   };
   for (const next of [Step.BEGIN, Step.FREEZE, Step.RELEASE]) step(next);
   const drop = () => {
-    for (let count = 0; step(Step.DROP) !== Phase.DROPPED; count += 1) expect(count).to.be.below(6);
+    for (let count = 0; step(Step.DROP) !== Phase.DROPPED; count += 1) expect(count).to.be.below(20);
   };
   return { pair, step, drop };
 }

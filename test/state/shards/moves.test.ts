@@ -7,11 +7,13 @@ import { NotHere } from '../../../src/api/shards/placement.js';
 import { hashText } from '../../../src/state/hashed-text.js';
 import { oneKey } from '../../../src/state/mvcc/key-range.js';
 import { lastRevision } from '../../../src/state/mvcc/lanes.js';
+import { isTimed } from '../../../src/state/mvcc/leases.js';
 import type { Outcome, Transaction } from '../../../src/state/mvcc/transaction.js';
 import { revisionOf } from '../../../src/state/mvcc/version.js';
 import { ReadView, StoreRefused } from '../../../src/state/read-view.js';
 import { RecentRequests } from '../../../src/state/recent-requests.js';
 import { notHere } from '../../../src/state/shards/ownership.js';
+import { restoredGroup } from '../../../src/state/shards/restore.js';
 import { identityOf } from '../../../src/state/writes/write-identity.js';
 import { deleteCommand, named } from '../../support/commands.js';
 import { FakeClock } from '../../support/fake-clock.js';
@@ -204,6 +206,14 @@ describe('a move between two groups', () => {
     expect((await rejection(tasks.run(task, internalCall()), StoreRefused)).refusal).to.equal(
       'revision-compacted',
     );
+  });
+
+  it('leaves the expiry of restored leases to group 1', () => {
+    one.store.leases.renew('7', 60);
+    const { map } = one;
+    one.state.beginCluster();
+    one.state.beginGroup({ clusterId: 'one', group: 2, vacancy: 'restored' }, restoredGroup(map, 2));
+    expect(isTimed(one.store.leases.get('7')!)).to.equal(false);
   });
 
   it('leaves a state that restores as a cluster without shards', () => {
