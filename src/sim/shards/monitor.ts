@@ -2,8 +2,9 @@ import type { Sharding } from '../../../gen/synod/shard/v1/state.js';
 import type { Change } from '../../client/store.js';
 import type { Replica } from '../../replica/replica.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
+import { oneKey } from '../../state/mvcc/key-range.js';
 import type { VersionedStore } from '../../state/mvcc/store.js';
-import { live, revisionOf, type Version } from '../../state/mvcc/version.js';
+import { isTombstone, live, revisionOf, type Version } from '../../state/mvcc/version.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { servesKey } from '../../state/shards/ownership.js';
 import { partAt } from '../../state/shards/search.js';
@@ -24,6 +25,15 @@ const textOf = (version: Version | undefined): string =>
   version
     ? `${version.value} (${version.createRevision}, ${revisionOf(version)}, ${version.version})`
     : 'nothing';
+
+function hasVersionOf({ reader, historyRevision }: VersionedStore, key: string): boolean {
+  const [newest] = reader.steps(oneKey(key), undefined);
+  return (
+    newest !== undefined &&
+    !reader.isErased(newest) &&
+    (!isTombstone(newest) || newest.modRevision >= historyRevision)
+  );
+}
 
 /** Compares the groups with each other, and with every write that one of them has applied. */
 export class ShardMonitor {
@@ -107,7 +117,8 @@ export class ShardMonitor {
         const isOwner = partAt(map.shards, key).group === sharding.group;
         if (isOwner !== servesKey(sharding, key))
           return `group ${sharding.group} and the map disagree on ${key}`;
-        if (!isOwner && versions?.get(key)) return `group ${sharding.group} keeps ${key}`;
+        if (!isOwner && versions && hasVersionOf(versions, key))
+          return `group ${sharding.group} keeps ${key}, or its history`;
       }
     }
     return undefined;
