@@ -22,7 +22,12 @@ const tlsFiles = {
 };
 
 /** Three replicas of the build in `checkout`. */
-export const synod = (workspace: Workspace, name = 'Synod', checkout = ownCheckout): System => ({
+export const synod = (
+  workspace: Workspace,
+  name = 'Synod',
+  checkout = ownCheckout,
+  flagsOfFirst: readonly string[] = [],
+): System => ({
   name,
   version: versionOf(checkout),
   start: async (directory, certificates) => {
@@ -39,6 +44,7 @@ export const synod = (workspace: Workspace, name = 'Synod', checkout = ownChecko
         `--data-dir=${join(directory, String(index + 1))}`,
         '--log-level=error',
         ...tlsFlags(certificates, tlsFiles),
+        ...(index === 0 ? flagsOfFirst : []),
       ]),
     );
     return await untilServing({ name, processes, ports, certificates });

@@ -144,6 +144,19 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="SynodBackupTooOld"}', value: 1 }
+  - name: an archive that stops
+    interval: 1m
+    input_series:
+      - series: 'synod_archive_timestamp_seconds{job="synod"}'
+        values: '0+60x10 600x10'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodArchiveBehind"}', value: 1 }
   - name: a target that fails during a move
     interval: 1m
     input_series:

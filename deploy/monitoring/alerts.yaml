@@ -115,6 +115,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has saved no backup for two intervals.'
           description: The log event backup-failed has the cause. Check the space and the permissions of --backup-dir.
+      - alert: SynodArchiveBehind
+        expr: time() - synod_archive_timestamp_seconds > 15
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} archives no revisions, so the last minutes cannot be restored.'
+          description: The log events archive-failed and backup-failed have the cause. Check the space and the speed of --backup-dir.
       - alert: SynodMoveStuck
         expr: >-
           increase(synod_shard_moves_total{outcome="cancelled"}[10m]) > 5

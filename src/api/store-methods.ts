@@ -15,6 +15,7 @@ import type { OperationObserver } from './kv/pipeline.js';
 import type { Method } from './method.js';
 import { readAllGroups } from './shards/backup.js';
 import { exchangeMethod } from './shards/exchange-service.js';
+import { followChanges } from './shards/follow-changes.js';
 import { groupCalls } from './shards/group-calls.js';
 import type { ConnectToGroup } from './shards/links.js';
 import { shardMethods } from './shards/methods.js';
@@ -25,6 +26,7 @@ import { RoutedFeed } from './shards/routed-feed.js';
 import { Router } from './shards/router.js';
 import { SpreadLeases } from './shards/spread-leases.js';
 import { SpreadLockKeys } from './shards/spread-locks.js';
+import { usageMethods } from './usage/methods.js';
 
 export interface StoreMethodsOptions {
   readonly replica: ServiceBackend;
@@ -86,8 +88,9 @@ export function storeMethods({
   const { local } = queries;
   const execute: ExecuteQuery = queryExecutor(replica, queries, services);
   local.readAll = (signal) => readAllGroups(replica, queries, signal);
+  local.followChanges = followChanges(tasks, routedFeed);
   const group = { replica, execute, local, hasAccessFile: access?.file !== undefined };
-  methods.push(...shardMethods(group, queries));
+  methods.push(...shardMethods(group, queries), ...usageMethods(replica, queries));
   const passedOn = methods.filter(({ path }) => keyServices.test(path) || rootServices.test(path));
   return {
     methods: methods.map((method) =>

@@ -34,6 +34,7 @@ const votingOnly = new Map([
   ['bcryptCost', 'it has no passwords; omit the flag'],
   ['backupDir', 'it has no scheduled backups; run synod snapshot save instead'],
   ['backupInterval', 'it has no scheduled backups; run synod snapshot save instead'],
+  ['backupArchive', 'it has no scheduled backups; run synod snapshot save instead'],
   ['backupKeep', 'it has no scheduled backups; run synod snapshot save instead'],
   ['logLimitSlots', 'it keeps no log; omit the flag'],
   ['logLimitBytes', 'it keeps no log; omit the flag'],

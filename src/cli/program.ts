@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { backupDefinition, undoDefinition } from './archive/definition.js';
 import { certsDefinition } from './certs/definition.js';
 import { checkDefinition } from './check/definition.js';
 import { configDefinition } from './config/definition.js';
@@ -16,14 +17,17 @@ import { simDefinition } from './sim/definition.js';
 import { snapshotDefinition } from './snapshot/definition.js';
 import { statusDefinition } from './status/definition.js';
 import type { Terminal } from './terminal.js';
+import { usageDefinitions } from './usage/definition.js';
 
 /** The commands that use a running cluster. `synod shell` has the same ones. */
 const clientDefinitions = (): Definition[] => [
   ...keyDefinitions(),
   ...rangeDefinitions(),
+  undoDefinition(),
   ...lockDefinitions(),
   leaseDefinition(),
   statusDefinition(),
+  ...usageDefinitions(),
   memberDefinition(),
   groupDefinition(),
   shardDefinition(),
@@ -34,7 +38,14 @@ export function synodProgram(terminal: Terminal, setExitCode: SetExitCode): Comm
   const definitions = [
     ...[devDefinition(), serveDefinition(), viewdDefinition()],
     ...[...clientDefinitions(), shellDefinition(clientDefinitions)],
-    ...[checkDefinition(), simDefinition(), snapshotDefinition(), certsDefinition(), configDefinition()],
+    ...[
+      checkDefinition(),
+      simDefinition(),
+      snapshotDefinition(),
+      backupDefinition(),
+      certsDefinition(),
+      configDefinition(),
+    ],
     ...[etcdDefinition(), etcdutlDefinition(), migrateDefinition()],
   ];
   return newProgram(definitions, terminal, setExitCode);

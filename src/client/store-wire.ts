@@ -92,7 +92,11 @@ export const pageFromWire = ({ header, kvs, more }: RangeResponse): Page => ({
 });
 
 function conditionToWire(condition: Condition): Compare {
-  const common = { key: Buffer.from(condition.key), rangeEnd: noBytes, result: CompareResult.EQUAL };
+  const common = {
+    key: bytesOf(condition.binaryKey ?? condition.key),
+    rangeEnd: noBytes,
+    result: CompareResult.EQUAL,
+  };
   if ('exists' in condition) {
     const result = condition.exists ? CompareResult.GREATER : CompareResult.EQUAL;
     return { ...common, result, target: CompareTarget.VERSION, targetUnion: { $case: 'version', value: 0n } };
@@ -118,7 +122,8 @@ function stepToWire(step: Step): RequestOp {
     return { request: { $case: 'requestPut', value } };
   }
   if ('delete' in step) {
-    const value = { ...rangeOf(step.delete), prevKv: false };
+    const range = step.binaryKey ? { key: bytesOf(step.binaryKey), rangeEnd: noBytes } : rangeOf(step.delete);
+    const value = { ...range, prevKv: false };
     return { request: { $case: 'requestDeleteRange', value } };
   }
   const value = queryToWire({ keys: step.get, limit: 0, revision: undefined, keysOnly: false });

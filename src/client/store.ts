@@ -60,7 +60,11 @@ export class Entry implements EntryFields {
 }
 
 /** What must hold for a key. */
-export type Condition = { readonly key: string } & (
+export type Condition = {
+  readonly key: string;
+  /** Replaces `key`, for a key that is not UTF-8. */
+  readonly binaryKey?: Uint8Array;
+} & (
   | { readonly exists: boolean }
   | { readonly value: Bytes }
   /** The key has not changed since this revision. */
@@ -75,7 +79,11 @@ export type Step =
       readonly value: Bytes;
       readonly leaseId?: string;
     }
-  | { readonly delete: Keys }
+  | {
+      readonly delete: Keys;
+      /** Replaces `delete`, for one key that is not UTF-8. */
+      readonly binaryKey?: Uint8Array;
+    }
   | { readonly get: Keys };
 
 export interface Transaction {

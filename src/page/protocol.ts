@@ -218,12 +218,42 @@ export type GroupAction =
   | { readonly kind: 'drain' | 'refill' | 'kill' | 'start'; readonly group: number }
   | { readonly kind: 'move'; readonly group: number; readonly start: Binary };
 
+export interface SpaceRow {
+  readonly prefix: Binary;
+  readonly keys: number;
+  readonly bytes: number;
+  readonly historyBytes: number;
+}
+
+export interface SpaceView {
+  /** Largest first. */
+  readonly prefixes: readonly SpaceRow[];
+  readonly total: SpaceRow;
+  readonly silentGroups: readonly number[];
+}
+
+/** Per second. */
+export interface RatesView {
+  readonly name: Binary;
+  readonly reads: number;
+  readonly writes: number;
+  readonly bytes: number;
+}
+
+export interface TrafficView {
+  readonly prefixes: readonly RatesView[];
+  readonly clients: readonly RatesView[];
+  readonly silentReplicas: readonly string[];
+}
+
 /** Request and reply of `POST /page/NAME`. */
 export interface Calls {
   readonly read: [StoreQuery, StoreView];
   readonly write: [KeyWrite, Written];
   readonly login: [{ readonly name: string; readonly password: string }, { readonly token: string }];
   readonly shards: [object, ShardsView];
+  readonly space: [{ readonly prefix: Binary }, SpaceView];
+  readonly traffic: [{ readonly prefix: Binary }, TrafficView];
   readonly dev: [DevAction, object];
   readonly group: [GroupAction, object];
 }

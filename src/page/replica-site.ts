@@ -47,10 +47,15 @@ export function replicaSite({
       return { ...clusterView(answers, id), host: { kind: 'replica', id }, events: log.events };
     },
   });
-  const { read, write, login, shards, rightsOf } = new StoreCalls(replica, access, table);
+  const { read, write, login, shards, space, traffic, rightsOf } = new StoreCalls(replica, access, table);
   const isOwnName = (name: string) => {
     const { address, peerAddress } = replica.status();
     return [address, peerAddress].some((own) => own.replace(/:\d+$/, '') === name);
   };
-  return pageSite({ feed, isOwnName, authenticate: rightsOf, calls: { read, write, login, shards } });
+  return pageSite({
+    feed,
+    isOwnName,
+    authenticate: rightsOf,
+    calls: { read, write, login, shards, space, traffic },
+  });
 }

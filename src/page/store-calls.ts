@@ -7,10 +7,12 @@ import { oneKey, withPrefix } from '../state/mvcc/key-range.js';
 import type { ServiceBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
 import { CallError, toCallError } from '../rpc/call-error.js';
-import type { KeyWrite, ShardsView, StoreView, Written } from './protocol.js';
+import { binary } from './binary.js';
+import type { KeyWrite, ShardsView, SpaceView, StoreView, TrafficView, Written } from './protocol.js';
 import { shardsView } from './shards-view.js';
 import { PageError, parseBody } from './site.js';
 import { StoreReader, type Rights } from './store-view.js';
+import { spaceView, trafficView } from './usage-view.js';
 import {
   AuthService,
   KVService,
@@ -25,7 +27,6 @@ import { metadataOf } from '../rpc/metadata.js';
 import { fromBinaryString } from '../runtime/bytes.js';
 import type { ReadView } from '../state/read-view.js';
 
-const binary = z.string().refine((text) => !/[\u0100-\uffff]/.test(text), 'expected one character per byte');
 const revision = z.int().nonnegative();
 const storeQuery = z.object({
   prefix: binary,
@@ -40,6 +41,8 @@ const login = z.object({ name: z.string().max(4096), password: z.string().max(40
 const allKeys = new KeySet([withPrefix('')]);
 const writeLimitMs = 5000;
 const loadsLimitMs = 1000;
+/** Less than the browser waits. */
+const usageLimitMs = 14_000;
 
 function transactionOf(write: KeyWrite): TxnRequest {
   const { ifRevision } = write;
@@ -123,6 +126,16 @@ export class StoreCalls {
 
   readonly shards = (_: unknown, request: IncomingMessage): Promise<ShardsView> =>
     shardsView(this.table, { ...credentialsOf(request), signal: AbortSignal.timeout(loadsLimitMs) });
+
+  readonly space = async (body: unknown, request: IncomingMessage): Promise<SpaceView> => {
+    const signal = AbortSignal.timeout(usageLimitMs);
+    const view = await spaceView(this.table, body, { ...credentialsOf(request), signal });
+    if (signal.aborted) throw new PageError(503, 'The store is too large to measure here. Run synod du.');
+    return view;
+  };
+
+  readonly traffic = (body: unknown, request: IncomingMessage): Promise<TrafficView> =>
+    trafficView(this.table, body, { ...credentialsOf(request), signal: AbortSignal.timeout(usageLimitMs) });
 
   readonly write = async (body: unknown, request: IncomingMessage): Promise<Written> => {
     const write = parseBody(keyWrite, body);

@@ -10,6 +10,9 @@ import {
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { untilCompacted } from '../state/mvcc/history.js';
 import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../state/quota.js';
+import { sizeText } from '../state/shards/room.js';
+import { allKeys, quotedKey } from '../state/shards/spans.js';
+import { addSpace, firstCursor, spaceSums, type SpaceCursor } from '../state/usage/space.js';
 import type { ProposableLog } from './frontend.js';
 import type { HelloProtocol, LimitsProposal } from './membership/handshake.js';
 import type { ReplicaSettings } from './replica-options.js';
@@ -24,6 +27,7 @@ const defaultQuotaLimitBytes = 32 * 2 ** 30;
 /** A file can have twice the size of its data, and a transfer or a defragmentation writes a second one. */
 export const diskShare = 0.2;
 
+const measuringLimitMs = 10_000;
 const warningIntervalMs = 60_000;
 
 /** A member without the flags counts with the defaults, so no member receives a command that its software cannot hold. */
@@ -137,15 +141,35 @@ async function proposeIfDue(options: LimitsOptions, own: LimitsProposal): Promis
   });
 }
 
+/** The alarm must not wait long, so a large store is measured only in part. */
+async function largestPrefixes({ state, settings, closing }: LimitsOptions): Promise<object> {
+  const [sums, { clock }] = [spaceSums(), settings];
+  const [query, endMs] = [{ prefix: '', depth: 0, spans: [allKeys] }, clock.now() + measuringLimitMs];
+  let cursor: SpaceCursor | undefined = firstCursor;
+  try {
+    while (cursor !== undefined && state.versions && clock.now() < endMs && !closing.aborted)
+      cursor = await addSpace(sums, state.versions, query, cursor, clock);
+  } catch {
+    // The state file reports its own failures.
+  }
+  const largest = sums
+    .largest(3)
+    .map(([prefix, { bytes, historyBytes }]) => `${quotedKey(prefix)} ${sizeText(bytes + historyBytes)}`);
+  return { largestPrefixes: largest.join(', '), ...(cursor && { isPartlyMeasured: true }) };
+}
+
 /** Returns whether there was a cause for a warning. */
-function warn({ state, settings: { logger } }: LimitsOptions): boolean {
-  const { limits, versions } = state;
+function warn(options: LimitsOptions): boolean {
+  const { limits, versions } = options.state;
+  const { logger } = options.settings;
   if (limits === undefined) return false;
   const fields = { usedBytes: usedBytes(versions), quotaBytes: limits.quotaBytes };
   if (hasAlarm(limits)) {
     const message =
       'alarm NOSPACE: writes are rejected; delete keys, compact, raise --quota-backend-bytes or disarm the alarm';
-    logger.warn('no-space-alarm', message, fields);
+    void largestPrefixes(options).then((largest) =>
+      logger.warn('no-space-alarm', message, { ...fields, ...largest }),
+    );
   } else if (limits.origin === 'waived') {
     const message =
       'running without a quota because the data exceeded the default; set --quota-backend-bytes';

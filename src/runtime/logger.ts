@@ -22,6 +22,8 @@ export type LogEvent =
   | 'snapshot-progress'
   | 'backup-saved'
   | 'backup-failed'
+  | 'archive-failed'
+  | 'archive-gap'
   | 'etcd-flags-ignored'
   | 'etcd-settings-unknown'
   | 'etcd-v2-unavailable'

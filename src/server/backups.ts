@@ -1,4 +1,4 @@
-import { mkdir, readdir, rm } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EtcdDatabase } from '../etcd-data/database.js';
 import { partialSuffix, withFile } from '../etcd-data/file.js';
@@ -10,6 +10,9 @@ import type { Replica } from '../replica/replica.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import { rootGroup } from '../state/shards/map.js';
+import { Archiver } from './archive/archiver.js';
+import { listFiles, ownerOf, pathOf, suffixes, type NamedFile } from './archive/names.js';
+import { readSegment } from './archive/segment.js';
 
 export interface BackupOptions {
   /** Created if missing. It must be outside the data directory. */
@@ -18,22 +21,21 @@ export interface BackupOptions {
   readonly intervalMs?: number;
   /** The number of backups that are kept; default 24. */
   readonly keep?: number;
+  /** Also appends every revision to files in the directory. Default: false. */
+  readonly archive?: boolean;
 }
 
 const pollMs = 250;
 const retryLimitMs = 60_000;
-
-/** A time in UTC, without the colons that some file systems reject. */
-const stampOf = (timeMs: number): string => new Date(timeMs).toISOString().replaceAll(':', '');
-const timeOf = (stamp: string): number => Date.parse(stamp.replace(/T(\d\d)(\d\d)/, 'T$1:$2:'));
 
 /** Saves the state in etcd's format at an interval, and deletes old backups only after a new one is verified. */
 export class Backups {
   /** Unix time of the state in the newest backup; 0 if there is none. */
   lastMs = 0;
   failures = 0;
-  /** Replicas and clusters can share a directory, because each deletes only its own files. */
-  readonly #prefix: string;
+  readonly archiver: Archiver | undefined;
+  /** Each replica deletes only its own files. */
+  readonly #owner: string;
 
   constructor(
     readonly options: Required<BackupOptions>,
@@ -44,7 +46,11 @@ export class Backups {
     private readonly logger: Logger,
   ) {
     const { clusterId, replica: id } = replica.identity;
-    this.#prefix = `synod-${encodeURIComponent(clusterId)}-${id}-`;
+    const owner = (this.#owner = ownerOf(clusterId, id));
+    const { directory, archive } = options;
+    this.archiver = archive
+      ? new Archiver({ directory, owner, replica, logger, isActive: this.#isActive })
+      : undefined;
   }
 
   /** Group 1 saves the keys of all groups. */
@@ -54,24 +60,29 @@ export class Backups {
 
   /** Resolves after the signal has aborted. */
   async run(signal: AbortSignal): Promise<void> {
-    const { replica, options } = this;
+    const { archiver, options } = this;
     // A replica that restarts often must not replace all of its backups. The first attempt reports an unusable directory.
-    const times = (await this.#list('.db').catch(() => [])).map(({ timeMs }) => timeMs);
+    const times = (await this.#list(suffixes.backup).catch(() => [])).map(({ timeMs }) => timeMs);
     this.lastMs = times.findLast((timeMs) => timeMs <= Date.now()) ?? 0;
-    let dueMs = realClock.now() + this.lastMs + options.intervalMs - Date.now();
-    while (!signal.aborted) {
+    // The archiver asks for the first backup when its chain has begun.
+    const lastMs = archiver && this.lastMs === 0 ? Date.now() : this.lastMs;
+    let dueMs = realClock.now() + lastMs + options.intervalMs - Date.now();
+    const archiving = archiver?.run(signal);
+    for (let retryMs = 0; !signal.aborted;) {
       const startMs = realClock.now();
-      if (
-        startMs >= dueMs &&
-        this.isResponsible &&
-        replica.serving &&
-        !replica.view().administration.isImporting
-      )
-        dueMs =
-          startMs + Math.min(options.intervalMs, (await this.#attempt(signal)) ? Infinity : retryLimitMs);
-      await realClock.sleep(Math.min(retryLimitMs, Math.max(pollMs, dueMs - realClock.now())), signal);
+      if (this.#isActive() && (startMs >= dueMs || (archiver?.needsBackup === true && startMs >= retryMs))) {
+        const hasSucceeded = await this.#attempt(signal);
+        dueMs = startMs + Math.min(options.intervalMs, hasSucceeded ? Infinity : retryLimitMs);
+        retryMs = hasSucceeded ? 0 : dueMs;
+      }
+      const waitMs = archiver ? pollMs : Math.max(pollMs, dueMs - realClock.now());
+      await realClock.sleep(Math.min(retryLimitMs, waitMs), signal);
     }
+    await archiving;
   }
+
+  readonly #isActive = (): boolean =>
+    this.isResponsible && this.replica.serving && !this.replica.view().administration.isImporting;
 
   async #attempt(signal: AbortSignal): Promise<boolean> {
     try {
@@ -88,17 +99,29 @@ export class Backups {
   async #save(signal: AbortSignal): Promise<void> {
     const { directory, keep } = this.options;
     await mkdir(directory, { recursive: true, mode: directoryMode });
-    for (const { path } of await this.#list(`.db${partialSuffix}`)) await rm(path, { force: true });
+    for (const { path } of await this.#list(suffixes.backup + partialSuffix)) await rm(path, { force: true });
     // A killed replica of an earlier release can have left the keys of all groups here.
-    await rm(join(directory, `.${this.#prefix}scratch`), { recursive: true, force: true });
-    const timeMs = Date.now();
-    const earlier = await this.#list('.db');
-    const path = join(directory, `${this.#prefix}${stampOf(timeMs)}.db`);
+    await rm(join(directory, `.${this.#owner}scratch`), { recursive: true, force: true });
+    const archived = await this.archiver?.beginFile();
+    const timeMs = archived?.timeMs ?? Date.now();
+    const earlier = await this.#list(suffixes.backup);
+    const path = pathOf(directory, this.#owner, timeMs, suffixes.backup);
     const saved = await this.#write({ path, signal });
     this.lastMs = timeMs;
+    archived?.onSaved();
     for (const old of earlier.reverse().slice(keep - 1))
       if (!(await this.#isOfPredecessor(old.path))) await rm(old.path, { force: true });
+    await this.#removeRevisionsBefore(earlier[keep - 2]?.timeMs ?? (keep === 1 ? timeMs : 0));
     this.logger.info('backup-saved', 'saved and verified a backup', { path, ...saved });
+  }
+
+  /** The revisions before the oldest backup continue none. Those of an earlier data directory stay, as its backups do. */
+  async #removeRevisionsBefore(timeMs: number): Promise<void> {
+    for (const file of await this.#list(suffixes.revisions)) {
+      if (file.timeMs >= timeMs) return;
+      const { incarnation = this.replica.registry.incarnation } = (await readSegment(file, 0)).opening ?? {};
+      if (incarnation === this.replica.registry.incarnation) await rm(file.path, { force: true });
+    }
   }
 
   async #write(output: EtcdOutput): Promise<{ readonly bytes: number; readonly revision: number }> {
@@ -128,13 +151,7 @@ export class Backups {
   }
 
   /** The files of this replica, oldest first. */
-  async #list(suffix: string): Promise<{ readonly path: string; readonly timeMs: number }[]> {
-    const { directory } = this.options;
-    return (await readdir(directory)).sort().flatMap((name) => {
-      const timeMs = timeOf(name.slice(this.#prefix.length, -suffix.length));
-      return !Number.isNaN(timeMs) && name === this.#prefix + stampOf(timeMs) + suffix
-        ? { path: join(directory, name), timeMs }
-        : [];
-    });
+  async #list(suffix: string): Promise<NamedFile[]> {
+    return (await listFiles(this.options.directory, suffix)).filter(({ owner }) => owner === this.#owner);
   }
 }

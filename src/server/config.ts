@@ -147,7 +147,12 @@ function checkBackups(options: BackupOptions, dataDirectory: string | undefined)
     throw new OptionsError(`the backup directory ${directory} must be outside the data directory`);
   if (!Number.isInteger(keep) || keep < 1)
     throw new OptionsError(`backups.keep must be a whole number from 1, not ${keep}`);
-  return { directory, intervalMs: checkPositive('backups.intervalMs', intervalMs), keep };
+  return {
+    directory,
+    intervalMs: checkPositive('backups.intervalMs', intervalMs),
+    keep,
+    archive: options.archive === true,
+  };
 }
 
 const optionalAddress = (text: string | undefined): Address | undefined =>

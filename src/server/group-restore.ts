@@ -22,6 +22,8 @@ export interface GroupOptions {
   readonly group?: number | undefined;
   /** Salvaged files of groups. Each range of keys is taken from the file that has its newest copy. */
   readonly newerPaths?: readonly string[] | undefined;
+  /** Is restored in place of the file at `path`. */
+  readonly opened?: SavedFile | undefined;
 }
 
 export interface LoadedGroup extends LoadedSnapshot {
@@ -94,8 +96,8 @@ export async function loadGroup(
   members: readonly Member[],
   scratch: StateFileOptions,
 ): Promise<LoadedGroup> {
-  const { path, group, newerPaths = [] } = options;
-  const files = await Promise.all([path, ...newerPaths].map(openSavedFile));
+  const { path, group, newerPaths = [], opened = await openSavedFile(path) } = options;
+  const files = [opened, ...(await Promise.all(newerPaths.map(openSavedFile)))];
   const origin = clusterIdOf(files);
   const layout = group === undefined ? undefined : checkedLayout(files, group, path);
   const isRestored = selection(files, layout, group);
@@ -123,6 +125,9 @@ export async function loadGroup(
   // A lease that has ended since one of the files was saved expires again.
   const hasAllLeases = (group ?? rootGroup) === rootGroup;
   const leases = new Map(files.flatMap((file) => file.leases.map(({ id, ttlSeconds }) => [id, ttlSeconds])));
+  // An archive can miss a lease that has lasted for less than a second.
+  for (const id of usedLeases)
+    if (!leases.has(id) && state.versions?.leases.keys(id).next().done === false) leases.set(id, 1);
   await apply({
     kind: 'leases',
     leases: [...leases]

@@ -28,6 +28,7 @@ import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots
 import { restoredClusterId } from './cluster-id.js';
 import { loadGroup, type GroupOptions } from './group-restore.js';
 import { checkMembers, type MemberOption } from './members.js';
+import type { SavedFile } from './saved-file.js';
 import { keepScratchFile, withScratchState } from './scratch-state.js';
 import { loadSnapshot, SnapshotError, type LoadOptions } from './snapshot-load.js';
 
@@ -226,7 +227,7 @@ async function restoreWith(
   members: readonly Member[],
   scratch: StateFileOptions,
 ): Promise<RestoredSnapshot> {
-  const isWhole = options.group === undefined && (options.newerPaths ?? []).length === 0;
+  const isWhole = (options.group ?? options.opened) === undefined && (options.newerPaths ?? []).length === 0;
   const selected = isWhole ? undefined : await loadGroup(options, members, scratch);
   const { state, digest, isOwn } = selected ?? (await loadSnapshot(options, members, scratch));
   if (state.administration.isImporting)
@@ -247,6 +248,21 @@ async function restoreWith(
     await lock.release();
   }
 }
+
+/** As `restoreSnapshot`, but writes a file in etcd's format. @throws SnapshotError */
+export const saveRestoredAsEtcd = (
+  opened: SavedFile,
+  bumpRevision: number,
+  output: EtcdOutput,
+): Promise<{ readonly keys: number; readonly bytes: number }> =>
+  withScratchState(dirname(resolve(output.path)), async (scratch) => {
+    // The file names no member, but a state needs one.
+    const members = [{ id: replicaId(1), address: 'localhost:2380' }];
+    const { state } = await loadGroup({ path: opened.path, opened }, members, scratch);
+    checkBump(bumpRevision, revisionOf(state));
+    state.beginCluster(bumpRevision);
+    return { keys: state.store.size, bytes: await saveForEtcd(state, output) };
+  });
 
 const revisionOf = (state: KeyValueStateMachine): number => state.versions?.revision ?? 0;
 

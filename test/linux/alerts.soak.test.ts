@@ -264,6 +264,24 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     return { clusters: [[member]], cause: () => until('the volume is read-only', hangLimitMs, remount) };
   });
 
+  fires(['ArchiveBehind'], 'the volume for the archive fills', async () => {
+    const mount = join(directory, 'archive');
+    mkdirSync(mount);
+    run('mount', '-t', 'tmpfs', '-o', 'size=256k', 'tmpfs', mount);
+    cleanups.push(() => run('umount', mount));
+    const [member] = await startCluster(1, ['--backup-dir', mount, '--backup-archive']);
+    await until(
+      'a backup exists',
+      hangLimitMs,
+      async () => (await metric(member, 'synod_backup_timestamp_seconds')) > 0 || undefined,
+    );
+    const cause = async () => {
+      for (const key of ['long', 'further'])
+        expect(await write(member, key, 'x'.repeat(mebibyte))).to.equal('no error');
+    };
+    return { clusters: [[member]], cause };
+  });
+
   fires(['CertificateExpiring'], 'a certificate for a week is installed', async () => {
     const file = (name: string) => join(directory, 'tls', name);
     const issue = (days: string) => runCommand(['certs', file(''), '--for', 'peer', '--days', days]);

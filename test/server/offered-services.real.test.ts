@@ -38,6 +38,7 @@ const ofEtcd = [
   ...['KV', 'Watch', 'Lease', 'Maintenance', 'Cluster', 'Auth'].map((name) => `etcdserverpb.${name}`),
   'synod.admin.v1.ImportService',
   'synod.shard.v1.ShardService',
+  'synod.usage.v1.UsageService',
   'v3lockpb.Lock',
   'v3electionpb.Election',
 ];

@@ -5,6 +5,7 @@ import type { SendReply, StreamHandler } from '../../rpc/handlers.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { Handler, Method } from '../method.js';
 import { route, routeCall } from '../shards/route.js';
+import { countTraffic } from '../usage/count-traffic.js';
 import { checkAvailability } from './availability.js';
 import { callOf, noMessage, type CalledReplica } from './call.js';
 import {
@@ -37,12 +38,13 @@ function stagesOfCall(method: Method, access: AccessControl | undefined): Handle
   return identify(method, access, requireLeader(method, decode(method, routeCall(method, method.handler))));
 }
 
-const stagesOfTask: TaskStep = checkAvailability(checkPermissions(checkMemory(route(handle))));
+const stagesOfTask: TaskStep = checkAvailability(checkPermissions(countTraffic(checkMemory(route(handle)))));
 
 export function taskRunner(replica: CalledReplica, groups?: OtherGroups): TaskRunner {
   const tasks: TaskRunner = {
     replica,
     groups,
+    traffic: new Set(),
     run(task, call, detour) {
       try {
         return stagesOfTask({

@@ -14,6 +14,7 @@ import { storeOperationProblem } from '../../state/writes/checks.js';
 import type { User } from '../access/policy.js';
 import type { KeysOfLease } from '../access/rights.js';
 import type { RangeReply } from '../etcd/range-encoding.js';
+import type { TrafficCount } from '../usage/traffic-count.js';
 import type { Call, CalledReplica } from './call.js';
 import type { Reply } from './context.js';
 
@@ -100,6 +101,8 @@ export interface TaskRunner {
   readonly replica: CalledReplica;
   /** Undefined if the replica offers no shards. */
   readonly groups: OtherGroups | undefined;
+  /** Each counts the tasks for as long as it is in this set. */
+  readonly traffic: Set<TrafficCount>;
   /** @param detour without it, a task for another group is rejected */
   run<Response>(task: Task<Response>, call: Call, detour?: Detour<Response>): Promise<Response>;
 }

@@ -21,14 +21,14 @@ export const callAnonymously: typeof callUnary = (endpoint, request, context) =>
     throw error instanceof CallError && error.reason === 'INVALID_CREDENTIALS' ? refusal() : error;
   });
 
-/** Executes a query for such a call. Only these two kinds are made for clients and touch their data. */
+/** Executes a query for such a call. Only some kinds are made for clients and touch their data. */
 export async function executeAnonymously(
   replica: Pick<ServiceBackend, 'view' | 'frontend'>,
   execute: ExecuteQuery,
   query: Query,
   context: MethodContext,
 ): ReturnType<ExecuteQuery> {
-  if (query.$case !== 'span' && query.$case !== 'renewal') return execute(query, context.signal);
+  if (!['span', 'renewal', 'space', 'traffic'].includes(query.$case)) return execute(query, context.signal);
   const check = (): void => {
     if (replica.view().administration.auth.isEnabled) throw refusal();
   };

@@ -111,7 +111,9 @@ async function executeRequest(
   const encoded = (result: ShardResult): Uint8Array => ShardResult.encode(result).finish();
   if (kind?.$case === 'enrolment') return encoded(await enrol(group, kind.value, frame.root, context));
   if (kind?.$case === 'standing') return encoded(standingOf(group.local, frame, kind.value));
-  checkSender(group.local, frame);
+  const { clusterId } = group.local.options.registry;
+  const isOfOwnGroup = frame.sender === clusterId && frame.receiver === clusterId;
+  if (kind?.$case !== 'traffic' || !isOfOwnGroup) checkSender(group.local, frame);
   if (kind === undefined) throw invalidArgument('BAD_REQUEST', 'the request is of an unknown kind');
   if (kind.$case === 'command') return encoded(await group.local.apply(kind.value));
   if (kind.$case !== 'login')

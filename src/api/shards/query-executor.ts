@@ -1,4 +1,4 @@
-import { Report, SpanResponse, type Level } from '../../../gen/synod/group/v1/group.js';
+import { Report, SpanResponse, UsagePart, type Level } from '../../../gen/synod/group/v1/group.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { Coordinator } from '../../replica/shards/coordinator.js';
 import { LoadMeter } from '../../replica/shards/load-meter.js';
@@ -9,6 +9,8 @@ import { Planner } from '../../state/shards/planner.js';
 import { internalCall } from '../call/call.js';
 import { toEtcdError } from '../etcd/errors.js';
 import type { EtcdServices } from '../etcd/methods.js';
+import { spaceOfGroup } from '../usage/space.js';
+import { trafficOfReplica } from '../usage/traffic.js';
 import { notSent } from './group-stream.js';
 import { needsLeader, noResponse, type ExecuteQuery, type GroupQueries } from './queries.js';
 import { SpanRequests } from './span-requests.js';
@@ -85,6 +87,10 @@ export function queryExecutor(
         return new Uint8Array();
       case 'balance':
         return Report.encode(reportOfAll()).finish();
+      case 'space':
+        return UsagePart.encode(await spaceOfGroup(replica, local, query.value, signal)).finish();
+      case 'traffic':
+        return UsagePart.encode(await trafficOfReplica(tasks, query.value, local.clock, signal)).finish();
     }
   };
 }

@@ -84,12 +84,15 @@ function backupsOf(settings: Settings): BackupOptions | undefined {
   const directory = settings.text('backup-dir');
   const intervalMs = settings.parsed('backup-interval', parseBackupInterval);
   const keep = settings.parsed('backup-keep', integer(1));
+  const archive = settings.isOn('backup-archive');
   if (directory !== undefined)
     return {
       directory,
+      archive,
       intervalMs: intervalMs ?? defaultBackups.intervalMs,
       keep: keep ?? defaultBackups.keep,
     };
+  if (archive) throw wrongUsage('--backup-archive requires --backup-dir');
   if ((intervalMs ?? keep) !== undefined)
     throw wrongUsage('--backup-interval and --backup-keep require --backup-dir');
   return undefined;

@@ -69,6 +69,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly backupDir?: string;
   readonly backupInterval: number;
   readonly backupKeep: number;
+  readonly backupArchive?: boolean;
   readonly traceEndpoint?: string;
   readonly traceRatio: number | undefined;
   readonly logLevel: LogLevel;
@@ -98,7 +99,7 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
   const flags = hasRatio ? parsed : { ...parsed, traceRatio: undefined };
   const { engine, join } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
-  if (given.has('backupInterval') || given.has('backupKeep'))
+  if (given.has('backupInterval') || given.has('backupKeep') || given.has('backupArchive'))
     requireOption(flags.backupDir, '--backup-dir <directory>');
   try {
     const server =
@@ -150,7 +151,12 @@ const replicaOptions = (flags: ServeFlags) => ({
   backups:
     flags.backupDir === undefined
       ? undefined
-      : { directory: flags.backupDir, intervalMs: flags.backupInterval, keep: flags.backupKeep },
+      : {
+          directory: flags.backupDir,
+          intervalMs: flags.backupInterval,
+          keep: flags.backupKeep,
+          archive: flags.backupArchive === true,
+        },
   watchProgressIntervalMs: flags.watchProgressNotifyInterval,
 });
 

@@ -189,6 +189,7 @@ const backupOptions = (): Option[] =>
     valueOption('--backup-keep <count>', 'number of backups to keep', integer(1)).default(
       defaultBackups.keep,
     ),
+    new Option('--backup-archive', 'also append every revision there, so that any second can be restored'),
   ]);
 
 const securityOptions = (): Option[] =>

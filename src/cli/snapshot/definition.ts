@@ -1,6 +1,8 @@
 import { Argument, Option } from 'commander';
 import type { EngineName } from '../../replica/engine.js';
 import { defaultEngine, defaultRevisionBump } from '../../server/defaults.js';
+import { parseRevision } from '../archive/definition.js';
+import { parseTime } from '../archive/time.js';
 import {
   connectionOptions,
   dataDirOption,
@@ -32,6 +34,8 @@ function parseEngine(text: string): EngineName {
 /** Flags that restore a single replica; the others restore a whole cluster for `dev`. */
 const singleReplica = ['id', 'peers'];
 
+const notWithArchive = ['bumpRevision', 'newer'];
+
 export const snapshotDefinition = (): CommandGroup => ({
   name: 'snapshot',
   description: 'save or restore a snapshot of the cluster',
@@ -57,7 +61,7 @@ export const snapshotDefinition = (): CommandGroup => ({
     {
       name: 'restore',
       description: 'create the data directories of a new cluster from a snapshot of Synod or etcd',
-      arguments: [new Argument('<file>')],
+      arguments: [new Argument('<file>', 'a snapshot, or a backup directory with an archive')],
       options: [
         dataDirOption('directory to create; if it exists, it must be empty').makeOptionMandatory(),
         valueOption('--id <id>', 'single replica: its id', parseId),
@@ -77,6 +81,22 @@ export const snapshotDefinition = (): CommandGroup => ({
           'add this to the revision and compact the history; 0 keeps both, and is the default for a file that etcd wrote',
           integer(0, 1e14),
         ).default(undefined, String(defaultRevisionBump)),
+        valueOption(
+          '--at <time>',
+          'for a backup directory: a time such as "2026-12-30 14:05" or "10m ago"',
+          (text) => parseTime(text),
+        ).conflicts(notWithArchive),
+        valueOption(
+          '--at-revision <revision>',
+          'for a backup directory: a revision',
+          parseRevision,
+        ).conflicts(['at', ...notWithArchive]),
+        new Option(
+          '--format <format>',
+          'for a backup directory: etcd writes the file snapshot.db in place of a data directory',
+        )
+          .default('synod')
+          .choices(['synod', 'etcd']),
         valueOption(
           '--group <group>',
           'shards: restore only the keys of this group; group 1 also gets the map and its rules',

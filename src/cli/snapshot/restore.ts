@@ -9,19 +9,24 @@ import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from 
 import { CommandFailure, directoryRefused, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { whenAborted, type Terminal } from '../terminal.js';
+import {
+  archivedFields,
+  archivedRestore,
+  restoreForEtcd,
+  type ArchivedRestore,
+  type ArchiveFlags,
+} from './archived.js';
 import { exists, fileFailure, printFields, withProgress, type ShowProgress } from './commands.js';
 
-export interface RestoreFlags {
-  readonly dataDir: string;
+export interface RestoreFlags extends ArchiveFlags {
+  readonly format: 'synod' | 'etcd';
   readonly id?: number;
   readonly peers?: readonly MemberOption[];
   readonly replicas?: number;
   readonly port: number;
   readonly engine: EngineName;
-  readonly bumpRevision?: number;
   readonly group?: number;
   readonly newer?: readonly string[];
-  readonly json?: boolean;
 }
 
 /** @throws CommandFailure */
@@ -31,7 +36,9 @@ export async function restoreCommand(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const { dataDir, engine } = flags;
-  const target = targetOf(flags);
+  const target = flags.format === 'etcd' ? undefined : targetOf(flags);
+  if (target === undefined && (flags.group ?? flags.id ?? flags.peers ?? flags.replicas) !== undefined)
+    throw wrongUsage('--format etcd writes one file with all keys, so it takes no members and no group');
   const paths = [file, ...(flags.newer ?? [])];
   for (const path of paths) if (!(await exists(path))) throw wrongUsage(`${path}: no such file`);
   const names = await listDirectory(dataDir);
@@ -40,20 +47,36 @@ export async function restoreCommand(
       `${dataDir} is not empty (it contains ${firstNames(names)}); choose an empty or new directory`,
     );
   }
+  const members = {
+    group: flags.group ?? 0,
+    peers: JSON.stringify(target?.peers ?? []),
+    ids: target?.directories.map(({ id }) => id) ?? [],
+  };
+  const archived = await archivedRestore(file, flags, target ? members : { ...members, ids: [0] }, terminal);
+  if (target === undefined) {
+    if (archived === undefined)
+      throw wrongUsage('--format etcd needs a backup directory, and --at or --at-revision');
+    return restoreForEtcd(archived, flags, terminal);
+  }
   const interrupted = whenAborted(terminal.interrupted).then(() => {
     const message = `interrupted; ${dataDir} is incomplete; remove it`;
     throw new CommandFailure({ kind: 'interrupted', message });
   });
   const { through, keys, revision, digest, clusterId } = await withProgress(flags, terminal, (show) =>
-    Promise.race([restoreAll(file, flags, target, show), interrupted]),
+    Promise.race([restoreAll(file, flags, target, archived, show), interrupted]),
   ).catch((error: unknown) => {
     throw fileFailure(error, file);
   });
   if (target.layout !== undefined) await writeClusterConfig(dataDir, { clusterId, engine, ...target.layout });
-  printFields({ file, through, keys, revision, digest, clusterId }, flags, terminal);
+  await archived?.record();
+  printFields(
+    { file, through, keys, revision, digest, clusterId, ...(archived && archivedFields(archived)) },
+    flags,
+    terminal,
+  );
   if (flags.json) return exitCodes.done;
   terminal.note(target.next(clusterId));
-  const advice = groupAdvice(await savedGroups(paths), flags.group);
+  const advice = groupAdvice(await savedGroups(archived ? [archived.moment.file.path] : paths), flags.group);
   if (advice !== undefined) terminal.note(advice);
   return exitCodes.done;
 }
@@ -74,6 +97,7 @@ async function restoreAll(
   path: string,
   { engine, bumpRevision, group, newer }: RestoreFlags,
   { peers, directories }: Target,
+  archived: ArchivedRestore | undefined,
   show: ShowProgress,
 ): Promise<Restored> {
   const size = formatSize((await stat(path)).size);
@@ -85,12 +109,13 @@ async function restoreAll(
       id,
       peers,
       engine,
-      bumpRevision,
+      bumpRevision: archived?.bumpRevision ?? bumpRevision,
+      opened: archived?.moment.file,
       group,
       newerPaths: newer,
       onProgress: (bytes, phase) => {
         const done = formatSize(bytes);
-        const read = group === undefined && newer === undefined ? `read ${done} of ${size}` : `took ${done}`;
+        const read = (group ?? newer ?? archived) === undefined ? `read ${done} of ${size}` : `took ${done}`;
         show(`replica ${id}: ${phase === 'reading' ? read : `wrote ${done}`}`);
       },
     });
@@ -110,7 +135,7 @@ interface Target {
 }
 
 /** @throws CommandFailure unless the flags specify a single replica or a whole cluster */
-function targetOf({ dataDir, id, peers, replicas, port }: RestoreFlags): Target {
+function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: RestoreFlags): Target {
   if (replicas !== undefined) {
     const members = replicaAddresses({ port, replicas }).map((address, index) => ({
       id: index + 1,
@@ -136,7 +161,7 @@ function targetOf({ dataDir, id, peers, replicas, port }: RestoreFlags): Target 
     directories: [{ id, directory: dataDir }],
     layout: undefined,
     next: (clusterId) =>
-      'restore the other replicas from the same file and with the same --bump-revision; start this one with:\n' +
+      `${(at ?? atRevision) === undefined ? 'restore the other replicas from the same file and with the same --bump-revision; ' : ''}start this one with:\n` +
       `  ./synod serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}`,
   };
 }

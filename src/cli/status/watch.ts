@@ -11,8 +11,6 @@ export interface Frame {
   readonly situation: string;
 }
 
-const intervalMs = 1000;
-
 const control = {
   enterScreen: '\u001b[?1049h',
   leaveScreen: '\u001b[?1049l',
@@ -26,13 +24,21 @@ export async function watchStatus(
   next: () => Promise<Frame>,
   json: boolean,
   terminal: Terminal,
+  {
+    intervalMs = 1000,
+    count = Infinity,
+  }: { readonly intervalMs?: number; readonly count?: number | undefined } = {},
 ): Promise<void> {
   const { interrupted } = terminal;
   const usesScreen = !json && terminal.screen !== undefined;
   let last: Frame | undefined;
   if (usesScreen) terminal.out(control.enterScreen);
   try {
-    while (!isAborted(interrupted) && terminal.isOutputClosed !== true) {
+    for (
+      let printed = 0;
+      printed < count && !isAborted(interrupted) && terminal.isOutputClosed !== true;
+      printed += 1
+    ) {
       const frame = await next();
       if (isAborted(interrupted)) return;
       if (json) printJson(terminal, frame.json);

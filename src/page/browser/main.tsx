@@ -9,6 +9,7 @@ import { Replicas } from './replicas.js';
 import { Shards, useShards } from './shards.js';
 import { Leases, Members } from './tables.js';
 import { useTheme } from './theme.js';
+import { Usage } from './usage.js';
 import { useCluster, type Connection } from './use-cluster.js';
 import { useStore, type Selection } from './use-store.js';
 import { call, tokenKey } from './wire.js';
@@ -71,7 +72,7 @@ function Store({ frame }: { frame: Frame }) {
 }
 
 function Sections(props: ComponentProps<typeof Replicas> & { view: ShardsView | undefined }): JSX.Element {
-  const { frame, theme, view } = props;
+  const { frame, theme, view, isLive } = props;
   const [isDev, groupCount] = [frame.host.kind === 'dev', view?.groups.length ?? 0];
   return (
     <>
@@ -79,6 +80,7 @@ function Sections(props: ComponentProps<typeof Replicas> & { view: ShardsView | 
       <Replicas {...props} />
       <Activity frame={frame} theme={theme} />
       <Store frame={frame} />
+      {frame.engine !== 'primary-backup' && <Usage isLive={isLive} />}
       {view && groupCount === 1 && isDev && <Shards view={view} isDev />}
     </>
   );

@@ -14,6 +14,7 @@ import { PaxosPeerServiceService } from '../../../gen/synod/paxos/v1/paxos.js';
 import { PeerServiceService } from '../../../gen/synod/peer/v1/peer.js';
 import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import { SnapshotServiceService } from '../../../gen/synod/snapshot/v1/snapshot.js';
+import { UsageServiceService } from '../../../gen/synod/usage/v1/usage.js';
 import { ViewServiceService } from '../../../gen/synod/view/v1/view.js';
 import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
 import { LockService } from '../../../gen/v3lockpb/v3lock.js';
@@ -25,7 +26,13 @@ const services: readonly ServiceDefinition[] = [
   ...[HealthService, ServerReflectionService, AlphaReflectionService],
   ...[KVServiceService, InspectServiceService, MembersServiceService, SnapshotServiceService],
   ...[PeerServiceService, PaxosPeerServiceService, OmniPaxosPeerServiceService],
-  ...[BackupServiceService, ViewServiceService, ShardServiceService, GroupServiceService],
+  ...[
+    BackupServiceService,
+    ViewServiceService,
+    ShardServiceService,
+    GroupServiceService,
+    UsageServiceService,
+  ],
 ];
 
 /** The generated definition of a method. Handlers often have codecs of their own, which work in one direction only. */

@@ -215,6 +215,11 @@ const backupMetrics = ({ backups }: MetricSources): Family[] => [
     'Interval between scheduled backups.',
     backups && backups.options.intervalMs / 1000,
   ),
+  gauge(
+    'synod_archive_timestamp_seconds',
+    'Latest time to which the archive can restore, in seconds since the Unix epoch.',
+    backups?.archiver && backups.archiver.lastMs / 1000,
+  ),
   counter('synod_backup_failures_total', 'Total number of scheduled backups that failed.', backups?.failures),
 ];
 

@@ -41,6 +41,8 @@ export interface StoreView extends StoreCounters {
   superseded(): Iterable<Version>;
   /** As the two above, for a caller that must not block the event loop. */
   steps(kind: 'newest' | 'superseded'): Steps<Version>;
+  /** The changes from a revision on, without the chunks that have superseded nothing. */
+  superseding(fromRevision: number): Iterable<Version>;
   /** Replicas forget the other versions at different times. */
   isKept(version: Version): boolean;
   /** The first revision of each chunk of the history. */
@@ -60,11 +62,11 @@ export function viewOf(
   const ahead = new ReadAhead(true);
   const isKept = (version: Version): boolean =>
     !reader.isErased(version) && !(isTombstone(version) && version.modRevision < historyRevision);
-  function* superseding(): Generator<Version> {
+  function* superseding(fromRevision: number): Generator<Version> {
     for (const [position, { firstRevision, supersededCount }] of chunks.entries()) {
       const end = chunks[position + 1]?.firstRevision ?? revision + 1;
-      if (supersededCount === 0) continue;
-      for (const { change } of reader.changes(firstRevision, 0, Infinity)) {
+      if (supersededCount === 0 || end <= fromRevision) continue;
+      for (const { change } of reader.changes(Math.max(firstRevision, fromRevision), 0, Infinity)) {
         if (change.modRevision >= end) break;
         yield change;
       }
@@ -74,7 +76,7 @@ export function viewOf(
     const versions =
       kind === 'newest'
         ? reader.steps(withPrefix(''), { revision }, ahead)
-        : reader.superseded(superseding(), ahead);
+        : reader.superseded(superseding(0), ahead);
     for (const version of versions) yield version !== undefined && isKept(version) ? version : undefined;
   }
   return {
@@ -82,6 +84,7 @@ export function viewOf(
     reader,
     ahead,
     steps,
+    superseding,
     isKept,
     borders: () => chunks.map(({ firstRevision }) => firstRevision),
     newest: () => resultsOf(steps('newest')),

@@ -20,6 +20,7 @@ import {
 import { Status } from "../../../google/rpc/status.js";
 import { Login } from "../../admin/v1/admin.js";
 import { LeaseName, MovedVersion, Place, Reclaim, ShardCommand, Span } from "../../shard/v1/state.js";
+import { SpaceResponse, TrafficResponse } from "../../usage/v1/usage.js";
 
 export const protobufPackage = "synod.group.v1";
 
@@ -100,6 +101,10 @@ export interface GroupRequest {
     | //
     /** The version of the sender's map. Returns a ShardResult, also to a group that was replaced. */
     { $case: "standing"; value: number }
+    | //
+    /** The next two return a UsagePart. The second is also sent within a group, with or without shards. */
+    { $case: "space"; value: UsageQuery }
+    | { $case: "traffic"; value: UsageQuery }
     | undefined;
 }
 
@@ -111,6 +116,29 @@ export interface GroupRequest_Enrolment {
   isTrial: boolean;
   /** Present if the cluster takes the place of a lost group. */
   reclaim?: Reclaim | undefined;
+}
+
+/** UsageQuery is a request of synod.usage.v1.UsageService whose permissions are checked. */
+export interface UsageQuery {
+  prefix: string;
+  depth: number;
+  /** The keys to cover, in order. */
+  spans: Span[];
+  /** For space: where to continue, in the keys and then in the history. */
+  key: string;
+  revision: number;
+  /** For traffic: only the clients of this user are named. */
+  user?: string | undefined;
+}
+
+export interface UsagePart {
+  space: SpaceResponse | undefined;
+  traffic:
+    | TrafficResponse
+    | undefined;
+  /** Absent after the last part. */
+  nextKey?: string | undefined;
+  nextRevision?: number | undefined;
 }
 
 /** SpanRequest is executed only by the group that serves all keys of the span. */
@@ -630,6 +658,12 @@ export const GroupRequest: MessageFns<GroupRequest> = {
       case "standing":
         writer.uint32(80).uint64(message.kind.value);
         break;
+      case "space":
+        UsageQuery.encode(message.kind.value, writer.uint32(90).fork()).join();
+        break;
+      case "traffic":
+        UsageQuery.encode(message.kind.value, writer.uint32(98).fork()).join();
+        break;
     }
     return writer;
   },
@@ -727,6 +761,22 @@ export const GroupRequest: MessageFns<GroupRequest> = {
             message.kind = { $case: "standing", value: longToNumber(reader.uint64()) };
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.kind = { $case: "space", value: UsageQuery.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.kind = { $case: "traffic", value: UsageQuery.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -804,6 +854,186 @@ export const GroupRequest_Enrolment: MessageFns<GroupRequest_Enrolment> = {
             }
 
             message.reclaim = Reclaim.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUsageQuery(): UsageQuery {
+  return { prefix: "", depth: 0, spans: [], key: "", revision: 0, user: undefined };
+}
+
+export const UsageQuery: MessageFns<UsageQuery> = {
+  encode(message: UsageQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix !== "") {
+      writer.uint32(10).string(message.prefix);
+    }
+    if (message.depth !== 0) {
+      writer.uint32(16).uint32(message.depth);
+    }
+    for (const v of message.spans) {
+      Span.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.key !== "") {
+      writer.uint32(34).string(message.key);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(40).uint64(message.revision);
+    }
+    if (message.user !== undefined) {
+      writer.uint32(50).string(message.user);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UsageQuery {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUsageQuery();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.depth = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.spans.push(Span.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUsagePart(): UsagePart {
+  return { space: undefined, traffic: undefined, nextKey: undefined, nextRevision: undefined };
+}
+
+export const UsagePart: MessageFns<UsagePart> = {
+  encode(message: UsagePart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.space !== undefined) {
+      SpaceResponse.encode(message.space, writer.uint32(10).fork()).join();
+    }
+    if (message.traffic !== undefined) {
+      TrafficResponse.encode(message.traffic, writer.uint32(18).fork()).join();
+    }
+    if (message.nextKey !== undefined) {
+      writer.uint32(26).string(message.nextKey);
+    }
+    if (message.nextRevision !== undefined) {
+      writer.uint32(32).uint64(message.nextRevision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UsagePart {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUsagePart();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.space = SpaceResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.traffic = TrafficResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nextKey = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.nextRevision = longToNumber(reader.uint64());
             continue;
           }
         }

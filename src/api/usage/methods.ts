@@ -1,0 +1,49 @@
+import type { UsageQuery } from '../../../gen/synod/group/v1/group.js';
+import { UsageServiceService as service, type SpaceRequest } from '../../../gen/synod/usage/v1/usage.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import { toBinaryString } from '../../runtime/bytes.js';
+import { withPrefix } from '../../state/mvcc/key-range.js';
+import { spanOf } from '../../state/shards/spans.js';
+import { firstCursor } from '../../state/usage/space.js';
+import { rightsOf, type Call } from '../call/call.js';
+import type { Traits } from '../call/context.js';
+import { closedForImport } from '../call/errors.js';
+import { toEtcdError } from '../etcd/errors.js';
+import { unary, type Method } from '../method.js';
+import type { GroupQueries } from '../shards/queries.js';
+import { spaceOfCluster } from './space.js';
+import { trafficOfCluster } from './traffic.js';
+
+const rowsLimit = 1000;
+
+const limitOf = ({ limit }: SpaceRequest): number => Math.min(limit || rowsLimit, rowsLimit);
+
+/** The service `synod.usage.v1.UsageService`. */
+export function usageMethods(replica: ServiceBackend, queries: GroupQueries): Method[] {
+  /** Other replicas check no permissions, so they get only the ranges that the client may read. */
+  function queryOf({ depth, ...request }: SpaceRequest, call: Call): UsageQuery {
+    if (replica.administration.isImporting) throw closedForImport();
+    const [prefix, user] = [toBinaryString(request.prefix), rightsOf(call)?.checkRead([])];
+    const ranges = user === undefined ? [withPrefix(prefix)] : [...user.read.within(withPrefix(prefix))];
+    return {
+      ...firstCursor,
+      prefix,
+      depth,
+      spans: ranges.map(spanOf),
+      user: user?.isAdmin === false ? user.name : undefined,
+    };
+  }
+  const traits: Traits = { permission: 'user', recheck: 'after-barrier', waitsForLeader: true };
+  return [
+    unary(service.space, traits, (request, call) =>
+      spaceOfCluster(queries, queryOf(request, call), limitOf(request), call.signal).catch(
+        (error: unknown) => {
+          throw toEtcdError(error);
+        },
+      ),
+    ),
+    unary(service.traffic, traits, (request, call) =>
+      trafficOfCluster(queries, queryOf(request, call), limitOf(request), call.signal),
+    ),
+  ];
+}

@@ -1,0 +1,77 @@
+import { UsagePart, type UsageQuery } from '../../../gen/synod/group/v1/group.js';
+import type { SpaceResponse } from '../../../gen/synod/usage/v1/usage.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { LocalGroup } from '../../replica/shards/local-group.js';
+import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import { StoreRefused } from '../../state/read-view.js';
+import { isReadable } from '../../state/shards/holdings.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { partsIn, type Span } from '../../state/shards/spans.js';
+import { addSpace, spaceSums, type SpaceSums } from '../../state/usage/space.js';
+import { isOutage } from '../shards/group-stream.js';
+import type { GroupQueries } from '../shards/queries.js';
+
+const toWire = (sums: SpaceSums, limit?: number): SpaceResponse => ({
+  prefixes: sums.largest(limit).map(([prefix, row]) => ({ prefix: fromBinaryString(prefix), ...row })),
+  total: { prefix: Buffer.alloc(0), ...sums.total },
+  silentGroups: [],
+});
+
+/** The copy of a move would count twice. */
+function servedParts({ sharding }: LocalGroup, span: Span): Span[] {
+  if (sharding === undefined) return [span];
+  return partsIn(sharding.holdings, span)
+    .filter(isReadable)
+    .map(({ start, end }) => ({
+      start: start > span.start ? start : span.start,
+      end: end < span.end ? end : span.end,
+    }));
+}
+
+/** Adds up the next part of the keys that this group serves. @throws CallError */
+export async function spaceOfGroup(
+  replica: Pick<ServiceBackend, 'frontend'>,
+  local: LocalGroup,
+  query: UsageQuery,
+  signal: CancelSignal,
+): Promise<UsagePart> {
+  await replica.frontend.read(false, { signal });
+  const [store, sums] = [local.options.state.versions, spaceSums()];
+  if (store === undefined) throw new StoreRefused('not-available');
+  const spans = query.spans.flatMap((span) => servedParts(local, span));
+  const next = await addSpace(sums, store, { ...query, spans }, query, local.clock);
+  return { space: toWire(sums), traffic: undefined, nextKey: next?.key, nextRevision: next?.revision };
+}
+
+export async function spaceOfCluster(
+  queries: GroupQueries,
+  first: UsageQuery,
+  limit: number,
+  signal: CancelSignal,
+): Promise<SpaceResponse> {
+  const { sharding, number: own } = queries.local;
+  const [sums, silentGroups] = [spaceSums(), new Array<number>()];
+  const addGroup = async (group: number): Promise<void> => {
+    for (let value: UsageQuery | undefined = first; value !== undefined && !signal.aborted;) {
+      const part = UsagePart.decode(await queries.ask(group, { $case: 'space', value }, signal));
+      const { space, nextKey: key, nextRevision: revision = 0 }: UsagePart = part;
+      sums.merge(
+        space?.prefixes.map((row) => [toBinaryString(row.prefix), row] as const) ?? [],
+        space?.total,
+      );
+      value = key === undefined ? undefined : { ...first, key, revision };
+    }
+  };
+  const others = mapOf(sharding).groups.flatMap(({ number }) => (number === own ? [] : number));
+  await Promise.all([
+    addGroup(own),
+    ...others.map((group) =>
+      addGroup(group).catch((error: unknown) => {
+        if (!isOutage(error)) throw error;
+        silentGroups.push(group);
+      }),
+    ),
+  ]);
+  return { ...toWire(sums, limit), silentGroups: silentGroups.sort((one, other) => one - other) };
+}

@@ -1,0 +1,83 @@
+import { UsagePart, type UsageQuery } from '../../../gen/synod/group/v1/group.js';
+import type { Rates, TrafficResponse } from '../../../gen/synod/usage/v1/usage.js';
+import { CallError } from '../../rpc/call-error.js';
+import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock } from '../../runtime/clock.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import type { TaskRunner } from '../call/task.js';
+import type { GroupQueries } from '../shards/queries.js';
+import { rateSums, TrafficCount, type RateSums } from './traffic-count.js';
+
+const periodMs = 1000;
+/** Each request is added to each count. */
+const countsLimit = 16;
+/** What a replica reports of each table. */
+const rowsLimit = 1000;
+
+function toWire(prefixes: RateSums, clients: RateSums, limit: number, factor: number): TrafficResponse {
+  const rates = (name: Buffer, { reads, writes, bytes }: RateSums['total']): Rates => ({
+    ...{ name, reads: factor * reads, writes: factor * writes, bytes: factor * bytes },
+  });
+  return {
+    prefixes: prefixes.largest(limit).map(([name, row]) => rates(fromBinaryString(name), row)),
+    clients: clients.largest(limit).map(([name, row]) => rates(Buffer.from(name), row)),
+    total: rates(Buffer.alloc(0), prefixes.total),
+    silentReplicas: [],
+  };
+}
+
+/** Counts the requests that this replica receives in the next second. @throws CallError */
+export async function trafficOfReplica(
+  { traffic }: TaskRunner,
+  query: UsageQuery,
+  clock: Clock,
+  signal: CancelSignal,
+): Promise<UsagePart> {
+  if (traffic.size >= countsLimit)
+    throw new CallError({
+      ...{ code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', retryAfterMs: periodMs },
+      message: 'too many clients are counting the requests',
+    });
+  const [count, startMs] = [new TrafficCount(query), clock.now()];
+  traffic.add(count);
+  await clock.sleep(periodMs, signal);
+  traffic.delete(count);
+  const factor = 1000 / Math.max(periodMs, clock.now() - startMs);
+  return { space: undefined, traffic: toWire(count.prefixes, count.clients, rowsLimit, factor) };
+}
+
+export async function trafficOfCluster(
+  queries: GroupQueries,
+  value: UsageQuery,
+  limit: number,
+  signal: CancelSignal,
+): Promise<TrafficResponse> {
+  const { local, router } = queries;
+  const { members, me, clusterId } = local.options.registry;
+  const peers = [
+    ...members.flatMap(({ id, address }) => (id === me || address === '' ? [] : { clusterId, address })),
+    ...mapOf(local.sharding).groups.flatMap((group) =>
+      group.number === local.number ? [] : group.peerAddresses.map((address) => ({ ...group, address })),
+    ),
+  ];
+  const [query, prefixes, clients] = [{ $case: 'traffic', value } as const, rateSums(), rateSums()];
+  const add = (bytes: Uint8Array): void => {
+    const { traffic } = UsagePart.decode(bytes);
+    prefixes.merge(
+      traffic?.prefixes.map((row) => [toBinaryString(row.name), row] as const) ?? [],
+      traffic?.total,
+    );
+    clients.merge(traffic?.clients.map((row) => [row.name.toString(), row] as const) ?? [], traffic?.total);
+  };
+  const silentReplicas: string[] = [];
+  await Promise.all([
+    queries.ask(local.number, query, signal).then(add),
+    ...peers.map((peer) =>
+      router.links
+        .sendTo(peer.clusterId, peer.address, query)
+        .then(add, () => silentReplicas.push(peer.address)),
+    ),
+  ]);
+  return { ...toWire(prefixes, clients, limit, 1), silentReplicas: silentReplicas.sort() };
+}

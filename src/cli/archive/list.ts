@@ -1,0 +1,68 @@
+import { basename } from 'node:path';
+import { printable } from '../../runtime/printable.js';
+import { exitCodes, type ExitCode } from '../errors.js';
+import { alignColumns, joinLines } from '../layout.js';
+import { printResult, type Terminal } from '../terminal.js';
+import { openArchive } from './moment.js';
+import { formatTime, localZone } from './time.js';
+
+const isoOf = (timeMs: number): string => new Date(timeMs).toISOString();
+const wholeSeconds = (timeMs: number, round: (seconds: number) => number): number =>
+  1000 * round(timeMs / 1000);
+
+/** @throws CommandFailure */
+export async function listCommand(
+  directory: string,
+  flags: { readonly json?: boolean },
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const archive = await openArchive(directory);
+  const backups = [];
+  for (const { path, timeMs } of archive.backups) {
+    if (!flags.json) terminal.progress(`checking ${basename(path)}`);
+    const { revision } = (await archive.verified(path)) ?? {};
+    if (revision !== undefined) backups.push({ file: basename(path), timeMs, revision });
+  }
+  terminal.progress('');
+  const [spans, { problems }] = [await archive.spans(), archive];
+  const spanRows = spans.flatMap(({ clusterId, fromRevision, toRevision, periods }) =>
+    (periods.length > 0 ? periods : [undefined]).map((period, index) => {
+      // A time that is copied from here must be within its period.
+      const [fromMs, toMs] = [
+        wholeSeconds(period?.fromMs ?? 0, Math.ceil),
+        wholeSeconds(period?.toMs ?? 0, Math.floor),
+      ];
+      const times =
+        period && (fromMs <= toMs ? [fromMs, toMs] : [period.fromMs, period.toMs]).map(formatTime);
+      return [
+        ...(times ?? ['-', '-']),
+        ...(index > 0 ? [] : [`${fromRevision} to ${toRevision}`, printable(clusterId).slice(0, 8)]),
+      ];
+    }),
+  );
+  const backupRows = backups.map(({ file, timeMs, revision }) => [
+    formatTime(wholeSeconds(timeMs, Math.floor)),
+    `${revision}`,
+    printable(file),
+  ]);
+  const lines = [
+    ...(spans.length === 0
+      ? ['No span of time can be restored; that needs --backup-archive.']
+      : alignColumns([[`FROM (${localZone()})`, 'TO', 'REVISIONS', 'CLUSTER'], ...spanRows])),
+    '',
+    ...(backups.length === 0
+      ? ['There is no intact backup.']
+      : alignColumns([['BACKUP', 'REVISION', 'FILE'], ...backupRows])),
+    ...(problems.length === 0 ? [] : ['', ...problems.map((problem) => `Damage: ${printable(problem)}`)]),
+  ];
+  const json = {
+    spans: spans.map((span) => ({
+      ...span,
+      periods: span.periods.map(({ fromMs, toMs }) => ({ from: isoOf(fromMs), to: isoOf(toMs) })),
+    })),
+    backups: backups.map(({ timeMs, ...backup }) => ({ ...backup, time: isoOf(timeMs) })),
+    problems,
+  };
+  printResult(terminal, flags, json, joinLines(lines));
+  return problems.length === 0 ? exitCodes.done : exitCodes.storage;
+}

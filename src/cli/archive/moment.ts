@@ -1,0 +1,51 @@
+import { Archive, type Moment, type RestorableSpan, type Target } from '../../server/archive/archive.js';
+import { storageFailure } from '../errors.js';
+import { fileFailure, requireDirectory } from '../snapshot/commands.js';
+import { formatTime, localZone } from './time.js';
+
+/** @throws CommandFailure */
+export async function openArchive(directory: string): Promise<Archive> {
+  await requireDirectory(directory);
+  return Archive.open(directory).catch((error: unknown) => {
+    throw fileFailure(error, directory);
+  });
+}
+
+const nearestIn = (ranges: readonly (readonly [number, number])[], wanted: number): number | undefined =>
+  ranges
+    .map(([from, to]) => Math.min(Math.max(from, wanted), to))
+    .sort((one, other) => Math.abs(one - wanted) - Math.abs(other - wanted))[0];
+
+function nearestText(spans: readonly RestorableSpan[], target: Target): string | undefined {
+  if ('revision' in target) {
+    const revision = nearestIn(
+      spans.map(({ fromRevision, toRevision }) => [fromRevision, toRevision]),
+      target.revision,
+    );
+    return revision === undefined ? undefined : `the nearest revision that works is ${revision}`;
+  }
+  const timeMs = nearestIn(
+    spans.flatMap(({ periods }) => periods.map(({ fromMs, toMs }) => [fromMs, toMs] as const)),
+    target.timeMs,
+  );
+  return timeMs === undefined ? undefined : `the nearest time that works is "${formatTime(timeMs)}"`;
+}
+
+/** @throws CommandFailure that names the nearest moment that can be restored */
+export async function findMoment(archive: Archive, target: Target): Promise<Moment> {
+  const { directory, problems } = archive;
+  const moment = await archive.find(target).catch((error: unknown) => {
+    throw fileFailure(error, directory);
+  });
+  if (moment !== undefined) return moment;
+  const wanted =
+    'revision' in target ? `revision ${target.revision}` : `${formatTime(target.timeMs)} (${localZone()})`;
+  const nearest =
+    nearestText(await archive.spans(), target) ?? 'it has no archived revisions, which need --backup-archive';
+  throw storageFailure(
+    [`${directory} does not cover ${wanted}`, ...problems.slice(0, 3), nearest].join('; '),
+  );
+}
+
+export const momentText = ({ revision, timeMs }: Moment): string =>
+  `revision ${revision}${timeMs === undefined ? '' : `, archived at ${formatTime(timeMs)} (${localZone()})`}`;

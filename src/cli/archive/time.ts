@@ -1,0 +1,50 @@
+const unitsMs = new Map([
+  ['s', 1000],
+  ['m', 60_000],
+  ['h', 3_600_000],
+  ['d', 86_400_000],
+]);
+
+const pad = (number: number, digits = 2): string => String(number).padStart(digits, '0');
+
+const dayOf = (date: Date): string =>
+  `${pad(date.getFullYear(), 4)}-${pad(date.getMonth() + 1)}-${pad(date.getDate())}`;
+
+/** In the local zone, as `parseTime` reads it: `2026-12-30 14:05:07+01:00`. */
+export function formatTime(timeMs: number): string {
+  const date = new Date(timeMs);
+  const minutes = -date.getTimezoneOffset();
+  const zone = `${minutes < 0 ? '-' : '+'}${pad(Math.floor(Math.abs(minutes) / 60))}:${pad(Math.abs(minutes) % 60)}`;
+  const fraction = date.getMilliseconds() === 0 ? '' : `.${pad(date.getMilliseconds(), 3)}`;
+  return `${dayOf(date)} ${date.toTimeString().slice(0, 8)}${fraction}${zone}`;
+}
+
+export const localZone = (): string => Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+const examples = 'Expected a time such as "2026-12-30 14:05", 2026-12-30T13:05:00Z, 14:05 or "10m ago"';
+
+/** Returns Unix time. A time without a zone is local, and one without a date is of today. @throws RangeError */
+export function parseTime(text: string, nowMs = Date.now()): number {
+  const [, amounts] = /^((?:\d{1,6}(?:\.\d+)?[smhd] ?)+)ago$/.exec(text) ?? [];
+  if (amounts !== undefined)
+    return Math.round(
+      [...amounts.matchAll(/([\d.]+)(\w)/g)].reduce(
+        (timeMs, [, count, unit = '']) => timeMs - Number(count) * (unitsMs.get(unit) ?? 0),
+        nowMs,
+      ),
+    );
+  const match =
+    /^(?:(\d{4}-\d\d-\d\d)[Tt ])?(\d\d?):(\d\d)(?::(\d\d(?:\.\d{1,9})?))? ?([Zz]|[+-]\d\d:\d\d)?$/.exec(text);
+  if (match === null) throw new RangeError(examples);
+  const [, day = dayOf(new Date(nowMs)), hour = '', minute = '', second = '00', zone = ''] = match;
+  const written = `${day}T${hour.padStart(2, '0')}:${minute}`;
+  const timeMs = Date.parse(`${written}:${second}${zone.toUpperCase()}`);
+  // A date such as 30 February, or a local time that the change to summer time skips, would become another one.
+  const read =
+    zone === ''
+      ? formatTime(timeMs).replace(' ', 'T')
+      : new Date(Date.parse(`${written}Z`) || 0).toISOString();
+  if (Number.isNaN(timeMs) || !read.startsWith(written))
+    throw new RangeError(`There is no such time. ${examples}`);
+  return timeMs;
+}

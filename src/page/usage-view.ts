@@ -1,0 +1,55 @@
+import { z } from 'zod';
+import {
+  UsageServiceService as service,
+  type Rates,
+  type SpaceRequest,
+} from '../../gen/synod/usage/v1/usage.js';
+import type { MethodContext } from '../api/call/context.js';
+import type { MethodTable } from '../api/table.js';
+import { toCallError } from '../rpc/call-error.js';
+import { fromBinaryString, toBinaryString } from '../runtime/bytes.js';
+import { binary } from './binary.js';
+import type { RatesView, SpaceView, TrafficView } from './protocol.js';
+import { PageError, parseBody } from './site.js';
+
+const usageQuery = z.object({ prefix: binary });
+
+const requestOf = (body: unknown, limit: number): SpaceRequest => ({
+  prefix: fromBinaryString(parseBody(usageQuery, body).prefix),
+  depth: 0,
+  limit,
+});
+
+function failed(error: unknown): never {
+  const { code, message } = toCallError(error);
+  if (code === 'UNIMPLEMENTED') throw new PageError(409, 'This engine does not report its usage.');
+  throw new PageError(code === 'PERMISSION_DENIED' ? 403 : 503, `Not measured: ${message}.`);
+}
+
+export async function spaceView(
+  table: MethodTable,
+  body: unknown,
+  context: MethodContext,
+): Promise<SpaceView> {
+  const { prefixes, total, silentGroups } = await table
+    .call(service.space, requestOf(body, 40), context)
+    .catch(failed);
+  const { keys = 0, bytes = 0, historyBytes = 0 } = total ?? {};
+  return {
+    prefixes: prefixes.map((row) => ({ ...row, prefix: toBinaryString(row.prefix) })),
+    total: { prefix: '', keys, bytes, historyBytes },
+    silentGroups,
+  };
+}
+
+export async function trafficView(
+  table: MethodTable,
+  body: unknown,
+  context: MethodContext,
+): Promise<TrafficView> {
+  const { prefixes, clients, silentReplicas } = await table
+    .call(service.traffic, requestOf(body, 8), context)
+    .catch(failed);
+  const viewOf = (row: Rates): RatesView => ({ ...row, name: toBinaryString(row.name) });
+  return { prefixes: prefixes.map(viewOf), clients: clients.map(viewOf), silentReplicas };
+}

@@ -1,0 +1,26 @@
+import type { CancelSignal } from '../runtime/cancellation.js';
+import type { StoreEvent } from '../state/mvcc/chunk.js';
+
+/** Receives the changes of all keys in all groups, in order and each once. */
+export interface ChangeReceiver {
+  /** Receives whole revisions. Returns false to get them again after `resume`. */
+  receive(events: readonly StoreEvent[], through: number): boolean;
+  /** The history has lost changes that were not received. Nothing follows. */
+  onCompacted(): void;
+}
+
+export interface ChangeFollower {
+  /** The changes after this revision are passed on. */
+  readonly afterRevision: number;
+  resume(): void;
+  /** Calls back with a revision through which everything was received, if that includes all writes from before the call. @throws CallError */
+  confirm(onConfirmed: (revision: number) => void): Promise<void>;
+  close(): void;
+}
+
+/** @param afterRevision default: the present one @throws CallError */
+export type FollowChanges = (
+  afterRevision: number | undefined,
+  receiver: ChangeReceiver,
+  signal: CancelSignal,
+) => Promise<ChangeFollower>;

@@ -1,0 +1,58 @@
+/**
+ * A file of the archive is a sequence of records. Each begins with four numbers of 32 bits: the lengths of its head and its body, the
+ * CRC-32 of both, and the CRC-32 of these three. The last checksum distinguishes a damaged length from a write that a crash has cut short.
+ */
+
+import { open } from 'node:fs/promises';
+import { crc32 } from 'node:zlib';
+import { readable } from '../../etcd-data/file.js';
+
+const at = { headBytes: 0, bodyBytes: 4, contentCrc: 8, ownCrc: 12, content: 16 } as const;
+const blockBytes = 1024 * 1024;
+
+export const archiveFormat = 1;
+
+export function encodeRecord(head: Uint8Array, body: readonly Uint8Array[] = []): Buffer {
+  const record = Buffer.concat([Buffer.alloc(at.content), head, ...body]);
+  record.writeUInt32LE(head.length, at.headBytes);
+  record.writeUInt32LE(record.length - at.content - head.length, at.bodyBytes);
+  record.writeUInt32LE(crc32(record.subarray(at.content)), at.contentCrc);
+  record.writeUInt32LE(crc32(record.subarray(0, at.ownCrc)), at.ownCrc);
+  return record;
+}
+
+export class DamagedRecord extends Error {
+  constructor(offset: number) {
+    super(`it is damaged at byte ${offset}`);
+    this.name = 'DamagedRecord';
+  }
+}
+
+/** Ends before a record that is incomplete. @throws DamagedRecord */
+export async function* recordsIn(
+  path: string,
+): AsyncGenerator<{ readonly head: Buffer; readonly body: Buffer }> {
+  const handle = await open(path);
+  try {
+    const file = await readable(handle);
+    let [offset, block]: [number, Buffer] = [0, Buffer.alloc(0)];
+    const peek = async (length: number): Promise<Buffer | undefined> => {
+      if (offset + length > file.bytes) return undefined;
+      if (block.length < length) block = await file.read(offset, Math.max(length, blockBytes));
+      return block.subarray(0, length);
+    };
+    for (let start = await peek(at.content); start !== undefined; start = await peek(at.content)) {
+      if (crc32(start.subarray(0, at.ownCrc)) !== start.readUInt32LE(at.ownCrc))
+        throw new DamagedRecord(offset);
+      const bodyStart = at.content + start.readUInt32LE(at.headBytes);
+      const record = await peek(bodyStart + start.readUInt32LE(at.bodyBytes));
+      if (record === undefined) return;
+      if (crc32(record.subarray(at.content)) !== start.readUInt32LE(at.contentCrc))
+        throw new DamagedRecord(offset);
+      yield { head: record.subarray(at.content, bodyStart), body: record.subarray(bodyStart) };
+      [offset, block] = [offset + record.length, block.subarray(record.length)];
+    }
+  } finally {
+    await handle.close();
+  }
+}

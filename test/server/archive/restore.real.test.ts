@@ -1,0 +1,234 @@
+import { expect } from 'chai';
+import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { AuthService } from '../../../gen/etcdserverpb/rpc.js';
+import { exitCodes } from '../../../src/cli/errors.js';
+import { silentLogger } from '../../../src/runtime/logger.js';
+import { put, remove } from '../../api/etcd/etcd-client.js';
+import { etcdAt, eventually } from '../../api/shards/three-groups.js';
+import { runCommandLine } from '../../cli/fake-terminal.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { Groups } from '../../support/groups.js';
+import { callAt } from '../../support/users.js';
+import { archivedThrough, contentOf, restore } from './archived-cluster.js';
+
+const iso = (timeMs: number) => new Date(timeMs).toISOString();
+
+describe('an archive of revisions', () => {
+  let directory: TemporaryDirectory;
+  let archive: string;
+  const events: string[] = [];
+  const logger = {
+    ...silentLogger,
+    warn: (event: string) => events.push(event),
+    error: (event: string) => events.push(event),
+  };
+  const archiving = (changes = {}) => ({
+    backups: { directory: archive, archive: true, ...changes },
+    logger,
+  });
+  const files = (suffix: string) =>
+    readdirSync(archive)
+      .filter((name) => name.endsWith(suffix))
+      .sort();
+  const list = async () => {
+    const { stdout, exitCode } = await runCommandLine(['backup', 'list', archive, '--json']);
+    return {
+      exitCode,
+      ...(JSON.parse(stdout) as {
+        spans: { fromRevision: number; toRevision: number; periods: object[] }[];
+        problems: string[];
+      }),
+    };
+  };
+
+  beforeEach(async () => {
+    directory = await temporaryDirectory();
+    archive = join(directory.path, 'backups');
+    events.length = 0;
+  });
+  afterEach(() => directory.remove());
+
+  it('restores the keys, leases and roles of a second, each time above all earlier revisions', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      await archivedThrough(archive, 1);
+      const { ID } = await client.leaseGrant({ TTL: 600n, ID: 0n });
+      await client.put(put('leased', 'x', { lease: ID }));
+      await callAt(groups.endpoints(1)[0]!)(AuthService.roleAdd, { name: 'kept' });
+      const { revision } = (await client.put(put('long', 'x'.repeat(1_400_000)))).header!;
+      const [timeMs, content] = [await archivedThrough(archive, revision), await contentOf(client)];
+      await client.leaseRevoke({ ID });
+      await callAt(groups.endpoints(1)[0]!)(AuthService.roleDelete, { role: 'kept' });
+      const last = (await client.deleteRange(remove('\0', '\0'))).header!.revision;
+      // The end of a lease is found by the next comparison that begins after it.
+      for (let frames = 0; frames < 2; frames += 1) await archivedThrough(archive, last);
+      const laterMs = await archivedThrough(archive, last);
+      const stateOf = (restored: Awaited<ReturnType<typeof restore>>) =>
+        restored.use(async (copy, address) => [
+          await contentOf(copy),
+          (await copy.leaseLeases({})).leases.length,
+          (await callAt(address)(AuthService.roleList, {})).roles,
+        ]);
+
+      const first = await restore(directory.path, archive, '--at', iso(timeMs));
+      expect(first.stderr).to.include(`restoring revision ${revision}, archived at`);
+      expect(await stateOf(first)).to.deep.equal([content, 1, ['kept']]);
+      const second = await restore(directory.path, archive, '--at', iso(laterMs));
+      expect(await stateOf(second)).to.deep.equal([[], 0, []]);
+      expect(Number(second.field('revision'))).to.be.above(Number(first.field('revision')) + 1e12);
+
+      const member = async (id: number, name: string) => {
+        const place = [
+          '--data-dir',
+          join(directory.path, name),
+          '--id',
+          `${id}`,
+          '--peers',
+          '1=a:1,2=b:1',
+          '--json',
+        ];
+        const { stdout } = await runCommandLine([
+          'snapshot',
+          'restore',
+          archive,
+          '--at',
+          iso(timeMs),
+          ...place,
+        ]);
+        return (JSON.parse(stdout) as { clusterId: string }).clusterId;
+      };
+      const ids = [await member(1, 'one'), await member(2, 'two'), await member(1, 'again')];
+      expect([ids[1] === ids[0], ids[2] === ids[0]]).to.deep.equal([true, false]);
+
+      const forEtcd = join(directory.path, 'for-etcd');
+      await runCommandLine([
+        'snapshot',
+        'restore',
+        archive,
+        '--at-revision',
+        `${revision}`,
+        '--format',
+        'etcd',
+        '--data-dir',
+        forEtcd,
+      ]);
+      expect(await stateOf(await restore(directory.path, join(forEtcd, 'snapshot.db')))).to.deep.equal([
+        content,
+        1,
+        ['kept'],
+      ]);
+
+      const refused = await restore(directory.path, archive, '--at', '1d ago');
+      const nearest = /the nearest time that works is "(.*)"/.exec(refused.stderr)![1]!;
+      expect([
+        refused.exitCode,
+        (await restore(directory.path, archive, '--at', nearest)).exitCode,
+      ]).to.deep.equal([exitCodes.storage, 0]);
+    }));
+
+  it('goes on after a restart, and names the last moment before a damaged or missing file', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
+      const revisions = [];
+      await archivedThrough(archive, 1);
+      for (const key of ['first', 'second', 'third']) {
+        revisions.push(Number((await etcdAt(groups)(1).put(put(key, 'x'.repeat(1000)))).header!.revision));
+        await archivedThrough(archive, revisions.at(-1)!);
+        await groups.stop(1);
+        if (key !== 'third') await groups.start(1);
+      }
+      expect([(await list()).spans.length, files('.db').length]).to.deep.equal([1, 1]);
+      const path = join(
+        archive,
+        files('.revisions').find((name) => readFileSync(join(archive, name)).includes('second'))!,
+      );
+      const intact = readFileSync(path);
+      const flipped = (offset: number) =>
+        Buffer.from(intact.map((byte, index) => byte ^ Number(index === offset)));
+      const damages = [
+        () => writeFileSync(path, flipped(intact.indexOf('second'))),
+        () => writeFileSync(path, flipped(2)),
+        () => writeFileSync(path, intact.subarray(0, intact.indexOf('second'))),
+        () => rmSync(path),
+      ];
+      for (const damage of damages) {
+        damage();
+        const { exitCode, stderr } = await restore(
+          directory.path,
+          archive,
+          '--at-revision',
+          `${revisions[2]!}`,
+        );
+        expect([exitCode, (await list()).exitCode]).to.deep.equal([exitCodes.storage, exitCodes.storage]);
+        expect(stderr).to.match(
+          new RegExp(`(damaged|missing).*the nearest revision that works is ${revisions[0]!}\n`),
+        );
+      }
+    }));
+
+  it('reports a gap, and begins a new chain with a backup', () => {
+    let isOn = true;
+    return Groups.with({ groups: 1, optionsOf: () => (isOn ? archiving() : {}) }, async (groups) => {
+      const restart = async (archives: boolean) => {
+        isOn = archives;
+        await groups.stop(1);
+        await groups.start(1);
+      };
+      await archivedThrough(archive, 1);
+      await restart(false);
+      const client = etcdAt(groups)(1);
+      for (const value of ['1', '2']) await client.put(put('key', value));
+      const { revision } = (await client.put(put('key', 'last'))).header!;
+      await client.compact({ revision, physical: true });
+      await restart(true);
+      await archivedThrough(archive, revision);
+      expect((await list()).spans.map(({ fromRevision }) => fromRevision)).to.deep.equal([
+        0,
+        Number(revision),
+      ]);
+      expect(events).to.include('archive-gap');
+    });
+  });
+
+  it('catches up after its directory was unusable, and keeps only the revisions after its oldest backup', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving({ intervalMs: 700, keep: 2 }) }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      await archivedThrough(archive, 1);
+      const [oldest] = files('.db');
+      renameSync(archive, `${archive}-away`);
+      writeFileSync(archive, '');
+      await eventually('the failure is logged', () => events.includes('backup-failed'));
+      // More than may wait for the disk.
+      for (let count = 0; count < 24; count += 1) await client.put(put('key', `${count}`.padEnd(1_000_000)));
+      const [{ revision }, content] = [(await client.put(put('last', ''))).header!, await contentOf(client)];
+      rmSync(archive);
+      renameSync(`${archive}-away`, archive);
+      await archivedThrough(archive, revision);
+      await eventually('the first backup is deleted', () => !files('.db').includes(oldest!));
+      await groups.stop(1);
+      expect(files('.revisions')[0]).to.equal(files('.db')[0]!.replace('.db', '.revisions'));
+      expect(await list()).to.deep.include({ problems: [] });
+      const restored = await restore(directory.path, archive, '--at-revision', `${revision}`);
+      expect(await restored.use((copy) => contentOf(copy))).to.deep.equal(content);
+    }));
+
+  it('has the revisions of all groups, also across a move', () =>
+    Groups.with({ groups: 2, optionsOf: () => archiving() }, async (groups) => {
+      await archivedThrough(archive, 1);
+      await groups.allow('');
+      await groups.join(2);
+      const [client, revisions] = [etcdAt(groups)(2), new Array<number>()];
+      for (const group of [2, 1, 2]) {
+        await groups.move('a/', group);
+        for (const key of ['a/1', 'b/1', `a/${revisions.length}`])
+          revisions.push(Number((await client.put(put(key, `${group}`))).header!.revision));
+      }
+      await archivedThrough(archive, Math.max(...revisions));
+      for (const revision of revisions.filter((_, index) => index % 2 === 0)) {
+        const restored = await restore(directory.path, archive, '--at-revision', `${revision}`);
+        expect(await restored.use((copy) => contentOf(copy)), `${revision}`).to.deep.equal(
+          await contentOf(client, revision),
+        );
+      }
+    }));
+});
