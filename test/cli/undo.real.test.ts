@@ -9,9 +9,9 @@ import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
 
 const undoAt =
-  (groups: Groups) =>
+  (groups: Groups, group = 1) =>
   (...words: string[]) =>
-    runClient(['undo', ...words, '--endpoints', groups.endpoints(1).join()]);
+    runClient(['undo', ...words, '--endpoints', groups.endpoints(group).join()]);
 const printedCommand = (stdout: string) => runClient(/^ {2}synod (.*)$/m.exec(stdout)![1]!.split(' '));
 
 describe('synod undo', () => {
@@ -86,6 +86,13 @@ describe('synod undo', () => {
         );
         const { revision } = (await client.deleteRange(remove('app/0'))).header!;
         const time = new Date(await archivedThrough(archive, revision)).toISOString();
+        await Groups.with({ groups: 2 }, async (other) => {
+          const stranger = etcdAt(other)(2);
+          await Promise.all(Array.from({ length: 260 }, () => stranger.put(put('app/1', 'other'))));
+          expect(
+            (await undoAt(other, 2)('app/', '--to', time, '--archive', archive, '--yes')).stderr,
+          ).to.include('the archive is of another cluster');
+        });
         for (const to of [time, `${revision}`]) {
           await client.compact({
             revision: (await client.deleteRange(remove('app/', 'app0'))).header!.revision,

@@ -1,10 +1,12 @@
 import { isUtf8 } from 'node:buffer';
 import { KVService, RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
+import { clusterNumber } from '../../api/etcd/header.js';
 import type { Clerk } from '../../client/clerk.js';
 import { ClerkError } from '../../client/errors.js';
 import type { CallLimits } from '../../client/retry-loop.js';
 import { CallError } from '../../rpc/call-error.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import { printable } from '../../runtime/printable.js';
 import type { Moment, Target } from '../../server/archive/archive.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
@@ -38,15 +40,20 @@ const labels: Record<Outcome, readonly [line: string, summary: string]> = {
 const concurrentWrites = 32;
 const pageSize = 100;
 
-/** The revision of all groups with keys of the prefix. @throws CommandFailure */
-async function presentRevision(prefix: string, flags: UndoFlags, terminal: Terminal): Promise<number> {
+/** Returns the revision of all groups with keys of the prefix, and the id of the cluster in etcd's API. @throws CommandFailure */
+async function presentOf(
+  prefix: string,
+  flags: UndoFlags,
+  terminal: Terminal,
+): Promise<{ readonly present: number; readonly cluster: bigint | undefined }> {
   const key = Buffer.from(prefix || '\0');
   // UTF-8 has no byte 0xff, so the last one can rise.
   const rangeEnd = prefix === '' ? key : Buffer.from(key.with(-1, (key.at(-1) ?? 0) + 1));
   const request = { ...RangeRequest.decode(Buffer.alloc(0)), key, rangeEnd, countOnly: true };
   const response = await callAnyReplica(KVService.range, request, flags, terminal);
   if (response instanceof CallError) throw refusedByCluster(response);
-  if (response !== undefined) return Number(response.header?.revision);
+  if (response !== undefined)
+    return { present: Number(response.header?.revision), cluster: response.header?.clusterId };
   throw new CommandFailure({
     kind: 'timed-out',
     message: `no response from ${flags.endpoints.join(', ')}; see \`synod status\``,
@@ -159,7 +166,7 @@ export async function undoCommand(prefix: string, flags: UndoFlags, terminal: Te
   const moment = 'timeMs' in to ? await inArchive() : undefined;
   const revision = 'revision' in to ? to.revision : (moment?.revision ?? 0);
   if (moment !== undefined && !json) terminal.note(`that time is ${momentText(moment)}`);
-  const present = await presentRevision(prefix, flags, terminal);
+  const { present, cluster } = await presentOf(prefix, flags, terminal);
   const { seen = present } = flags;
   const counts = new Map<Outcome, number>();
   const keys: object[] = [];
@@ -181,9 +188,15 @@ export async function undoCommand(prefix: string, flags: UndoFlags, terminal: Te
       throw refused(
         `revision ${seen} is compacted, so the changes since the preview are unknown; run the command without --seen and --yes`,
       );
-    // The history of a cluster that was restored from the archive has the same revisions, or none of them.
     const isKept = await isInHistory(clerk, prefix, revision, limits);
-    const target = isKept ? listAt(revision) : await archivedKeys(moment ?? (await inArchive()), prefix);
+    const archived = moment ?? (isKept ? undefined : await inArchive());
+    if (archived !== undefined && clusterNumber(archived.file.clusterId) !== cluster) {
+      // A cluster that was restored from the archive has another id, but none of its revisions.
+      const other = `the archive is of another cluster, ${printable(archived.file.clusterId)}`;
+      if (isKept) throw refused(`${other}; check --archive and --endpoints`);
+      terminal.note(`warning: ${other}`);
+    }
+    const target = archived === undefined || isKept ? listAt(revision) : await archivedKeys(archived, prefix);
     const lists = { target, present: listAt(present), seenKeys: seen < present ? listAt(seen, true) : [] };
     let batch: UndoStep[] = [];
     const flush = async (): Promise<void> => {
