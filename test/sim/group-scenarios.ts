@@ -4,6 +4,7 @@ import { KVServiceService as keyValues } from '../../gen/synod/kv/v1/kv.js';
 import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
 import { Phase } from '../../gen/synod/shard/v1/state.js';
 import type { EngineName } from '../../src/replica/engine.js';
+import type { Replica } from '../../src/replica/replica.js';
 import { mapCommand } from '../../src/replica/shards/local-group.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import type { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';
@@ -353,6 +354,12 @@ async function lossDuringMove(engine: EngineName, seed: number): Promise<void> {
   );
 }
 
+/** Acts in the event in which a replica applies a step for `t/a/1`, and so before it can respond. */
+function onPhase(replicas: readonly Replica[], phase: Phase, act: () => unknown): void {
+  for (const { group } of replicas)
+    group.options.state.changed.add(() => partAt(group.sharding!.holdings, 't/a/1').phase === phase && act());
+}
+
 /** A target takes over a copy whose source has cancelled the move, and has then ended a lease. */
 async function takeOverOfOldCopy(engine: EngineName, seed: number): Promise<void> {
   const { groups, control, root, two, three, map, write, replace } = await threeGroups(engine, seed);
@@ -360,10 +367,7 @@ async function takeOverOfOldCopy(engine: EngineName, seed: number): Promise<void
   const { revision } = (await write(root, 't/a/1', 'copied')).header!;
   const phaseAt = (cluster: VotingCluster) =>
     partAt(groups.latest(cluster).group.sharding!.holdings, 't/a/1').phase;
-  for (const { group } of groups.replicasOf(three))
-    group.options.state.changed.add(
-      () => phaseAt(three) === Phase.COMPLETE && groups.cut(two.machines, three.machines),
-    );
+  onPhase(groups.replicasOf(three), Phase.COMPLETE, () => groups.cut(two.machines, three.machines));
   await groups.call(root, shards.move, { prefix: Buffer.from('t/a/'), action: { $case: 'group', value: 3 } });
   await control.until(() => phaseAt(three) === Phase.COMPLETE && phaseAt(two) === Phase.CANCELLED);
   const { ID } = (await groups.call(root, LeaseService.leaseLeases, {})).leases[0]!;
@@ -387,8 +391,7 @@ async function lateSwitch(engine: EngineName, seed: number): Promise<void> {
   await write(root, 't/a/1', 'newer');
   const phaseAt = (cluster: VotingCluster) =>
     partAt(groups.latest(cluster).group.sharding!.holdings, 't/a/1').phase;
-  for (const { group } of groups.replicasOf(two))
-    group.options.state.changed.add(() => phaseAt(two) === Phase.RELEASED && groups.kill(three));
+  onPhase(groups.replicasOf(two), Phase.RELEASED, () => groups.kill(three));
   await groups.call(root, shards.move, { prefix: Buffer.from('t/a/'), action: { $case: 'group', value: 3 } });
   await control.until(() => phaseAt(two) === Phase.RELEASED);
   const value = { move: map().lastMove, floor: 0, problem: '' };
