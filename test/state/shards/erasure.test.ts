@@ -74,6 +74,16 @@ describe('the keys that a move leaves behind', () => {
     pair.expectSame();
   });
 
+  it('are not freed a second time by a compaction after a restart', async () => {
+    const { pair, drop } = await released();
+    drop();
+    await pair.keeper.commit();
+    await pair.restart();
+    pair.run({ kind: 'compact', revision: pair.store.revision });
+    expect(pair.store.versionCount).to.equal(1);
+    pair.expectSame();
+  });
+
   it('stay readable for earlier readers, which fail once they have paused for too long', async () => {
     const { pair, drop } = await released();
     const [snapshot, expected] = [pair.state.snapshot(), bytesOf(pair.memory.snapshot())];
