@@ -316,7 +316,9 @@ async function lossDuringMove(engine: EngineName, seed: number): Promise<void> {
   const returns = random.below(2) === 0;
   if (!returns) groups.kill(lost);
   await control.pass(3000);
-  const hasCopy = [Phase.CANCELLED, Phase.COMPLETE, Phase.SERVING].includes(holdingAt(intact).phase);
+  const hasCopy = [Phase.COPYING, Phase.FROZEN, Phase.CANCELLED, Phase.COMPLETE, Phase.SERVING].includes(
+    holdingAt(intact).phase,
+  );
   const isUnswitched =
     holdingAt(intact).phase === Phase.RELEASED && partAt(map().shards, 't/a/1').group === 2;
   const held = Number(groups.latest(intact).versions!.get('t/a/1')?.value);
