@@ -150,6 +150,10 @@ describe('synod du and synod top', () => {
     };
     return Groups.with({ groups: 1, optionsOf: () => ({ quotaBytes: 2 ** 20, logger }) }, async (groups) => {
       const client = etcdAt(groups)(1);
+      await eventually(
+        'the quota is in the log',
+        async () => (await client.status({})).dbSizeQuota === 2n ** 20n,
+      );
       for (const [index, name] of ['a', 'b', 'c', 'd', 'e'].entries())
         await failure(client.put(put(`${name}/1`, 'x'.repeat(102_000 * (index + 1)))));
       await eventually('the alarm is logged', () => lines.some((fields) => 'largestPrefixes' in fields));

@@ -4,6 +4,8 @@ import { expect } from 'chai';
 import { InspectServiceService } from '../../gen/synod/inspect/v1/inspect.js';
 import { KVServiceService, OpenSessionResponse, type PipelineRequest } from '../../gen/synod/kv/v1/kv.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
 
 type Method = MethodDefinition<unknown, unknown>;
 
@@ -126,12 +128,15 @@ describe('a client without generated code', () => {
   it('receives the same replies from InspectService as a generated client', async () => {
     const client = await freshStore();
     for (const method of Object.values(InspectServiceService)) {
-      const generated = await answerOf(client, method as Method, Buffer.alloc(0));
-      const notGenerated = await answerOf(
-        client,
-        loaded('synod.inspect.v1.InspectService', method.path),
-        Buffer.alloc(0),
-      );
+      const call = (used: Method) => answerOf(client, used, Buffer.alloc(0));
+      // A new replica applies commands of its own, which change its status.
+      const [generated, notGenerated] = await until('the status is steady', hangLimitMs, async () => {
+        const answers = [
+          await call(method as Method),
+          await call(loaded('synod.inspect.v1.InspectService', method.path)),
+        ];
+        return answers[0] === (await call(method as Method)) ? answers : undefined;
+      });
       expect(notGenerated).to.equal(generated).and.have.length.greaterThan(100);
     }
   });

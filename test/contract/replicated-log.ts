@@ -163,8 +163,14 @@ const repair = (cluster: SimulatedCluster): void => {
 };
 
 /** Runs clients while one fault follows another, repairs the cluster, and requires that all replicas converge. */
-async function runUnder(fault: Fault, options: SimulatedClusterOptions): Promise<Clients['counts']> {
+async function runUnder(
+  fault: Fault,
+  options: SimulatedClusterOptions,
+  lossRate = 0,
+): Promise<Clients['counts']> {
   const cluster = await SimulatedCluster.start(options);
+  const { network } = cluster.simulation;
+  const endLoss = network.degrade({ ...network.conditions, lossRate });
   const random = seededRandom(options.seed ?? 1);
   const clients = new Clients(cluster, random);
   // With some seeds the faults last so long that few writes succeed, which would leave little to check.
@@ -179,6 +185,7 @@ async function runUnder(fault: Fault, options: SimulatedClusterOptions): Promise
   }
   // A crash that a fault has scheduled must not follow the last repair.
   await cluster.pass(1000);
+  endLoss();
   repair(cluster);
   await cluster.until(() => clients.inFlight === 0 && cluster.isConverged);
   const { writes } = clients.counts;
@@ -273,12 +280,8 @@ export function testReplicatedLog(engine: EngineName): void {
         const total = { reads: 0, failedReads: 0, concurrentReads: 0 };
         for (let seed = firstSeed; seed < firstSeed + 3; seed += 1) {
           const lossRate = seed % 2 === 0 ? 0.1 : 0;
-          const counts = await runUnder(failProposer, {
-            engine,
-            seed,
-            replicaCount,
-            network: { lossRate, delayLimitMs: 30 },
-          });
+          const options = { engine, seed, replicaCount, network: { delayLimitMs: 30 } };
+          const counts = await runUnder(failProposer, options, lossRate);
           total.reads += counts.reads;
           total.failedReads += counts.failedReads;
           total.concurrentReads += counts.concurrentReads;

@@ -200,8 +200,6 @@ describe('a replica with an access file', () => {
         '/etcdserverpb.Cluster/MemberList',
         '/synod.shard.v1.ShardService/Query',
         '/synod.shard.v1.ShardService/Locate',
-        '/synod.usage.v1.UsageService/Space',
-        '/synod.usage.v1.UsageService/Traffic',
         '/synod.inspect.v1.InspectService/GetStatus',
         '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
         '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo',

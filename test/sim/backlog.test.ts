@@ -146,6 +146,8 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
       const epoch = await change(cluster, 1, [], [5]);
       cluster.crash(3);
       await settled(cluster, 1, epoch);
+      // The crash can lose the last decisions, and the others keep these only for a member that they know to be absent.
+      await cluster.pass(5000);
       await cluster.write(40);
       cluster.boot(3);
       await cluster.until(() => {

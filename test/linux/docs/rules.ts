@@ -6,6 +6,7 @@ import { tutorial } from './tutorial.js';
 const ready = /^ready: /m;
 const listening = /^replica \d+ pid /m;
 const all = [1, 2, 3];
+const backups = { '/var/backups/synod': 'backups' };
 const shortCheck = { replace: { '1m': '1s' }, prints: /^linearizable/m };
 const shortSim: Rule = { command: 'make sim', append: 'SEEDS=1 JOBS=1 ENGINE=paxos' };
 const shortBench: Rule = {
@@ -32,6 +33,24 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'check --duration', ...shortCheck },
     { command: 'sim --seeds', replace: { '100': '1' } },
     { command: 'make test', notRun: 'CI runs it' },
+    { command: './synod top', append: '--count 1' },
+    { command: 'backups', notRun: 'docs/archive.md has the same commands' },
+  ],
+  'docs/usage.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
+  'docs/archive.md': [
+    { command: 'synod serve', replace: backups, ready: listening, after: 'serving 7101' },
+    {
+      command: 'synod undo',
+      before: [
+        'synod put config/a 1',
+        `until t=$(date -d '1 second ago' '+%F %T'); synod undo config/ --to "$t" --archive backups | grep 'as at'; do sleep 0.3; done`,
+        'synod del config/a',
+      ].join('; '),
+      replace: { ...backups, "'2026-12-30 14:04'": '"$t"' },
+      prints: /^restore "config\/a"$/m,
+    },
+    { command: 'backup list', replace: backups, prints: /^FROM/m },
+    { command: 'snapshot restore', replace: { ...backups, "'10m ago'": '"$t"' }, prints: /^keys +1$/m },
   ],
   'docs/tutorial.md': tutorial,
   'docs/moving-from-etcd.md': [
@@ -140,6 +159,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
 export const continuations: Readonly<Record<string, readonly string[]>> = {
   'docs/deployment.md': ['docs/operations.md'],
   'README.md': [
+    'docs/usage.md',
     'docs/checking.md',
     'docs/monitoring.md',
     'docs/etcd-api.md',

@@ -46,7 +46,7 @@ describe('the metrics of a replica', () => {
       id: index + 1,
       address: `127.0.0.1:${port}`,
     }));
-    const backups = { directory: join(authority.directory, 'backups') };
+    const backups = { directory: join(authority.directory, 'backups'), archive: true };
     const peerTls = { ...identity, ca };
     replicas = await Promise.all(
       peers.map(({ id }) =>
