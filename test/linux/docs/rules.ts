@@ -26,6 +26,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'shard where', prints: /^3$/m },
     { command: 'get acme', prints: /^gold$/m },
   ],
+  'docs/shard-recovery.md': [{ command: '', notRun: 'test/api/shards/restore.real follows these runbooks' }],
   'README.md': [
     { command: 'make run', ready },
     { command: /8101/, notRun: 'docs/shards.md has the same commands' },
