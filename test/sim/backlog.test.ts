@@ -105,13 +105,15 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
     it('holds the writes during a transfer, however many they are', async () => {
       const cluster = await afterAbsence();
       await cluster.write(60, 2000);
+      // Only the sender keeps these writes, and a follower that is cut off from its leader never catches up.
+      const other = cluster.proposer === 1 ? 2 : 1;
+      cluster.cut(3, other);
       cluster.boot(3);
       await cluster.until(() => cluster.snapshots() > 0);
       cluster.isolate(3);
       expect(await cluster.write(60, 2000), 'slots in memory').to.be.below(5 * limitSlots);
       cluster.heal();
-      // The other peer would begin a new transfer.
-      for (const id of [1, 2]) if (cluster.backlogFiles(id).length === 0) cluster.cut(3, id);
+      cluster.cut(3, other);
       await cluster.expectCaughtUp();
       await cluster.until(() => cluster.count('backlog-applied') > 0);
       expect(cluster.snapshots()).to.equal(1);
