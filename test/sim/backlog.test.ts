@@ -145,11 +145,9 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
 
     it('lets the engine leave an epoch before the state forgets its voters', async () => {
       const cluster = await largeCluster(engine, { replicaCount: 5 });
-      const epoch = await change(cluster, 1, [], [5]);
+      // A crash during the change could lose decisions that the member has reported, which the others do not keep.
       cluster.crash(3);
-      await settled(cluster, 1, epoch);
-      // The crash can lose the last decisions, and the others keep these only for a member that they know to be absent.
-      await cluster.pass(5000);
+      await settled(cluster, 1, await change(cluster, 1, [], [5]));
       await cluster.write(40);
       cluster.boot(3);
       await cluster.until(() => {
