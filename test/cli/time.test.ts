@@ -15,6 +15,10 @@ describe('the time of a restore', () => {
       '2026-12-30t08:05:00.000000-05:00',
       '6h55m ago',
       '415m ago',
+      '6 hours 55 min ago',
+      ' 2026-12-30  13:05 UTC\r',
+      '2026-12-30 18:35:00 +0530',
+      '2026-12-30 16:05:00+03',
     ];
     for (const text of texts)
       expect(formatTime(parseTime(text, nowMs)), text).to.equal('2026-12-30 14:05:00+01:00');
@@ -26,6 +30,11 @@ describe('the time of a restore', () => {
       '',
       'yesterday',
       '10m',
+      '10ms ago',
+      '1 month ago',
+      '14:05 CET',
+      '14:05+25',
+      '2:05 pm',
       '2026-12-30',
       '2026-02-30 14:05',
       '2026-02-30T14:05Z',

@@ -4,6 +4,12 @@ const unitsMs = new Map([
   ['h', 3_600_000],
   ['d', 86_400_000],
 ]);
+/** The first letter of a unit stands for it. */
+const amountPattern =
+  /(\d{1,6}(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?) ?/g;
+const agoPattern = new RegExp(`^(?:${amountPattern.source})+ago$`);
+const timePattern =
+  /^(?:(\d{4}-\d\d-\d\d)[t ])?(\d\d?):(\d\d)(?::(\d\d(?:\.\d{1,9})?))? ?(?:(z|utc|gmt)|([+-]\d\d)(?::?(\d\d))?)?$/;
 
 const pad = (number: number, digits = 2): string => String(number).padStart(digits, '0');
 
@@ -24,21 +30,22 @@ export const localZone = (): string => Intl.DateTimeFormat().resolvedOptions().t
 const examples = 'Expected a time such as "2026-12-30 14:05", 2026-12-30T13:05:00Z, 14:05 or "10m ago"';
 
 /** Returns Unix time. A time without a zone is local, and one without a date is of today. @throws RangeError */
-export function parseTime(text: string, nowMs = Date.now()): number {
-  const [, amounts] = /^((?:\d{1,6}(?:\.\d+)?[smhd] ?)+)ago$/.exec(text) ?? [];
-  if (amounts !== undefined)
+export function parseTime(typed: string, nowMs = Date.now()): number {
+  const text = typed.trim().replace(/\s+/g, ' ').toLowerCase();
+  if (agoPattern.test(text))
     return Math.round(
-      [...amounts.matchAll(/([\d.]+)(\w)/g)].reduce(
-        (timeMs, [, count, unit = '']) => timeMs - Number(count) * (unitsMs.get(unit) ?? 0),
+      [...text.matchAll(amountPattern)].reduce(
+        (timeMs, [, count, unit = '']) => timeMs - Number(count) * (unitsMs.get(unit.charAt(0)) ?? 0),
         nowMs,
       ),
     );
-  const match =
-    /^(?:(\d{4}-\d\d-\d\d)[Tt ])?(\d\d?):(\d\d)(?::(\d\d(?:\.\d{1,9})?))? ?([Zz]|[+-]\d\d:\d\d)?$/.exec(text);
+  const match = timePattern.exec(text);
   if (match === null) throw new RangeError(examples);
-  const [, day = dayOf(new Date(nowMs)), hour = '', minute = '', second = '00', zone = ''] = match;
+  const [, day = dayOf(new Date(nowMs)), hour = '', minute = '', second = '00', ...zoneParts] = match;
+  const [utc, zoneHours, zoneMinutes = '00'] = zoneParts;
+  const zone = utc ? 'Z' : zoneHours ? `${zoneHours}:${zoneMinutes}` : '';
   const written = `${day}T${hour.padStart(2, '0')}:${minute}`;
-  const timeMs = Date.parse(`${written}:${second}${zone.toUpperCase()}`);
+  const timeMs = Date.parse(`${written}:${second}${zone}`);
   // A date such as 30 February, or a local time that the change to summer time skips, would become another one.
   const read =
     zone === ''
