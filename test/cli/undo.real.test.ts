@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
+import { perform } from '../../src/cli/archive/undo-write.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { put, range, remove } from '../api/etcd/etcd-client.js';
 import { etcdAt, watchStream, withGroups } from '../api/shards/three-groups.js';
@@ -71,6 +72,21 @@ describe('synod undo', () => {
 
       await undo('t/b/n', '--to', target, '--delete-new', '--yes');
       expect([await values(), await groups.clerk().get('other')]).to.deep.equal([undone, 'new']);
+    }));
+
+  it('leaves a key that changes between its listing and its write', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const [client, clerk, key] = [etcdAt(groups)(1), groups.clerk(), Buffer.from('key')];
+      const revision = Number((await client.put(put('key', 'listed'))).header!.revision);
+      await client.put(put('key', 'later'));
+      const target = { key, value: Buffer.from('old'), leaseId: undefined, revision: 1 };
+      const steps = [
+        { key, action: 'restore', target, revision: 0 },
+        { key, action: 'revert', target, revision },
+        { key, action: 'delete', target: undefined, revision },
+      ] as const;
+      for (const step of steps) expect(await perform(clerk, step, true, {}), step.action).to.equal('changed');
+      expect(await clerk.get('key')).to.equal('later');
     }));
 
   it('takes a time or a compacted revision from the archive', async () => {

@@ -8,6 +8,7 @@ import { membershipMutants } from './membership.js';
 import { largeStoreMutants } from './large-stores.js';
 import type { Mutant } from './mutant.js';
 import { omnipaxosMutants } from './omnipaxos.js';
+import { operationMutants } from './operations.js';
 import { peerMessageMutants } from './peer-messages.js';
 import { primaryBackupMutants } from './primary-backup.js';
 import { readMutants } from './reads.js';
@@ -34,4 +35,5 @@ export const mutants: readonly Mutant[] = [
   ...membershipMutants,
   ...shardMutants,
   ...batchMutants,
+  ...operationMutants,
 ];

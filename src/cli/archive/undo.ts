@@ -2,7 +2,6 @@ import { isUtf8 } from 'node:buffer';
 import { KVService, RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { clusterNumber } from '../../api/etcd/header.js';
 import type { Clerk } from '../../client/clerk.js';
-import { ClerkError } from '../../client/errors.js';
 import type { CallLimits } from '../../client/retry-loop.js';
 import { CallError } from '../../rpc/call-error.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
@@ -17,6 +16,7 @@ import { fileFailure } from '../snapshot/commands.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { findMoment, momentText, openArchive } from './moment.js';
 import { statesOf, undoSteps, type KeyState, type States, type UndoStep } from './undo-plan.js';
+import { hasReason, perform, type Outcome } from './undo-write.js';
 
 interface UndoFlags extends ClientFlags {
   readonly to: Target;
@@ -25,8 +25,6 @@ interface UndoFlags extends ClientFlags {
   readonly deleteNew?: boolean;
   readonly yes?: boolean;
 }
-
-type Outcome = UndoStep['action'] | 'lease-ended';
 
 const labels: Record<Outcome, readonly [line: string, summary: string]> = {
   restore: ['restore', 'restored'],
@@ -80,9 +78,6 @@ async function archivedKeys({ file }: Moment, prefix: string): Promise<KeyState[
   return [...found.values()].sort((one, other) => one.key.compare(other.key));
 }
 
-const hasReason = (error: unknown, reason: ClerkError['reason']): boolean =>
-  error instanceof ClerkError && error.reason === reason;
-
 async function isInHistory(
   clerk: Clerk,
   prefix: string,
@@ -94,33 +89,6 @@ async function isInHistory(
     return true;
   } catch (error) {
     if (hasReason(error, 'REVISION_COMPACTED')) return false;
-    throw error;
-  }
-}
-
-async function perform(
-  clerk: Clerk,
-  { key: binaryKey, action, target, revision }: UndoStep,
-  writes: boolean,
-  limits: CallLimits,
-): Promise<Outcome> {
-  if (action === 'changed' || action === 'new') return action;
-  const [key, leaseId] = [binaryKey.toString(), target?.leaseId];
-  try {
-    if (!writes) {
-      if (leaseId !== undefined) await clerk.leases.find(leaseId, limits);
-      return action;
-    }
-    const step = target
-      ? { put: key, binaryKey, value: target.value, ...(leaseId && { leaseId }) }
-      : { delete: key, binaryKey };
-    const { succeeded } = await clerk.transaction(
-      { if: [{ key, binaryKey, revision }], then: [step] },
-      limits,
-    );
-    return succeeded ? action : 'changed';
-  } catch (error) {
-    if (hasReason(error, 'LEASE_NOT_FOUND')) return 'lease-ended';
     throw error;
   }
 }

@@ -194,7 +194,7 @@ describe('an archive of revisions', () => {
     Groups.with({ groups: 1, optionsOf: () => archiving({ intervalMs: 700, keep: 2 }) }, async (groups) => {
       const client = etcdAt(groups)(1);
       await archivedThrough(archive, 1);
-      const [oldest] = files('.db');
+      const earlier = files('.db');
       renameSync(archive, `${archive}-away`);
       writeFileSync(archive, '');
       await eventually('the failure is logged', () => events.includes('backup-failed'));
@@ -204,7 +204,7 @@ describe('an archive of revisions', () => {
       rmSync(archive);
       renameSync(`${archive}-away`, archive);
       await archivedThrough(archive, revision);
-      await eventually('the first backup is deleted', () => !files('.db').includes(oldest!));
+      await eventually('the earlier backups are deleted', () => files('.db')[0]! > earlier.at(-1)!);
       await groups.stop(1);
       expect(files('.revisions')[0]).to.equal(files('.db')[0]!.replace('.db', '.revisions'));
       expect(await list()).to.deep.include({ problems: [] });

@@ -1,0 +1,212 @@
+import type { Mutant } from './mutant.js';
+
+const engine = 'omnipaxos';
+
+export const operationMutants: readonly Mutant[] = [
+  {
+    name: 'archived-change-replayed-twice',
+    rule: 'archive: a change that two files have is restored once',
+    engine,
+    detectedBy: 'server/archive/files.real',
+    edits: [
+      { file: 'server/archive/replay.js', find: 'through = Math.max(through, frame.through);', replace: '' },
+    ],
+  },
+  {
+    name: 'archived-frame-replayed-whole',
+    rule: 'archive: a restore ends at its revision, also within a frame',
+    engine,
+    detectedBy: 'server/archive/files.real',
+    edits: [{ file: 'server/archive/replay.js', find: '&& numbers.modRevision <= revision', replace: '' }],
+  },
+  {
+    name: 'archived-lease-ends-early',
+    rule: 'archive: a lease lasts as long as its keys',
+    engine,
+    detectedBy: 'server/archive/files.real',
+    edits: [{ file: 'server/archive/replay.js', find: 'frame.through <= revision', replace: 'true' }],
+  },
+  {
+    name: 'cut-record-is-damage',
+    rule: 'archive: a crash during a write is no damage',
+    engine,
+    detectedBy: 'server/archive/files.real',
+    edits: [
+      {
+        file: 'server/archive/records.js',
+        find: 'if (record === undefined) return;',
+        replace: 'if (record === undefined) throw new DamagedRecord(offset);',
+      },
+    ],
+  },
+  {
+    name: 'time-of-an-outage-restored',
+    rule: 'archive: a time at which the replica was down has no revision',
+    engine,
+    detectedBy: 'server/archive/files.real',
+    edits: [
+      { file: 'server/archive/archive.js', find: '&& next.timeMs - frame.timeMs <= spanGapMs', replace: '' },
+    ],
+  },
+  {
+    name: 'late-frame-has-a-time',
+    rule: 'archive: a revision that was archived late has no time',
+    engine,
+    detectedBy: 'server/archive/files.real',
+    edits: [
+      { file: 'server/archive/archive.js', find: 'next?.isCurrent === true', replace: 'next !== undefined' },
+    ],
+  },
+  {
+    name: 'next-file-repeats-its-start',
+    rule: 'archive: a file names the revision that it continues',
+    engine,
+    detectedBy: 'server/archive/files.real',
+    edits: [
+      {
+        file: 'server/archive/appender.js',
+        find: 'afterRevision: this.#through',
+        replace: 'afterRevision: this.#through + 1',
+      },
+    ],
+  },
+  {
+    name: 'archived-content-not-checked',
+    rule: 'archive: a damaged record is not restored',
+    engine,
+    detectedBy: 'server/archive/restore.real',
+    edits: [
+      {
+        file: 'server/archive/records.js',
+        find: 'crc32(record.subarray(at.content)) !== start.readUInt32LE(at.contentCrc)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'missing-file-skipped',
+    rule: 'archive: a restore does not pass over a missing file',
+    engine,
+    detectedBy: 'server/archive/restore.real',
+    edits: [
+      { file: 'server/archive/archive.js', find: '&& opening.afterRevision <= last.through', replace: '' },
+    ],
+  },
+  {
+    name: 'archived-roles-ignored',
+    rule: 'archive: a restore has the users and roles of its moment',
+    engine,
+    detectedBy: 'server/archive/restore.real',
+    edits: [{ file: 'server/archive/replay.js', find: 'auth = archived;', replace: ';' }],
+  },
+  {
+    name: 'restores-share-revisions',
+    rule: 'archive: each restore starts above the earlier ones',
+    engine,
+    detectedBy: 'server/archive/restore.real',
+    edits: [
+      {
+        file: 'server/archive/restores.js',
+        find: 'Math.max(archive.highestRevision, lastStart)',
+        replace: 'archive.highestRevision',
+      },
+    ],
+  },
+  {
+    name: 'restart-begins-a-chain',
+    rule: 'archive: a restart continues the chain',
+    engine,
+    detectedBy: 'server/archive/restore.real',
+    edits: [{ file: 'server/archive/archiver.js', find: 'hasGap ? undefined : last', replace: 'undefined' }],
+  },
+  {
+    name: 'revisions-outlive-their-backup',
+    rule: 'archive: revisions are deleted with their backup',
+    engine,
+    detectedBy: 'server/archive/restore.real',
+    edits: [{ file: 'server/backups.js', find: 'if (file.timeMs >= timeMs) return;', replace: 'return;' }],
+  },
+  {
+    name: 'undo-ignores-the-preview',
+    rule: 'undo: a key that has changed since the preview stays',
+    engine,
+    detectedBy: 'cli/undo.real',
+    edits: [{ file: 'cli/archive/undo-plan.js', find: 'present.revision > seenRevision', replace: 'false' }],
+  },
+  {
+    name: 'undo-ignores-a-later-deletion',
+    rule: 'undo: a key that was deleted since the preview stays deleted',
+    engine,
+    detectedBy: 'cli/undo.real',
+    edits: [{ file: 'cli/archive/undo-plan.js', find: 'seen !== undefined', replace: 'false' }],
+  },
+  {
+    name: 'undo-writes-unconditionally',
+    rule: 'undo: a key that changes during the command stays',
+    engine,
+    detectedBy: 'cli/undo.real',
+    edits: [
+      { file: 'cli/archive/undo-write.js', find: 'if: [{ key, binaryKey, revision }]', replace: 'if: []' },
+    ],
+  },
+  {
+    name: 'undo-deletes-new-keys',
+    rule: 'undo: a key that was created since the target stays',
+    engine,
+    detectedBy: 'cli/undo.real',
+    edits: [{ file: 'cli/archive/undo-plan.js', find: '!deletesNew', replace: 'false' }],
+  },
+  {
+    name: 'undo-from-a-foreign-archive',
+    rule: 'undo: the archive of another cluster is refused',
+    engine,
+    detectedBy: 'cli/undo.real',
+    edits: [
+      {
+        file: 'cli/archive/undo.js',
+        find: 'clusterNumber(archived.file.clusterId) !== cluster',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'usage-ignores-permissions',
+    rule: 'usage: a user sees only the keys that it may read',
+    engine,
+    detectedBy: 'cli/usage.real',
+    edits: [
+      {
+        file: 'api/usage/methods.js',
+        find: '[...user.read.within(withPrefix(prefix))]',
+        replace: '[withPrefix(prefix)]',
+      },
+    ],
+  },
+  {
+    name: 'top-names-other-clients',
+    rule: 'usage: only the role root sees other users',
+    engine,
+    detectedBy: 'cli/usage.real',
+    edits: [{ file: 'api/usage/traffic-count.js', find: '(query.user ?? user) === user', replace: 'true' }],
+  },
+  {
+    name: 'du-skips-other-groups',
+    rule: 'usage: the sums cover all groups',
+    engine,
+    detectedBy: 'cli/usage.real',
+    edits: [{ file: 'api/usage/space.js', find: 'number === own ? [] : number', replace: '[]' }],
+  },
+  {
+    name: 'du-cuts-a-revision',
+    rule: 'usage: a part of the history ends with a whole revision',
+    engine,
+    detectedBy: 'state/usage/space',
+    edits: [
+      {
+        file: 'state/usage/space.js',
+        find: 'isLate && modRevision > lastRevision',
+        replace: 'isLate && modRevision >= lastRevision && lastRevision > cursor.revision',
+      },
+    ],
+  },
+];

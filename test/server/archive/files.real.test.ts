@@ -1,0 +1,105 @@
+import { expect } from 'chai';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { Changes, Frame } from '../../../gen/synod/archive/v1/archive.js';
+import { saveAsEtcd } from '../../../src/etcd-data/save.js';
+import { realClock } from '../../../src/nodejs/clock.js';
+import { Appender } from '../../../src/server/archive/appender.js';
+import { Archive, type Target } from '../../../src/server/archive/archive.js';
+import { listFiles, ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
+import { encodeRecord } from '../../../src/server/archive/records.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { DrivenState, putting, transaction } from '../../state/driven-state.js';
+
+const owner = ownerOf('cluster', 1);
+
+/** A frame with one put at each of some revisions. */
+function frame(timeMs: number, revisions: number[], fields: Partial<Frame> = {}, valueBytes = 1) {
+  const head = { timeMs, through: revisions.at(-1)!, isCurrent: true, leases: [], ...fields };
+  const changes = revisions.map((modRevision) => ({
+    ...{ key: Buffer.from(`${modRevision}`), value: Buffer.alloc(valueBytes) },
+    ...{ createRevision: modRevision, modRevision, version: 1 },
+  }));
+  const record = encodeRecord(Frame.encode(head).finish(), [Changes.encode({ changes }).finish()]);
+  return [record, head.through] as const;
+}
+
+describe('the files of an archive', () => {
+  let directory: TemporaryDirectory;
+  let appender: Appender;
+  const appenderAfter = (afterRevision: number, lastMs: number) =>
+    new Appender({
+      ...{ directory: directory.path, owner, lastMs, afterRevision },
+      ...{ clusterId: 'cluster', incarnation: 'first', chain: 'chain' },
+    });
+  const revisionAt = async (timeMs: number) =>
+    (await (await Archive.open(directory.path)).find({ timeMs }))?.revision;
+  async function restored(target: Target) {
+    const { file } = (await (await Archive.open(directory.path)).find(target))!;
+    const revisions: number[] = [];
+    await file.readChanges(async (changes) => {
+      for await (const { modRevision } of changes) revisions.push(modRevision);
+    });
+    return { revisions, leases: file.leases.map(({ id }) => id) };
+  }
+
+  // The backup has revision 2, and its file of revisions begins before that.
+  beforeEach(async () => {
+    directory = await temporaryDirectory();
+    appender = appenderAfter(1, 0);
+    const path = pathOf(directory.path, owner, await appender.beginFile(), suffixes.backup);
+    const driven = new DrivenState();
+    driven.run(transaction(putting('2')));
+    await saveAsEtcd(driven.state.snapshot().view, { path, signal: new AbortController().signal }, realClock);
+    await appender.append(...frame(1000, [2, 3, 4]));
+  });
+  afterEach(async () => {
+    await appender.close();
+    await directory.remove();
+  });
+
+  it('give each change once, also if a failed write was repeated in the next file', async () => {
+    await appender.append(...frame(2000, [5]));
+    await appender.close();
+    appender = appenderAfter(4, appender.lastMs);
+    for (const revisions of [[5], [6, 7]]) await appender.append(...frame(3000, revisions));
+    expect((await restored({ revision: 6 })).revisions).to.deep.equal([2, 3, 4, 5, 6]);
+  });
+
+  it('end before a record that a crash has cut short, wherever it was cut', async () => {
+    const [record] = frame(2000, [5]);
+    const { path } = (await listFiles(directory.path, suffixes.revisions))[0]!;
+    const intact = readFileSync(path);
+    for (let length = 0; length <= record.length; length += 1) {
+      writeFileSync(path, Buffer.concat([intact, record.subarray(0, length)]));
+      const { highestRevision, problems } = await Archive.open(directory.path);
+      expect([highestRevision, problems], `${length}`).to.deep.equal([length < record.length ? 4 : 5, []]);
+    }
+  });
+
+  it('assign no revision to a time at which the replica was down or behind', async () => {
+    await appender.append(...frame(2000, [5]));
+    await appender.append(...frame(60_000, [6]));
+    await appender.append(...frame(61_000, [7], { isCurrent: false }));
+    await appender.append(...frame(62_000, [8]));
+    const timesMs = [999, 1999, 2000, 30_000, 60_500, 61_500, 62_000, 62_001];
+    expect(await Promise.all(timesMs.map(revisionAt))).to.deep.equal([
+      ...[undefined, 4, 5, undefined],
+      ...[undefined, undefined, 8, undefined],
+    ]);
+  });
+
+  it('keep a lease until the frame in which it ends is over', async () => {
+    await appender.append(...frame(2000, [5], { leases: [{ id: '9', ttlSeconds: 60, grant: 0 }] }));
+    await appender.append(...frame(3000, [6, 7], { leases: [{ id: '9', ttlSeconds: 0, grant: 0 }] }));
+    const leases = await Promise.all(
+      [4, 6, 7].map(async (revision) => (await restored({ revision })).leases),
+    );
+    expect(leases).to.deep.equal([[], ['9'], []]);
+  });
+
+  it('continue in a new file after 64 MiB', async () => {
+    for (const revision of [5, 6, 7]) await appender.append(...frame(2000, [revision], {}, 33 * 2 ** 20));
+    expect(await listFiles(directory.path, suffixes.revisions)).to.have.length(2);
+    expect((await restored({ revision: 7 })).revisions).to.deep.equal([2, 3, 4, 5, 6, 7]);
+  });
+});
