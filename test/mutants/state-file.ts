@@ -213,6 +213,13 @@ export const stateFileMutants: readonly Mutant[] = [
     edits: [{ file: 'api/etcd/page-counts.js', find: 'end: `${lastKey}\\0`', replace: 'end: lastKey' }],
   },
   {
+    name: 'moved-keys-counted-from-a-mark',
+    rule: 'Lists: a count from a mark needs all keys between it and the page',
+    engine,
+    detectedBy: 'api/etcd/page-counts',
+    edits: [{ file: 'state/shards/ownership.js', find: '&& holding.oldest <= revision', replace: '' }],
+  },
+  {
     name: 'congestion-ignored',
     rule: 'Limits: applying waits while changes pile up in memory',
     engine,

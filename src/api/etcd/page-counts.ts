@@ -1,6 +1,8 @@
 import sortedBTree from 'sorted-btree';
 import { compareKeys } from '../../state/mvcc/key-range.js';
 import type { CountKeys } from '../../state/read-view.js';
+import type { Sharding } from '../../state/shards/messages.js';
+import { hasRangeAt } from '../../state/shards/ownership.js';
 
 const memoryLimitBytes = 16 * 2 ** 20;
 /** Approximate memory of a mark and of a list, without their keys. */
@@ -17,6 +19,8 @@ export interface Page {
   readonly keyCount: number;
   readonly rangeEnd: string;
   readonly revision: number;
+  /** As of the start of the page. */
+  readonly sharding?: Sharding | undefined;
 }
 
 interface List {
@@ -28,7 +32,7 @@ interface List {
 /**
  * Each page of a list reports the number of keys from its start to the end of the range. Counting them would make paging quadratic, so a
  * page leaves a mark, and the next one counts only the keys between the two: none, unless other replicas have served pages meanwhile. What
- * a revision contains never changes.
+ * a revision contains never changes, but the keys between a mark and a page can have moved to another group.
  */
 export class PageCounts {
   /** The least recently used list comes first. */
@@ -37,15 +41,17 @@ export class PageCounts {
 
   /** Counts the keys after a page. */
   async countAfter(page: Page, countKeys: CountKeys): Promise<number> {
-    const { firstKey, lastKey, keyCount, rangeEnd, revision } = page;
+    const { firstKey, lastKey, keyCount, rangeEnd, revision, sharding } = page;
     const name = `${revision} ${rangeEnd}`;
     const [markedKey, markedCount = 0] = this.#use(name)?.marks.getPairOrNextLower(lastKey) ?? [];
     if (markedKey === lastKey) return markedCount;
+    const between = markedKey === undefined ? undefined : { key: `${markedKey}\0`, end: `${lastKey}\0` };
     let count: number;
     // A page reads one key beyond its limit, which is the first of the next one.
     if (markedKey === firstKey) count = markedCount - (keyCount - 1);
-    else if (markedKey === undefined) count = await countKeys({ key: `${lastKey}\0`, end: rangeEnd });
-    else count = markedCount - (await countKeys({ key: `${markedKey}\0`, end: `${lastKey}\0` }));
+    else if (between && hasRangeAt(sharding, between, revision))
+      count = markedCount - (await countKeys(between));
+    else count = await countKeys({ key: `${lastKey}\0`, end: rangeEnd });
     if (count >= leastMarkedCount && lastKey.length <= markedKeyLimitBytes)
       this.#moveMark(name, markedKey, lastKey, count);
     return count;

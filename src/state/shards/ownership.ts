@@ -48,6 +48,12 @@ export const acceptsKey = (sharding: Sharding, key: string): boolean =>
 export const servesTransaction = (sharding: Sharding, transaction: Transaction): boolean =>
   holdingsIn(sharding, footprintOf(transaction).ranges).every(isReadable);
 
+/** Whether a group has all keys that a range had at a revision. */
+export function hasRangeAt(sharding: Sharding | undefined, range: KeyRange, revision: number): boolean {
+  const holdings = sharding ? holdingsIn(sharding, [range]) : [];
+  return holdings.every((holding) => isReadable(holding) && holding.oldest <= revision);
+}
+
 /** Whether a group may run an operation now (S4). */
 export function acceptsOperation(sharding: Sharding, operation: SessionOperation): boolean {
   if (operation.kind !== 'transaction') return sharding.group === rootGroup;

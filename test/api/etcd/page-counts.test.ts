@@ -6,9 +6,11 @@ import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
+import type { SessionOperation } from '../../../src/state/operation.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../../state/driven-state.js';
+import { moveAll, moveNumber, twoGroups } from '../../state/shards/two-groups.js';
 import { range } from './etcd-client.js';
 
 describe('paging through a range', () => {
@@ -59,6 +61,33 @@ describe('paging through a range', () => {
       'only keys, sorted by value',
     ).to.deep.equal([0, 0]);
   });
+
+  for (const returns of [false, true])
+    it(`reports exact counts after the keys of an earlier page have ${returns ? 'returned without their history' : 'moved away'}`, async () => {
+      const [one, two] = twoGroups();
+      one.reloads = false;
+      const run = (group: typeof one, operation: SessionOperation) =>
+        group.apply({ kind: 'store-write', session: group.nextSession(), operation });
+      run(one, { kind: 'compact', revision: 1 });
+      const writing = (prefix: string) =>
+        transaction(...Array.from({ length: 50 }, (_, index) => putting(`${prefix}${10 + index}`)));
+      for (const prefix of ['a', 'b']) run(one, writing(prefix));
+      const [view, revision] = [() => new ReadView(one.state, instantClock), BigInt(one.store.revision)];
+      const api = new KeyValueApi(
+        { view, identity: { clusterId: 'test', replica: replicaId(1), round: 1 } },
+        instantClock,
+      );
+      const countFrom = async (key: string) =>
+        (await api.select(range(key, 'c', { limit: 1n, revision }), { key, end: 'c' }, view())).count;
+      expect(await countFrom('a')).to.equal(100);
+      moveAll(one, two, moveNumber(1));
+      if (returns) {
+        for (let count = 0; count < 2; count += 1) run(two, writing('a'));
+        two.store.compact(two.store.revision);
+        moveAll(two, one, moveNumber(2));
+      }
+      expect([await countFrom('b'), await countFrom('b20')]).to.deep.equal([50, 40]);
+    });
 });
 
 describe('the counts of pages', () => {

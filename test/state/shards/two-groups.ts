@@ -29,9 +29,10 @@ export const groupNamed = (clusterId: string) => ({
   isDraining: false,
 });
 
-/** The state of one group. It is replaced by its own snapshot after each command for shards. */
+/** The state of one group. By default, it is replaced by its own snapshot after each command for shards. */
 export class GroupState {
   state = newMachine();
+  reloads = true;
   #sequence = 0;
 
   constructor() {
@@ -53,7 +54,7 @@ export class GroupState {
 
   shard(command: ShardCommand) {
     const { result } = this.apply({ kind: 'shard', command }) as Extract<Result, { kind: 'sharded' }>;
-    this.state = install(newMachine(), chunksOf(this.state));
+    if (this.reloads) this.state = install(newMachine(), chunksOf(this.state));
     return result;
   }
 
