@@ -19,7 +19,7 @@ const describeError = (error: unknown): string =>
 /** A failure outside the simulation. */
 process.on('uncaughtException', (error) => {
   report({ kind: 'crashed', message: describeError(error) });
-  process.disconnect();
+  if (process.connected) process.disconnect();
 });
 
 /** Returns the first failure of a test file. */
@@ -85,5 +85,5 @@ async function runSeeds({ mutant, firstSeed, seedLimit }: Task): Promise<void> {
 process.once('message', (task: Task) => {
   runSeeds(task)
     .catch((error: unknown) => report({ kind: 'broken', message: describeError(error) }))
-    .finally(() => process.disconnect());
+    .finally(() => process.connected && process.disconnect());
 });
