@@ -180,8 +180,11 @@ async function move(mebibytes: number): Promise<void> {
     const [startMs, during] = [performance.now(), run()];
     const waitsMs = await paced(clerk, ['a/'], 1000, during);
     const waits = [0.5, 0.99, 1].map((share) => Math.round(percentile(waitsMs, share) ?? NaN)).join(' / ');
+    // One put begins in each millisecond.
+    const longestAtMs = waitsMs.indexOf(percentile(waitsMs, 1) ?? NaN);
     console.log(
-      `${title}: ${((performance.now() - startMs) / 1000).toFixed(1)} s; puts take ${waits} ms (median / p99 / longest)`,
+      `${title}: ${((performance.now() - startMs) / 1000).toFixed(1)} s; puts take ${waits} ms (median / p99 / longest); ` +
+        `the longest began at ${(longestAtMs / 1000).toFixed(1)} s`,
     );
     return during;
   };
@@ -189,6 +192,10 @@ async function move(mebibytes: number): Promise<void> {
   const removeMember = await report(`a new member fetches ${mebibytes} MiB`, () => fetchByNewMember(root));
   await removeMember();
   await report(`move of ${mebibytes} MiB`, () => command(root, 'shard', 'move', 'a/', '2'));
+  const channel = openClientChannel(parseAddress(endpointsOf(root)[0] ?? ''), {});
+  const { shards } = await unaryCall(channel, service.query)({}, { timeoutMs: 10_000 });
+  console.log(`the keys were frozen for ${shards.flatMap(({ frozenMs }) => frozenMs ?? []).join()} ms`);
+  channel.close();
   await clerk.close();
 }
 
