@@ -24,7 +24,7 @@ import {
 import { liveBytesOf, type Version } from './mvcc/version.js';
 import { entryBytes } from './quota.js';
 import { rangesHeldBy, RequestMemory, type MemoryBudget } from './request-memory.js';
-import { readsLostHistory, servesTransaction } from './shards/ownership.js';
+import { hasRangeAt, readsLostHistory, servesTransaction } from './shards/ownership.js';
 import { movedReplyOf, ranElsewhere } from './shards/replies.js';
 import type { StateVersion } from './versions.js';
 
@@ -259,6 +259,12 @@ export class ReadView {
       if (slices.isOver()) await slices.pause();
     }
     return undefined;
+  }
+
+  /** Returns a test of whether a scan that begins now has all keys that a range had at a revision. */
+  rangesAt(revision: number): (range: KeyRange) => boolean {
+    const { sharding } = this.administration;
+    return (range) => hasRangeAt(sharding, range, revision);
   }
 
   /** Reads the keys of a range, but no value. */

@@ -128,7 +128,7 @@ export class KeyValueApi {
     const reader = range.end === undefined ? undefined : view.laterReader(revision);
     const tail = reader && new ListTail(request, reader);
     const selection = new Selection(request, view.requestMemory(), tail);
-    const { sharding } = view.administration;
+    const hasRange = view.rangesAt(revision);
     const counts = this.#counts.get(view.history) ?? new PageCounts();
     this.#counts.set(view.history, counts);
     let firstKey = '';
@@ -145,7 +145,7 @@ export class KeyValueApi {
       countKeys === undefined || range.end === undefined
         ? 0
         : await counts.countAfter(
-            { firstKey, lastKey, keyCount: selection.count, rangeEnd: range.end, revision, sharding },
+            { firstKey, lastKey, keyCount: selection.count, rangeEnd: range.end, revision, hasRange },
             countKeys,
           );
     return {

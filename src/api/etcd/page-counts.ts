@@ -1,8 +1,6 @@
 import sortedBTree from 'sorted-btree';
-import { compareKeys } from '../../state/mvcc/key-range.js';
+import { compareKeys, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { CountKeys } from '../../state/read-view.js';
-import type { Sharding } from '../../state/shards/messages.js';
-import { hasRangeAt } from '../../state/shards/ownership.js';
 
 const memoryLimitBytes = 16 * 2 ** 20;
 /** Approximate memory of a mark and of a list, without their keys. */
@@ -19,8 +17,8 @@ export interface Page {
   readonly keyCount: number;
   readonly rangeEnd: string;
   readonly revision: number;
-  /** As of the start of the page. */
-  readonly sharding?: Sharding | undefined;
+  /** Whether the reader of the page has all keys of a range. */
+  readonly hasRange: (range: KeyRange) => boolean;
 }
 
 interface List {
@@ -41,7 +39,7 @@ export class PageCounts {
 
   /** Counts the keys after a page. */
   async countAfter(page: Page, countKeys: CountKeys): Promise<number> {
-    const { firstKey, lastKey, keyCount, rangeEnd, revision, sharding } = page;
+    const { firstKey, lastKey, keyCount, rangeEnd, revision, hasRange } = page;
     const name = `${revision} ${rangeEnd}`;
     const [markedKey, markedCount = 0] = this.#use(name)?.marks.getPairOrNextLower(lastKey) ?? [];
     if (markedKey === lastKey) return markedCount;
@@ -49,8 +47,7 @@ export class PageCounts {
     let count: number;
     // A page reads one key beyond its limit, which is the first of the next one.
     if (markedKey === firstKey) count = markedCount - (keyCount - 1);
-    else if (between && hasRangeAt(sharding, between, revision))
-      count = markedCount - (await countKeys(between));
+    else if (between && hasRange(between)) count = markedCount - (await countKeys(between));
     else count = await countKeys({ key: `${lastKey}\0`, end: rangeEnd });
     if (count >= leastMarkedCount && lastKey.length <= markedKeyLimitBytes)
       this.#moveMark(name, markedKey, lastKey, count);

@@ -103,7 +103,9 @@ describe('the counts of pages', () => {
         return Promise.resolve(keysRead);
       };
       const page = { firstKey: keyOf(last), lastKey: keyOf(last), keyCount: 1, rangeEnd: 'z', revision };
-      expect(await counts.countAfter(page, countKeys)).to.equal(keyCount - 1 - last);
+      expect(await counts.countAfter({ ...page, hasRange: () => true }, countKeys)).to.equal(
+        keyCount - 1 - last,
+      );
       return keysRead;
     };
   }
