@@ -27,6 +27,7 @@ const [ofLiveGroup, ofReturn] = [
 const [reclaim, origin] = ['state/shards/reclaim', 'state/shards/origin'];
 const ofRoom = testedBy('sim/room');
 const [silence, standing] = ['api/shards/silence', 'api/shards/standing'];
+const ofMover = testedBy('replica/mover');
 const directed = testedBy('state/shards/moves');
 const [ofLeases, ofReads] = [testedBy('state/shards/leases'), testedBy('api/shards/reads.real')];
 const [ofBalancing, ofBackups] = [testedBy('sim/balancing'), testedBy('api/shards/backup.real')];
@@ -143,6 +144,16 @@ export const shardMutants: readonly Mutant[] = [
     'piece?.next?.pieces === cursor.pieces + 1',
     'true',
   ]),
+  ofMover('piece-of-other-cursor', 'S9: a piece that was read ahead is sent only after its own predecessor', [
+    mover,
+    'isDeepStrictEqual(following?.from, target.cursor)',
+    'following?.from.pieces === target.cursor.pieces',
+  ]),
+  ofMover('piece-in-one-turn', 'moves: the source serves requests while it reads a piece', [
+    'replica/shards/local-group',
+    'slices.isOver()',
+    'false',
+  ]),
   simulated('last-piece-before-freeze', 'S9: only a frozen range has a last piece', [
     pieces,
     'isCaughtUp && phase === Phase.FROZEN',
@@ -176,7 +187,7 @@ export const shardMutants: readonly Mutant[] = [
   ]),
   directed('request-ids-stay', 'S12: request ids move with their keys', [
     pieces,
-    '&& reader.readRequests()',
+    '&& this.#readRequests(data)',
     '',
   ]),
   directed('refusal-under-request-id', 'S12: no request id records that the key was elsewhere', [

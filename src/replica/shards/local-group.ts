@@ -19,6 +19,7 @@ import { anySignal } from '../../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { Listeners } from '../../runtime/events.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
 import { encodeCommand } from '../../state/codec/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { lastRevision } from '../../state/mvcc/lanes.js';
@@ -28,7 +29,7 @@ import { shardCommandProblem } from '../../state/shards/command-check.js';
 import { notUpgraded } from '../../state/shards/commands.js';
 import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
 import { isVacant, rootGroup } from '../../state/shards/map.js';
-import { readPiece, type NextPiece } from '../../state/shards/pieces.js';
+import { PieceReader, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { invalidArgument, logCallError } from '../call-errors.js';
@@ -223,21 +224,18 @@ export class LocalGroup {
     if (problem !== undefined) throw notAcrossGroups(problem);
   }
 
-  piece(move: Move, cursor: Cursor): NextPiece | undefined {
-    const {
-      sharding,
-      options: { state, settings },
-    } = this;
-    const { versions: store, requests, hasShortHistory } = state;
-    return (
-      sharding &&
-      store &&
-      readPiece(
-        { sharding, store, requests, hasLongHistory: !hasShortHistory },
-        move,
-        cursor,
-        settings.pieceBytes,
-      )
-    );
+  /** Reads the piece that follows a cursor. Returns undefined unless the range is leaving. @throws ReadExpired */
+  async piece(move: Move, cursor: Cursor): Promise<NextPiece | undefined> {
+    const { state, settings } = this.options;
+    const slices = new TimeSlices(this.clock);
+    const reader = new PieceReader(move, cursor, () => slices.isOver(), settings.pieceBytes);
+    for (; ; await slices.pause()) {
+      const [{ sharding }, { versions: store, requests, hasShortHistory }] = [this, state];
+      if (sharding === undefined || store === undefined) return undefined;
+      const build = reader.readSlice({ sharding, store, requests, hasLongHistory: !hasShortHistory });
+      if (build === 'paused') continue;
+      if (build !== undefined) await reader.loadValues(store);
+      return build?.();
+    }
   }
 }

@@ -1,10 +1,11 @@
+import { isDeepStrictEqual } from 'node:util';
 import { Phase, Step, type Holding, type Move, type MoveStep } from '../../../gen/synod/shard/v1/state.js';
 import { usedHistoryLimitBytes } from '../../state/limits.js';
 import { ReadView } from '../../state/read-view.js';
 import { holdingOf, isLeaving, isReadable } from '../../state/shards/holdings.js';
 import { groupOf, isVacant, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import { pieceBytes } from '../../state/shards/pieces.js';
+import { pieceBytes, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, noRoomIn } from '../../state/shards/room.js';
 import { keyRangeOf, partsIn, quotedKey } from '../../state/shards/spans.js';
 import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
@@ -92,16 +93,19 @@ export class Mover {
   async #copy(): Promise<Holding | undefined> {
     const { move, local } = this;
     let target = await this.#step(move.target, Step.EXPECT);
+    let following: NextPiece | undefined;
     while (target?.phase === Phase.INCOMING && target.cursor !== undefined && local.isLeader) {
       if (target.problem !== '') return this.#step(move.source, Step.CANCEL, { problem: target.problem });
       const fits = target.cursor.pieces > 0 || (await this.#rangeFits());
-      const next = local.piece(move, target.cursor);
+      // Another replica can have sent a piece that ends elsewhere, and the target checks only their numbers (S9).
+      const isNext = isDeepStrictEqual(following?.from, target.cursor);
+      const next = isNext ? following : await local.piece(move, target.cursor);
       if (next === undefined) break;
       if (!fits || neededBytesOf(next.piece.versions.length, pieceBytes(next.piece)) > this.#spareBytes)
         return this.#step(move.source, Step.CANCEL, { problem: noRoomIn(move.target) });
-      [target] = await Promise.all([
+      [target, following] = await Promise.all([
         this.#step(move.target, Step.IMPORT, { piece: next.piece }),
-        next.isCaughtUp ? undefined : next.prefetchNext(),
+        next.isCaughtUp ? undefined : local.piece(move, next.piece.next),
       ]);
       this.#progressMs = this.#nowMs;
       local.copiedBytes.set(move.number, (local.copiedBytes.get(move.number) ?? 0) + pieceBytes(next.piece));

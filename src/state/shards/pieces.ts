@@ -1,7 +1,7 @@
 import {
   Phase,
   type Cursor,
-  type Holding,
+  type LeaseName,
   type Move,
   type MovedVersion,
   type Piece,
@@ -11,7 +11,7 @@ import { bufferOf, fromBinaryString } from '../../runtime/bytes.js';
 import { hashText } from '../hashed-text.js';
 import { StoredVersion } from '../mvcc/disk/record.js';
 import type { VersionedStore } from '../mvcc/store.js';
-import { hashBytes, live, revisionOf, valueBytesOf, type Version } from '../mvcc/version.js';
+import { hashBytes, live, revisionOf, valueBytesOf, type LeaseId, type Version } from '../mvcc/version.js';
 import type { RecentRequests, RecordedRequest } from '../recent-requests.js';
 import { resultText } from '../session-entry.js';
 import type { RequestFragment } from '../snapshot/format.js';
@@ -27,142 +27,144 @@ export interface GroupData {
   readonly requests: RecentRequests;
 }
 
-/** A piece is read and applied in one turn. A single larger item travels alone. */
+export interface SourceData extends GroupData {
+  readonly sharding: Sharding;
+  readonly hasLongHistory: boolean;
+}
+
+export interface NextPiece {
+  /** The cursor that the piece follows. */
+  readonly from: Cursor;
+  readonly piece: Piece & { readonly next: Cursor };
+  /** Only later writes remain, so the range can be frozen. */
+  readonly isCaughtUp: boolean;
+}
+
+/** A piece is applied in one turn. A single larger item travels alone. */
 export const defaultPieceBytes = 512 * 1024;
-/** The work for an item, and for skipping one, as bytes. Reads from a cold disk count more. */
-const cost = { item: 512, skipped: 64, cold: 4096 } as const;
+/** The work for a key or change, as bytes. Changes are read in the order of the file, so those of other ranges count less. */
+const cost = { item: 512, skippedChange: 64 } as const;
 
-/** Collects the keys before the base, then their changes, then their request ids (S9). Each method returns whether it has reached the end. */
-class PieceReader {
-  readonly versions: Version[] = [];
-  readonly requests: RecordedRequest[] = [];
+/**
+ * Collects the keys before the base, then their changes, then their request ids (S9). Any replica of the source can do so.
+ * Each slice continues from the cursor in the present state, as a further piece would. Each private method returns whether it has
+ * reached the end.
+ */
+export class PieceReader {
+  readonly #versions: Version[] = [];
+  readonly #requests: RecordedRequest[] = [];
+  readonly #leases = new Map<LeaseId, LeaseName>();
+  readonly #cursor: Cursor;
   #bytes = 0;
+  #isFull = false;
 
+  /** @param isSliceOver is asked before each key and change */
   constructor(
-    private readonly data: GroupData,
     private readonly move: Move,
-    readonly cursor: Cursor,
-    private readonly limitBytes: number,
-  ) {}
+    private readonly from: Cursor,
+    private readonly isSliceOver: () => boolean,
+    private readonly limitBytes = defaultPieceBytes,
+  ) {
+    this.#cursor = { ...from, pieces: from.pieces + 1 };
+  }
 
-  readKeys(base: number): boolean {
-    const {
-      cursor,
-      move,
-      data: { store },
-    } = this;
+  /** Returns a function that builds the piece, and can throw `ReadExpired`. Returns undefined unless the range is leaving. */
+  readSlice(data: SourceData): (() => NextPiece) | 'paused' | undefined {
+    const holding = holdingOf(data.sharding, this.move);
+    if (holding === undefined || !isLeaving(holding)) return undefined;
+    const { base, phase } = holding;
+    const isCaughtUp =
+      this.#readKeys(data, base) && this.#readChanges(data, base) && this.#readRequests(data);
+    if (!isCaughtUp && !this.#isFull) return 'paused';
+    return () => ({
+      from: this.from,
+      piece: {
+        next: this.#cursor,
+        base,
+        versions: this.#versions.map((version) => movedVersion(version)),
+        leases: [...this.#leases.values()],
+        requests: bufferOf(encodeChunk({ kind: 'requests', requests: this.#requests })),
+        isLast: isCaughtUp && phase === Phase.FROZEN,
+        hasLongHistory: data.hasLongHistory,
+      },
+      isCaughtUp,
+    });
+  }
+
+  /** Loads the long values of the piece on another thread. A failure is left to the read that follows. */
+  async loadValues({ stored }: VersionedStore): Promise<void> {
+    if (stored?.table.isCold !== true) return;
+    const places = this.#versions.filter((version) => version instanceof StoredVersion);
+    await stored.readAhead(places, Infinity).catch(() => undefined);
+  }
+
+  #readKeys({ store }: SourceData, base: number): boolean {
+    const [cursor, { end }] = [this.#cursor, this.move];
     // A watch can start at the base, so its changes move too.
     const at = { revision: Math.max(0, base - 1) };
-    if (cursor.key >= move.end) return true;
-    for (const [key, newest] of store.reader.newest(keyRangeOf({ start: cursor.key, end: move.end }))) {
+    if (cursor.key >= end) return true;
+    for (const [key, newest] of store.reader.newest(keyRangeOf({ start: cursor.key, end }))) {
       cursor.key = key;
-      if (!this.#take(newest ? live(store.reader.visibleAt(at, newest)) : store.get(key, at))) return false;
+      if (this.isSliceOver()) return false;
+      const found = newest ? live(store.reader.visibleAt(at, newest)) : store.get(key, at);
+      if (!(found ? this.#take(store, found) : this.#fits(cost.item))) return false;
     }
-    [cursor.key, cursor.revision] = [move.end, at.revision + 1];
+    [cursor.key, cursor.revision] = [end, at.revision + 1];
     return true;
   }
 
-  readChanges(base: number, holdings: readonly Holding[]): boolean {
-    const { cursor, move } = this;
-    for (const { change } of this.data.store.reader.changes(cursor.revision, cursor.index, Infinity)) {
+  #readChanges({ store, sharding: { holdings } }: SourceData, base: number): boolean {
+    const [cursor, { move }] = [this.#cursor, this];
+    for (const { change } of store.reader.changes(cursor.revision, cursor.index, Infinity)) {
+      if (this.isSliceOver()) return false;
       const { key, modRevision, index } = change;
       const isMoved =
         includes(move, key) && revisionOf(change) >= base && modRevision > partAt(holdings, key).expectedAt;
-      if (!this.#take(isMoved ? change : undefined)) return false;
+      if (!(isMoved ? this.#take(store, change) : this.#fits(cost.skippedChange))) return false;
       [cursor.revision, cursor.index] = [modRevision, index + 1];
     }
     return true;
   }
 
-  readRequests(): boolean {
-    for (const request of this.data.requests.after(this.cursor.request, (key) => includes(this.move, key))) {
+  #readRequests({ requests }: SourceData): boolean {
+    for (const request of requests.after(this.#cursor.request, (key) => includes(this.move, key))) {
       if (!this.#fits(cost.item + request.reply.text.bytes)) return false;
-      this.requests.push(request);
-      this.cursor.request = request.reply.sequence;
+      this.#requests.push(request);
+      this.#cursor.request = request.reply.sequence;
     }
     return true;
   }
 
-  #take(found: Version | undefined): boolean {
-    const bytes = found === undefined ? cost.skipped : cost.item + found.key.length + valueBytesOf(found);
-    if (!this.#fits(this.data.store.reader.isCold ? Math.max(bytes, cost.cold) : bytes)) return false;
-    if (found !== undefined) this.versions.push(found);
+  #take({ leases }: VersionedStore, found: Version): boolean {
+    if (!this.#fits(cost.item + found.key.length + valueBytesOf(found))) return false;
+    this.#versions.push(found);
+    const lease = found.lease === undefined ? undefined : leases.get(found.lease);
+    if (lease !== undefined) this.#leases.set(lease.id, nameOf(lease));
     return true;
   }
 
   #fits(bytes: number): boolean {
+    this.#isFull = this.#bytes > 0 && this.#bytes + bytes > this.limitBytes;
     this.#bytes += bytes;
-    return this.#bytes === bytes || this.#bytes <= this.limitBytes;
+    return !this.#isFull;
   }
+}
+
+function valueBufferOf(version: Version): Buffer {
+  if (version.copyValue === undefined || version.valueBytes === 0) return fromBinaryString(version.value);
+  const value = Buffer.allocUnsafe(valueBytesOf(version));
+  version.copyValue(value, 0);
+  return value;
 }
 
 export const movedVersion = (found: Version, hasValue = true): MovedVersion => ({
   key: fromBinaryString(found.key),
-  value: fromBinaryString(hasValue ? found.value : ''),
+  value: hasValue ? valueBufferOf(found) : Buffer.alloc(0),
   createRevision: found.createRevision,
   modRevision: revisionOf(found),
   version: found.version,
   lease: found.lease,
 });
-
-/** Loads the long values of a piece on another thread. A failure is left to the read that follows. */
-async function prefetch(
-  reader: PieceReader,
-  { stored }: VersionedStore,
-  base: number,
-  holdings: readonly Holding[],
-): Promise<void> {
-  if (stored?.table.isCold !== true) return;
-  if (reader.readKeys(base)) reader.readChanges(base, holdings);
-  const places = reader.versions.filter((version) => version instanceof StoredVersion);
-  await stored.readAhead(places, Infinity).catch(() => undefined);
-}
-
-export interface NextPiece {
-  readonly piece: Piece;
-  /** Only later writes remain, so the range can be frozen. */
-  readonly isCaughtUp: boolean;
-  /** Prepares the read of the following piece. It must be called in the same turn. */
-  readonly prefetchNext: () => Promise<void>;
-}
-
-/** Any replica of the source can read the piece that follows a cursor. Returns undefined unless the range is leaving. */
-export function readPiece(
-  data: GroupData & { readonly sharding: Sharding; readonly hasLongHistory: boolean },
-  move: Move,
-  cursor: Cursor,
-  limitBytes = defaultPieceBytes,
-): NextPiece | undefined {
-  const { sharding, hasLongHistory } = data;
-  const holding = holdingOf(sharding, move);
-  if (holding === undefined || !isLeaving(holding)) return undefined;
-  const { base, phase } = holding;
-  const reader = new PieceReader(data, move, { ...cursor, pieces: cursor.pieces + 1 }, limitBytes);
-  const isCaughtUp =
-    reader.readKeys(base) && reader.readChanges(base, sharding.holdings) && reader.readRequests();
-  const requests = bufferOf(encodeChunk({ kind: 'requests', requests: reader.requests }));
-  const ids = new Set(reader.versions.flatMap(({ lease }) => lease ?? []));
-  const isLast = isCaughtUp && phase === Phase.FROZEN;
-  return {
-    piece: {
-      next: reader.cursor,
-      base,
-      versions: reader.versions.map((version) => movedVersion(version)),
-      leases: [...ids].flatMap((id) => data.store.leases.get(id) ?? []).map(nameOf),
-      requests,
-      isLast,
-      hasLongHistory,
-    },
-    isCaughtUp,
-    prefetchNext: () =>
-      prefetch(
-        new PieceReader(data, move, { ...reader.cursor }, limitBytes),
-        data.store,
-        base,
-        sharding.holdings,
-      ),
-  };
-}
 
 /** @throws Error if the bytes are invalid */
 export function requestsIn({ requests }: Piece): readonly RequestFragment[] {

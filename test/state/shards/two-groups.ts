@@ -11,7 +11,7 @@ import { encodeCommand } from '../../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { Command, Result } from '../../../src/state/operation.js';
 import { mapOf } from '../../../src/state/shards/map-versions.js';
-import { readPiece } from '../../../src/state/shards/pieces.js';
+import { PieceReader } from '../../../src/state/shards/pieces.js';
 import { session, writeCommand } from '../../support/commands.js';
 import { applyNext, chunksOf, install, smallMachine } from '../../support/key-value-states.js';
 
@@ -99,6 +99,7 @@ export const moveNumber = (number: number): Move => ({
   target: 1 + (number % 2),
 });
 
+/** Reads two items in each slice. */
 export function nextPiece(source: GroupState, target: GroupState, move: Move, limitBytes = 1200) {
   const { store, state } = source;
   const data = {
@@ -107,7 +108,14 @@ export function nextPiece(source: GroupState, target: GroupState, move: Move, li
     sharding: state.administration.sharding!,
     hasLongHistory: false,
   };
-  return readPiece(data, move, target.step(move, Step.EXPECT).cursor!, limitBytes)!.piece;
+  let items = 0;
+  const isSliceOver = () => (items += 1) % 3 === 0;
+  const reader = new PieceReader(move, target.step(move, Step.EXPECT).cursor!, isSliceOver, limitBytes);
+  for (let slices = 0; slices < 1000; slices += 1) {
+    const build = reader.readSlice(data);
+    if (build !== 'paused') return build!().piece;
+  }
+  throw new Error('the piece is never complete');
 }
 
 /** Runs a move until the target is complete. */
