@@ -20,7 +20,7 @@ import { median, percentile } from './statistics.js';
 import { synod } from './systems/synod.js';
 import type { Cluster } from './systems/system.js';
 import { cpuSecondsOf, untilIdle } from './systems/usage.js';
-import { outputOf, Workspace } from './systems/workspace.js';
+import { outputOf, stop, Workspace } from './systems/workspace.js';
 
 // Measures what docs/shards.md reports: node build/bench/shards.js [cpu] [disk] [passed-on] [move] [large-move] [reads] [idle] [root] [scaling] [growth]
 
@@ -166,7 +166,7 @@ async function fetchByNewMember(group: Group): Promise<() => Promise<unknown>> {
   const clerk = new Clerk({ endpoints: [`127.0.0.1:${port}`], timeoutMs: 900_000 });
   await clerk.get('a/0');
   await clerk.close();
-  return () => command(group, 'member', 'remove', '4').then(() => member.kill());
+  return () => stop(member, 'SIGTERM').then(() => command(group, 'member', 'remove', '4'));
 }
 
 async function move(mebibytes: number): Promise<void> {
@@ -174,17 +174,27 @@ async function move(mebibytes: number): Promise<void> {
   const other = await startGroup();
   await shard(root, other);
   const clerk = new Clerk({ endpoints: endpointsOf(root) });
+  const meterCpu = (): (() => string) => {
+    const usedSeconds = (): number[] => [root, other].map(({ processes }) => cpuSecondsOf(processes));
+    const before = usedSeconds();
+    return () => {
+      const used = usedSeconds().map((seconds, index) => (seconds - (before[index] ?? 0)).toFixed(0));
+      return `groups 1 and 2 use ${used.join(' and ')} s of CPU time`;
+    };
+  };
+  const cpuOfFill = meterCpu();
   await saturated(clerk, ['a/'], (count) => (count < 256 * mebibytes ? `filled-${count}` : undefined));
+  console.log(`puts of ${mebibytes} MiB: ${cpuOfFill()}`);
   const report = async <Result>(title: string, run: () => Promise<Result>): Promise<Result> => {
     await untilIdle(() => cpuSecondsOf([...root.processes, ...other.processes]));
-    const [startMs, during] = [performance.now(), run()];
+    const [cpu, startMs, during] = [meterCpu(), performance.now(), run()];
     const waitsMs = await paced(clerk, ['a/'], 1000, during);
     const waits = [0.5, 0.99, 1].map((share) => Math.round(percentile(waitsMs, share) ?? NaN)).join(' / ');
     // One put begins in each millisecond.
     const longestAtMs = waitsMs.indexOf(percentile(waitsMs, 1) ?? NaN);
     console.log(
       `${title}: ${((performance.now() - startMs) / 1000).toFixed(1)} s; puts take ${waits} ms (median / p99 / longest); ` +
-        `the longest began at ${(longestAtMs / 1000).toFixed(1)} s`,
+        `the longest began at ${(longestAtMs / 1000).toFixed(1)} s; ${cpu()}`,
     );
     return during;
   };
