@@ -144,6 +144,11 @@ export const shardMutants: readonly Mutant[] = [
     'piece?.next?.pieces === cursor.pieces + 1',
     'true',
   ]),
+  inScenario('paged-lists')('page-counts-moved-keys', 'S16: each page has the count of its revision', [
+    'api/etcd/page-counts',
+    '&& hasRange(between)',
+    '',
+  ]),
   ofMover('piece-of-other-cursor', 'S9: a piece that was read ahead is sent only after its own predecessor', [
     mover,
     'isDeepStrictEqual(following?.from, target.cursor)',

@@ -14,6 +14,7 @@ import { mapOf } from '../../src/state/shards/map-versions.js';
 import { partAt } from '../../src/state/shards/search.js';
 import { put, puts, txn } from '../api/etcd/etcd-client.js';
 import { SimulatedGroups } from '../support/simulated-groups.js';
+import { pagedListsDuringMoves } from './paged-lists.js';
 
 /** The loss and the replacement of a group, with the mistakes of operators. Tests run these scenarios, and so do mutants. */
 
@@ -424,6 +425,7 @@ async function lossOfBothGroupsOfMove(engine: EngineName, seed: number): Promise
 
 export const groupScenarios = {
   'loss-during-move': lossDuringMove,
+  'paged-lists': pagedListsDuringMoves,
   'take-over-of-old-copy': takeOverOfOldCopy,
   'late-switch': lateSwitch,
   'loss-of-both-groups': lossOfBothGroupsOfMove,

@@ -2,7 +2,7 @@ import { variantsOfRun } from '../support/exhaustive.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { groupScenarios } from './group-scenarios.js';
 
-describe('the loss of a group', () => {
+describe('scenarios with several groups', () => {
   for (const engine of variantsOfRun(['paxos', 'omnipaxos'] as const))
     for (const [name, scenario] of Object.entries(groupScenarios))
       it(`${name} (${engine}, seed ${seed})`, async () => {
