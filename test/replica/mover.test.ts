@@ -30,17 +30,20 @@ describe('the replica that copies a range', () => {
   /** Runs the move on a machine so slow that each slice ends at once. Returns the keys at the release. */
   async function run(hooks: { onPause?: () => void; beforeImport?: (piece: Piece) => void }) {
     let nowMs = 0;
-    const clock = { now: () => (nowMs += 10), sleep: async (ms: number) => ms === 0 && hooks.onPause?.() };
+    const clock = {
+      now: () => (nowMs += 10),
+      sleep: (ms: number) => Promise.resolve(ms === 0 && hooks.onPause?.()),
+    };
     const local = new LocalGroup({
       settings: { clock, random: seededRandom(1), logger: silentLogger, pieceBytes: 40_000 },
       ...{ state: one.state, registry: { me: 1 }, leader: () => 1, closing: new Cancellation() },
     } as unknown as LocalGroupOptions);
     let released: unknown;
-    await new Mover(move, local, async (group, command) => {
+    await new Mover(move, local, (group, command) => {
       const { step, piece } = command.kind?.$case === 'step' ? command.kind.value : {};
       if (piece !== undefined) hooks.beforeImport?.(piece);
       if (step === Step.RELEASE) released = keysOf(one);
-      return (group === 1 ? one : two).shard(command);
+      return Promise.resolve((group === 1 ? one : two).shard(command));
     }).run();
     return released;
   }

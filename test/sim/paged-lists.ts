@@ -30,7 +30,7 @@ export async function pagedListsDuringMoves(engine: EngineName, seed: number): P
     await groups.call(root, KVService.txn, txn([], operations));
     for (const key of keys) values.set(key, value);
   };
-  const anyKey = () => pick(units) + random.below(keysPerUnit + 5);
+  const anyKey = () => `${pick(units)}${random.below(keysPerUnit + 5)}`;
   const move = async () => {
     await control.until(() => mapOf(groups.latest(root).group.sharding).moves.length === 0);
     const action = { $case: 'group', value: 1 + random.below(3) } as const;
@@ -54,7 +54,7 @@ export async function pagedListsDuringMoves(engine: EngineName, seed: number): P
   const list = async () => {
     const rest = [...values].sort(([one], [other]) => (one < other ? -1 : 1));
     const limit = 10 + random.below(30);
-    for (let [key, revision] = ['t/', 0n]; rest.length > 0; await act()) {
+    for (let [key, revision] = ['t/', 0n]; rest.length > 0;) {
       const request = range(key, 't0', { limit: BigInt(limit), revision });
       const page = await control.run(groups.send(pick(clusters), KVService.range, request));
       if (page instanceof CallError) {
@@ -69,9 +69,10 @@ export async function pagedListsDuringMoves(engine: EngineName, seed: number): P
       expect(entries, `the page from ${key}`).to.deep.equal(rest.splice(0, limit));
       expect(page.more).to.equal(rest.length > 0);
       [key, revision] = [`${entries.at(-1)![0]}\0`, revision || page.header!.revision];
+      await act();
     }
   };
 
-  for (const unit of units) await write(Array.from({ length: keysPerUnit }, (_, index) => unit + index));
+  for (const unit of units) await write(Array.from({ length: keysPerUnit }, (_, index) => `${unit}${index}`));
   for (let count = 0; count < 4; count += 1) await list();
 }

@@ -229,13 +229,13 @@ export class LocalGroup {
     const { state, settings } = this.options;
     const slices = new TimeSlices(this.clock);
     const reader = new PieceReader(move, cursor, () => slices.isOver(), settings.pieceBytes);
-    for (; ; await slices.pause()) {
+    for (;;) {
       const [{ sharding }, { versions: store, requests, hasShortHistory }] = [this, state];
       if (sharding === undefined || store === undefined) return undefined;
       const build = reader.readSlice({ sharding, store, requests, hasLongHistory: !hasShortHistory });
-      if (build === 'paused') continue;
-      if (build !== undefined) await reader.loadValues(store);
-      return build?.();
+      if (build === undefined) return undefined;
+      if (build !== 'paused') return reader.loadValues(store).then(build);
+      await slices.pause();
     }
   }
 }

@@ -47,8 +47,8 @@ const cost = { item: 512, skippedChange: 64 } as const;
 
 /**
  * Collects the keys before the base, then their changes, then their request ids (S9). Any replica of the source can do so.
- * Each slice continues from the cursor in the present state, as a further piece would. Each private method returns whether it has
- * reached the end.
+ * Each slice continues from the cursor in the present state, as a further piece would. The private `read` methods return whether
+ * they have reached the end.
  */
 export class PieceReader {
   readonly #versions: Version[] = [];
@@ -68,7 +68,10 @@ export class PieceReader {
     this.#cursor = { ...from, pieces: from.pieces + 1 };
   }
 
-  /** Returns a function that builds the piece, and can throw `ReadExpired`. Returns undefined unless the range is leaving. */
+  /**
+   * After the last slice, returns a function that reads the values and builds the piece; it can throw `ReadExpired`.
+   * Returns undefined unless the range is leaving.
+   */
   readSlice(data: SourceData): (() => NextPiece) | 'paused' | undefined {
     const holding = holdingOf(data.sharding, this.move);
     if (holding === undefined || !isLeaving(holding)) return undefined;
