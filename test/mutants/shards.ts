@@ -144,6 +144,11 @@ export const shardMutants: readonly Mutant[] = [
     'piece?.next?.pieces === cursor.pieces + 1',
     'true',
   ]),
+  inScenario('late-join')('late-join-ends-drain', 'groups: a join does not undo a later drain or removal', [
+    'api/shards/joining',
+    'this.#checkStays(group, before);',
+    ';',
+  ]),
   inScenario('paged-lists')('page-counts-moved-keys', 'S16: each page has the count of its revision', [
     'api/etcd/page-counts',
     '&& hasRange(between)',

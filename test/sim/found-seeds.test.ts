@@ -34,6 +34,7 @@ const found = [
 const foundWithGroups = [
   ['paxos', 300, 'the copy of a lease exceeded the quota of its group', 3],
   ['paxos', 360, 'the same', 3],
+  ['paxos', 33_780_828, 'a join whose client had given up ended a later drain', 3],
 ] as const;
 
 describe('seeds that failed once', () => {

@@ -247,6 +247,34 @@ async function powerCutAfterDrain(engine: EngineName, seed: number): Promise<voi
   expect(groups.latest(three).versions!.get('t/a/lock')).to.equal(undefined);
 }
 
+/** Group 2 responds late to a repeated `synod group add`, after an operator has drained it, and then also after its removal. */
+async function lateJoin(engine: EngineName, seed: number): Promise<void> {
+  const { groups, control, root, two, map } = await threeGroups(engine, seed);
+  const request = { peerAddresses: [two.machines[0]!.host] };
+  /** @param heldCall a join asks the group twice */
+  const expectRefusalAfter = async (heldCall: number, command: () => Promise<unknown>) => {
+    let [calls, release] = [0, (): void => undefined];
+    const released = new Promise<void>((resolve) => (release = resolve));
+    for (const { frontend } of groups.replicasOf(two)) {
+      const read = frontend.read.bind(frontend);
+      frontend.read = async (...parameters) => {
+        if ((calls += 1) === heldCall) await released;
+        return read(...parameters);
+      };
+    }
+    const joined = groups.send(root, shards.join, request);
+    await control.until(() => calls >= heldCall);
+    await command();
+    release();
+    expect(String(await control.run(joined))).to.include('group 2 has been drained or removed meanwhile');
+  };
+  await expectRefusalAfter(1, () => groups.call(root, shards.leave, { groups: [2] }));
+  await control.until(() => map().moves.length === 0);
+  expect(groupOf(map(), 2)!.isDraining).to.equal(true);
+  await expectRefusalAfter(2, () => groups.call(root, shards.remove, { group: 2 }));
+  expect(groupOf(map(), 2)).to.equal(undefined);
+}
+
 const lossPoints = [
   ['source', Phase.COPYING],
   ['target', Phase.INCOMING],
@@ -428,6 +456,7 @@ export const groupScenarios = {
   'paged-lists': pagedListsDuringMoves,
   'take-over-of-old-copy': takeOverOfOldCopy,
   'late-switch': lateSwitch,
+  'late-join': lateJoin,
   'loss-of-both-groups': lossOfBothGroupsOfMove,
   'power-cut-after-drain': powerCutAfterDrain,
   'replacement-by-strangers': replacementByStrangers,

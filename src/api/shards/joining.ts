@@ -41,15 +41,18 @@ export class Joining {
   async add(peerAddresses: readonly string[]): Promise<number[]> {
     // No cluster is changed unless all of them can join.
     if (peerAddresses.length >= mapLimits.groups) throw tooManyGroups();
+    const atStart = this.#map;
     const tried = await Promise.all(peerAddresses.map((address) => this.#enrol(address, true)));
     if (new Set(tried.map(({ group }) => group.clusterId)).size < tried.length)
       throw shardsRefused('two of the addresses have the same cluster id; name one replica of each cluster');
     if (this.#map.groups.length + tried.filter(({ restoredAs }) => !restoredAs).length > mapLimits.groups)
       throw tooManyGroups();
+    const atEnrolment = this.#map;
     const enrolled = await Promise.all(peerAddresses.map((address) => this.#enrol(address, false)));
     for (const { group, restoredAs } of enrolled)
       if (restoredAs) await this.#install('replace', restoredAs, group);
     const others = enrolled.flatMap(({ group, restoredAs }) => (restoredAs ? [] : group));
+    for (const group of others) for (const before of [atStart, atEnrolment]) this.#checkStays(group, before);
     if (others.length > 0) await this.join(others);
     return enrolled.map(({ group }) => this.#numberOf(group) ?? 0);
   }
@@ -117,6 +120,17 @@ export class Joining {
     const kind = { $case, value: { ...successor, number: before.number } };
     await local.apply({ kind: { $case: 'change', value: { root: undefined, kind, lostClusterId } } });
     await this.router.publish();
+  }
+
+  /** A call can outlast its client, which may since have drained the group and turned it off. A join would give it keys again. */
+  #checkStays({ clusterId }: Group, before: ShardMap): void {
+    const [earlier, present] = [before, this.#map].map(({ groups }) =>
+      groups.find((group) => group.clusterId === clusterId),
+    );
+    const isDrained = present?.isDraining === true && earlier?.isDraining !== true;
+    const number = (present ?? earlier)?.number;
+    if (number !== undefined && (present === undefined || isDrained))
+      throw shardsRefused(`group ${number} has been drained or removed meanwhile; see \`synod group list\``);
   }
 
   #keysOf(number: number): Span[] {
