@@ -266,7 +266,9 @@ async function lateJoin(engine: EngineName, seed: number): Promise<void> {
     await control.until(() => calls >= heldCall);
     await command();
     release();
-    expect(String(await control.run(joined))).to.include('group 2 has been drained or removed meanwhile');
+    expect(await control.run(joined))
+      .to.have.property('message')
+      .that.includes('group 2 has been drained or removed meanwhile');
   };
   await expectRefusalAfter(1, () => groups.call(root, shards.leave, { groups: [2] }));
   await control.until(() => map().moves.length === 0);
