@@ -47,6 +47,8 @@ export interface StateVersion {
   readonly erasesMovedKeys: boolean;
   /** A backup has the map, and a group can be absent from its place in it, because it is lost or not restored yet. */
   readonly hasVacantGroups: boolean;
+  /** A slot changes only as much as fits into the memory of a small replica; see `SlotAllowance`. */
+  readonly boundsSlots: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -80,6 +82,7 @@ const initial: StateVersion = {
   defersDeletions: false,
   erasesMovedKeys: false,
   hasVacantGroups: false,
+  boundsSlots: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -161,6 +164,12 @@ const withErasures: StateVersion = {
   hasVacantGroups: true,
 };
 
+const withBoundedSlots: StateVersion = {
+  ...withErasures,
+  number: 15,
+  boundsSlots: true,
+};
+
 const all = [
   initial,
   withWriteHashes,
@@ -176,10 +185,11 @@ const all = [
   withSummarizedKeys,
   withDeferredDeletions,
   withErasures,
+  withBoundedSlots,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withErasures;
+export const latestVersion = withBoundedSlots;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;
