@@ -8,7 +8,7 @@ import { fixturesDirectory, votingEngines } from './fixture.js';
 import { catchUpAndRestart, expectRestorable, saveAndRestore } from './life.js';
 import { current } from './software.js';
 
-const releasedFormats = partOf('release', ['format-1', 'format-4', 'format-9']);
+const releasedFormats = partOf('release', ['format-1', 'format-4', 'format-9', 'format-14']);
 
 /** The short form of `make compat`, which needs no git history. */
 describe('a killed cluster with a state of many chunks', () => {
