@@ -1,6 +1,6 @@
 import { formerWriteGrant, grantsOf, initialAuth, type Auth } from './auth/auth.js';
 import { canWithdraw, changeAuth, type AuthChange } from './auth/changes.js';
-import type { ImportedChange } from './mvcc/import.js';
+import type { ImportedChange, ImportedPart } from './mvcc/import.js';
 import { oneKey } from './mvcc/key-range.js';
 import type { StoreOperation } from './mvcc/operation.js';
 import type { VersionedStore } from './mvcc/store.js';
@@ -18,8 +18,10 @@ export interface Administration {
   readonly isImporting: boolean;
   readonly importRun: string;
   readonly importStep: number;
-  /** The first changes of a revision that continues in the next step of the import. */
+  /** The unapplied changes of a revision that continues in the next step of the import. */
   readonly pending: readonly ImportedChange[];
+  /** Absent unless the store already has the start of that revision. */
+  readonly importedPart?: ImportedPart | undefined;
   /** Absent in a cluster without shards. */
   readonly sharding?: Sharding | undefined;
   /** Absent unless the cluster was restored from a file. */

@@ -5,6 +5,7 @@ import { importRevision, storeForImport, type ImportedChange } from './mvcc/impo
 import type { Lease } from './mvcc/leases.js';
 import { initialCounters, type VersionedStore } from './mvcc/store.js';
 import { exceedsQuota, usedBytes, type ClusterLimits } from './quota.js';
+import type { StateVersion } from './versions.js';
 
 /** A time to live of 0 removes the lease, but not its keys. */
 export type ImportedLease = Pick<Lease, 'id' | 'ttlSeconds'>;
@@ -84,21 +85,28 @@ export const canBeginImport = (
     store.revision === initialCounters.revision &&
     store.leases.size + auth.users.size + auth.roles.size === 0);
 
-/** Returns the changes that are left for the next step, or a problem. */
+/** Applies the complete revisions of a step, and holds back the rest. Returns a problem if the changes do not continue the store. */
 function importChanges(
   store: VersionedStore,
-  changes: readonly ImportedChange[],
-  isComplete: boolean,
-): ImportedChange[] | string {
+  { importedPart, ...administration }: Administration,
+  { changes: added, isComplete }: Extract<ImportAction, { kind: 'changes' }>,
+  { importsInParts }: StateVersion,
+): Administration | string {
+  const changes = administration.pending.concat(added);
   let start = 0;
   for (let end = 1; end < changes.length + Number(isComplete); end += 1) {
     if (changes[end]?.modRevision === changes[start]?.modRevision) continue;
-    const problem = importRevision(store, changes.slice(start, end));
-    if (problem !== undefined) return problem;
+    const result = importRevision(store, changes.slice(start, end), start === 0 ? importedPart : undefined);
+    if (typeof result === 'string') return result;
     start = end;
   }
   if (isComplete) store.advance(store.compactRevision);
-  return changes.slice(start);
+  const isLongerThanStep = start === 0 && administration.pending.length > 0;
+  if (!isLongerThanStep || !importsInParts) return { ...administration, pending: changes.slice(start) };
+  // The last change stays pending, and so marks its revision as incomplete.
+  const part = importRevision(store, changes.slice(0, -1), importedPart);
+  if (typeof part === 'string') return part;
+  return { ...administration, pending: changes.slice(-1), ...(part && { importedPart: part }) };
 }
 
 function importLease({ leases }: VersionedStore, { id, ttlSeconds }: ImportedLease): void {
@@ -112,6 +120,7 @@ export function applyImportStep(
   target: ImportTarget,
   step: ImportStep,
   limits: ClusterLimits | undefined,
+  version: StateVersion,
 ): ImportTarget | string {
   const { administration: before, store } = target;
   const { run, number, action } = step;
@@ -124,7 +133,7 @@ export function applyImportStep(
   if (action.kind === 'begin') {
     if (!canBeginImport(before, store)) return 'the cluster is not empty';
     return {
-      administration: { ...administration, fence, isImporting: true, pending: [] },
+      administration: { ...administration, fence, isImporting: true, pending: [], importedPart: undefined },
       store: storeForImport(action.compactRevision, store.limits, store.leases.lastRenewal),
     };
   }
@@ -132,10 +141,8 @@ export function applyImportStep(
     return `the data exceeds the quota of ${limits.quotaBytes} bytes`;
   switch (action.kind) {
     case 'changes': {
-      const pending = importChanges(store, before.pending.concat(action.changes), action.isComplete);
-      return typeof pending === 'string'
-        ? pending
-        : { store, administration: { ...administration, pending } };
+      const next = importChanges(store, administration, action, version);
+      return typeof next === 'string' ? next : { store, administration: next };
     }
     case 'leases':
       for (const lease of action.leases) importLease(store, lease);

@@ -49,6 +49,8 @@ export interface StateVersion {
   readonly hasVacantGroups: boolean;
   /** A slot changes only as much as fits into the memory of a small replica; see `SlotAllowance`. */
   readonly boundsSlots: boolean;
+  /** An import applies a revision that is longer than a step in parts, instead of collecting it in memory. */
+  readonly importsInParts: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -83,6 +85,7 @@ const initial: StateVersion = {
   erasesMovedKeys: false,
   hasVacantGroups: false,
   boundsSlots: false,
+  importsInParts: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -167,6 +170,7 @@ const withErasures: StateVersion = {
 const withBoundedSlots: StateVersion = {
   ...withErasures,
   number: 15,
+  importsInParts: true,
   boundsSlots: true,
 };
 

@@ -173,12 +173,14 @@ export function encodeAdministration(value: Administration): Uint8Array {
 /** @throws Error if the bytes are invalid */
 export function decodeAdministration(bytes: Uint8Array): Administration {
   if (bytes.length === 0) return initialAdministration;
-  const { auth, pending, sharding, origin, layout, ...rest } = wire.Administration.decode(bytes);
+  const { auth, pending, importedPart, sharding, origin, layout, ...rest } =
+    wire.Administration.decode(bytes);
   if (auth === undefined) throw new Error('the users and roles are missing');
   return {
     ...rest,
     auth: authFromWire(auth),
     pending: pending.map(changeFromWire),
+    ...(importedPart && { importedPart }),
     ...(sharding && { sharding }),
     ...(origin && { origin }),
     ...(layout && { layout }),

@@ -73,10 +73,11 @@ export class Chunk {
     return this.changeCount < chunkLimitChanges && this.bytes < limitBytes;
   }
 
-  /** Returns a copy with the same counters that holds only the changes after a revision. */
-  after(revision: number): Chunk {
+  /** Returns a copy with the same counters that holds only the changes after a revision, or after the first ones of it. */
+  after(revision: number, changeCount = Infinity): Chunk {
     const copy = new Chunk(this.firstRevision);
-    const isEarlier = ({ modRevision }: Version): boolean => modRevision <= revision;
+    const isEarlier = ({ modRevision, index }: Version): boolean =>
+      modRevision < revision || (modRevision === revision && index < changeCount);
     const start = countBefore(this.changes, isEarlier);
     copy.changes = this.changes.slice(start);
     copy.superseded = this.superseded.slice(start);

@@ -69,11 +69,11 @@ export class History {
     this.#inMemory = isKept ? [...this.#inMemory] : this.#chunks;
   }
 
-  /** Releases the changes through a revision. Readers that hold the chunks keep them. */
-  evict(revision: number): void {
+  /** Releases the changes through the first `changeCount` of a revision. Readers that hold the chunks keep them. */
+  evict(revision: number, changeCount: number): void {
     const rest = this.#inMemory.map((chunk) => {
       if (chunk.firstRevision > revision || chunk.changes.length === 0) return chunk;
-      const copy = chunk.after(revision);
+      const copy = chunk.after(revision, changeCount);
       const position = countBefore(this.#chunks, (other) => other.firstRevision < chunk.firstRevision);
       if (this.#chunks[position] === chunk) this.#chunks[position] = copy;
       return copy;

@@ -1,6 +1,7 @@
 import sortedBTree from 'sorted-btree';
 import { HashSum } from '../../runtime/hash.js';
 import { History, type HistoryLimits } from './history.js';
+import { oneKey } from './key-range.js';
 import { Leases } from './leases.js';
 import { compareKeys, initialCounters, VersionedStore } from './store.js';
 import { hashBytes, versionOf, type Version } from './version.js';
@@ -10,6 +11,13 @@ export type ImportedChange = Pick<
   Version,
   'key' | 'value' | 'createRevision' | 'modRevision' | 'version' | 'lease'
 >;
+
+/** The changes of a revision that are applied so far. */
+export interface ImportedPart {
+  readonly changeCount: number;
+  /** Whether the other store was compacted at this revision. */
+  readonly isCompacted: boolean;
+}
 
 /** An empty store that repeats the history of another from the revision at which that was compacted. */
 export const storeForImport = (
@@ -41,6 +49,9 @@ function adopt(store: VersionedStore, change: ImportedChange): void {
  * gets a substitute that no read can see.
  */
 function adoptPredecessor(store: VersionedStore, change: ImportedChange): void {
+  const [newest] = store.reader.steps(oneKey(change.key), undefined);
+  // An earlier part of the revision has changed the key.
+  if (newest?.modRevision === change.modRevision) return;
   const modRevision = store.revision;
   const numbers =
     change.version === 0 ? { version: 1, createRevision: modRevision } : { version: change.version - 1 };
@@ -60,24 +71,36 @@ function repeat(store: VersionedStore, change: ImportedChange): boolean {
   return true;
 }
 
-/** Applies all changes of one revision. Returns why they do not continue the store; undefined if they do. */
+/**
+ * Applies changes of one revision. Returns why they do not continue the store, or else the argument for the next part of that revision.
+ * @param earlier undefined for the first part, and before the start of the history
+ */
 export function importRevision(
   store: VersionedStore,
   changes: readonly ImportedChange[],
-): string | undefined {
+  earlier: ImportedPart | undefined,
+): ImportedPart | string | undefined {
   const revision = changes[0]?.modRevision;
-  if (revision === undefined) return undefined;
-  if (store.revision < store.compactRevision) {
+  if (revision === undefined) return earlier;
+  let isCompacted = earlier?.isCompacted ?? false;
+  if (earlier !== undefined) {
+    if (revision !== store.revision || store.changes(revision, earlier.changeCount).next().done !== true)
+      return `a rejected step has changed revision ${revision}`;
+    store.reopen(earlier.changeCount);
+  } else if (store.revision < store.compactRevision) {
     if (revision < store.compactRevision) {
       for (const change of changes) adopt(store, change);
       return undefined;
     }
-    if (revision > store.compactRevision) store.advance(store.compactRevision);
-    // If a key changes twice, its first change determines the predecessor.
-    else for (const change of changes.toReversed()) adoptPredecessor(store, change);
+    isCompacted = revision === store.compactRevision;
+    if (!isCompacted) store.advance(store.compactRevision);
   }
+  // If a key changes twice, its first change determines the predecessor.
+  if (isCompacted) for (const change of changes.toReversed()) adoptPredecessor(store, change);
   if (revision !== store.revision + 1) return `revision ${revision} cannot follow revision ${store.revision}`;
   const fits = changes.every((change) => repeat(store, change));
-  store.commit();
-  return fits ? undefined : `a change in revision ${revision} does not follow from the earlier ones`;
+  const changeCount = store.commit();
+  return fits
+    ? { changeCount, isCompacted }
+    : `a change in revision ${revision} does not follow from the earlier ones`;
 }

@@ -33,9 +33,17 @@ export interface RecentVersions {
   /** In the order of their revisions. */
   readonly deletions: readonly RangeDeletion[];
   readonly erasures: readonly Erasure[];
-  /** Whether an import has set keys that neither the file nor the chunks have. */
+  /** See `Unstored.changesPast`. */
   readonly hasAdopted?: boolean;
+  /** See `Unstored.reopened`. */
+  readonly reopened?: Position | undefined;
 }
+
+/** How many changes of its last revision a state file has. It is Infinity unless an import has added further ones. */
+export const storedChangeCount = (
+  stored: StoredVersions | undefined,
+  reopened: Position | undefined,
+): number => (reopened?.revision === stored?.progress.revision ? (reopened?.index ?? Infinity) : Infinity);
 
 /** A count prefers the index if reading the changes would take longer. */
 const keysPerChange = 2;
@@ -45,6 +53,7 @@ const coldKeyItems = 32;
 /** Reads the versions in memory and, behind them, those in the state file. */
 export class VersionReader {
   readonly #storedRevision: number;
+  readonly #storedChangeCount: number;
   readonly #adoptions: number | undefined;
   readonly #counts: KeyCounts | undefined;
 
@@ -56,6 +65,7 @@ export class VersionReader {
     private readonly horizon = Infinity,
   ) {
     this.#storedRevision = stored?.progress.revision ?? -1;
+    this.#storedChangeCount = storedChangeCount(stored, recent.reopened);
     this.#adoptions = stored?.adoptions;
     this.#counts = recent.hasAdopted === false ? stored?.counts : undefined;
     this.hold();
@@ -101,7 +111,7 @@ export class VersionReader {
   /** The preceding version of the same key, also a tombstone. Given a revision, it may skip versions above that. */
   before(version: Version, revision?: number): Version | undefined {
     if (version instanceof DeferredTombstone) return version.ended;
-    if (version.modRevision <= this.#storedRevision || version instanceof StoredVersion)
+    if (this.#isStored(version.modRevision, version.index) || version instanceof StoredVersion)
       return this.stored?.before(version, revision);
     const draft = this.recent.draft();
     const isInDraft = draft !== undefined && version.modRevision >= draft.firstRevision;
@@ -222,9 +232,16 @@ export class VersionReader {
   }
 
   #writtenChanges(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
-    return revision > this.#storedRevision
-      ? changesIn(this.recent.chunks(), revision, skipped, compactRevision)
-      : this.#changesFromFile(revision, skipped, compactRevision);
+    return this.#isStored(revision, skipped)
+      ? this.#changesFromFile(revision, skipped, compactRevision)
+      : changesIn(this.recent.chunks(), revision, skipped, compactRevision);
+  }
+
+  #isStored(revision: number, index: number): boolean {
+    return (
+      revision < this.#storedRevision ||
+      (revision === this.#storedRevision && index < this.#storedChangeCount)
+    );
   }
 
   /** The version that each of the changes has superseded. */
@@ -243,11 +260,13 @@ export class VersionReader {
   *#changesFromFile(modRevision: number, number: number, compactRevision: number): Generator<StoreEvent> {
     for (const change of this.stored?.changes({ modRevision, number }, this.#storedRevision) ?? []) {
       this.#check();
+      // A running commit can have added the rest of the last revision.
+      if (!this.#isStored(change.modRevision, change.index)) break;
       const hasBefore = change.modRevision > compactRevision && endsVersion(change);
       yield { change, before: hasBefore ? this.before(change) : undefined };
     }
     this.#check();
-    yield* changesIn(this.recent.chunks(), this.#storedRevision + 1, 0, compactRevision);
+    yield* changesIn(this.recent.chunks(), this.#storedRevision, this.#storedChangeCount, compactRevision);
   }
 
   #resolve(head: Version | IndexEntry, at: Position | undefined): Version | undefined {

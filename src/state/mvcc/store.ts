@@ -11,7 +11,7 @@ import { compareKeys, contains, covers, type KeyRange } from './key-range.js';
 import { nextInLane } from './lanes.js';
 import { Leases } from './leases.js';
 import { RangeDeletion, type DeletedKeys, type DeletedPage } from './range-deletion.js';
-import { emptyTree, VersionReader, type Position, type Tree } from './reader.js';
+import { emptyTree, storedChangeCount, VersionReader, type Position, type Tree } from './reader.js';
 import { emptyRemainder, Unstored } from './unstored.js';
 import { viewOf, type StoreCounters, type StoreTotals, type StoreView } from './view.js';
 import {
@@ -196,7 +196,7 @@ export class VersionedStore implements StoreCounters {
   /** Returns a reader that goes on reading the present versions when the store changes. */
   frozen(): VersionReader {
     const [chunks, draft] = [[...this.#history.inMemory], this.#draft?.chunk];
-    const hasAdopted = (this.#unstored?.adopted.length ?? 0) > 0;
+    const hasAdopted = this.#unstored?.changesPast === true;
     return new VersionReader(
       {
         newest: this.#newest.clone(),
@@ -205,6 +205,7 @@ export class VersionedStore implements StoreCounters {
         deletions: this.#deletions,
         erasures: this.#erasures,
         hasAdopted,
+        reopened: this.#unstored?.reopened,
       },
       this.stored,
       this.historyRevision,
@@ -369,7 +370,7 @@ export class VersionedStore implements StoreCounters {
     if (isReleased) this.compact(this.#compactRevision);
   }
 
-  /** For an import, before the first change: sets a key without history, or removes it if the version is a tombstone. */
+  /** For an import, before the first change of the key: sets a key without history, or removes it if the version is a tombstone. */
   adopt(version: Version): void {
     const { key, lease } = version;
     const before = live(this.#newestOf(key));
@@ -384,6 +385,16 @@ export class VersionedStore implements StoreCounters {
     this.#newest.set(key, version);
     if (this.#unstored !== undefined) this.#unstored.adopt(version);
     else if (isTombstone(version)) this.#newest.delete(key);
+  }
+
+  /** For an import: the following changes join those of the last revision. `commit` must follow in the same turn. */
+  reopen(changeCount: number): void {
+    // Views keep the chunk without the new changes.
+    this.#history.publish(this.#history.chunkAt(this.#revision).after(0));
+    this.#unstored?.reopen({ revision: this.#revision, index: changeCount });
+    this.#reader = this.#readerOf(this.stored);
+    this.#revision -= 1;
+    this.#changes = changeCount;
   }
 
   /** Raises the revision, and compacts all earlier ones. Neither memory nor snapshots depend on the size of the bump. */
@@ -511,7 +522,7 @@ export class VersionedStore implements StoreCounters {
   evict(stored: StoredVersions): void {
     const { unstored, newest } = this.#unstored?.remainder ?? emptyRemainder();
     this.#unstored = unstored;
-    this.#history.evict(stored.progress.revision);
+    this.#history.evict(stored.progress.revision, storedChangeCount(stored, unstored.reopened));
     this.#dropped.length = 0;
     this.#newest = newest;
     this.#read(stored, [
@@ -549,6 +560,7 @@ export class VersionedStore implements StoreCounters {
         draft: () => this.#draft?.chunk,
         deletions: this.#deletions,
         erasures: this.#erasures,
+        reopened: this.#unstored?.reopened,
       },
       stored,
     );

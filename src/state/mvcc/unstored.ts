@@ -1,5 +1,5 @@
 import { memoryBytesOf } from './chunk.js';
-import { emptyTree, type Tree } from './reader.js';
+import { emptyTree, type Position, type Tree } from './reader.js';
 import type { Version } from './version.js';
 
 const repeatedChange = 0.375;
@@ -14,6 +14,8 @@ export class Unstored {
   bytes = 0;
   /** A further change of a key counts as a part of one, because its commit needs no further page of the index. */
   changeCount = 0;
+  /** Where an import has first continued a revision; see `VersionedStore.reopen`. */
+  reopened: Position | undefined;
   #firstRevision = Infinity;
   #remainder: Remainder | undefined;
 
@@ -30,6 +32,16 @@ export class Unstored {
     this.adopted.push(version);
     this.#remainder?.unstored.adopted.push(version);
     this.add(version, undefined);
+  }
+
+  reopen(at: Position): void {
+    this.reopened ??= at;
+    this.#remainder?.unstored.reopen(at);
+  }
+
+  /** Whether an import has changed what a reader sees at a revision that it could already read. */
+  get changesPast(): boolean {
+    return this.adopted.length > 0 || this.reopened !== undefined;
   }
 
   recount(firstRevision: number): void {

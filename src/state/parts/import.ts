@@ -12,7 +12,7 @@ export const importPart: Part<'import'> = {
         const { administration, version, limits } = state;
         const store = state.store.versions;
         if (!version.hasAdministration || !store) return { kind: 'administered', problem: 'not available' };
-        const next = applyImportStep({ administration, store }, step, limits);
+        const next = applyImportStep({ administration, store }, step, limits, version);
         if (typeof next === 'string') return { kind: 'administered', problem: next };
         state.administration = next.administration;
         if (next.store !== store) state.store = new VersionedTexts(next.store);

@@ -92,7 +92,7 @@ export interface Administration {
   importRun: string;
   importStep: number;
   isImporting: boolean;
-  /** The first changes of a revision that continues in the next step. */
+  /** The unapplied changes of a revision that continues in the next step. */
   pending: ImportedChange[];
   /** From state version 9 on, and absent in a cluster without shards. */
   sharding:
@@ -103,7 +103,18 @@ export interface Administration {
     | DataOrigin
     | undefined;
   /** From state version 14 on, and only in a backup of several groups: their map, without addresses. */
-  layout?: ShardMap | undefined;
+  layout?:
+    | ShardMap
+    | undefined;
+  /** From state version 15 on, and absent unless the store has the start of the revision in `pending`. */
+  importedPart?: ImportedPart | undefined;
+}
+
+/** ImportedPart describes the changes of an incomplete revision that an import has applied. */
+export interface ImportedPart {
+  changeCount: number;
+  /** Whether the source was compacted at this revision. */
+  isCompacted: boolean;
 }
 
 /** Auth contains the users and roles of the Auth API, ordered by name. */
@@ -641,6 +652,7 @@ function createBaseAdministration(): Administration {
     sharding: undefined,
     origin: undefined,
     layout: undefined,
+    importedPart: undefined,
   };
 }
 
@@ -672,6 +684,9 @@ export const Administration: MessageFns<Administration> = {
     }
     if (message.layout !== undefined) {
       ShardMap.encode(message.layout, writer.uint32(74).fork()).join();
+    }
+    if (message.importedPart !== undefined) {
+      ImportedPart.encode(message.importedPart, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -759,6 +774,71 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.layout = ShardMap.decode(reader, reader.uint32());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.importedPart = ImportedPart.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportedPart(): ImportedPart {
+  return { changeCount: 0, isCompacted: false };
+}
+
+export const ImportedPart: MessageFns<ImportedPart> = {
+  encode(message: ImportedPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.changeCount !== 0) {
+      writer.uint32(8).uint64(message.changeCount);
+    }
+    if (message.isCompacted !== false) {
+      writer.uint32(16).bool(message.isCompacted);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportedPart {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportedPart();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.changeCount = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isCompacted = reader.bool();
             continue;
           }
         }

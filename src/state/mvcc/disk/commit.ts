@@ -82,7 +82,7 @@ export class StoreCommit {
     this.#swept = stored.progress.swept;
     this.#nextNumber = stored.progress.nextNumber;
     stored.floor = stored.unneededBelow;
-    if (this.#adopted.length > 0) stored.adoptions += 1;
+    if (store.unstored?.changesPast === true) stored.adoptions += 1;
   }
 
   /** Fills the batch, and yields the bytes of each step. */

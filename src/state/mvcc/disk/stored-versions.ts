@@ -27,7 +27,7 @@ export class StoredVersions implements VersionSource {
   readonly index = new KeyIndex(this);
   /** What was superseded before this revision may be deleted. */
   floor: number;
-  /** Counts the commits that have replaced keys without history, which no earlier reader survives. */
+  /** Counts the commits that have replaced keys without history or continued a revision, which no earlier reader survives. */
   adoptions = 0;
   /** The first revision that the store or a watcher needs now. */
   neededRevision: () => number = () => this.floor;
