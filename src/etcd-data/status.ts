@@ -1,6 +1,7 @@
 import crc32c from 'crc-32/crc32c.js';
 import { toBinaryString } from '../runtime/bytes.js';
 import type { EtcdDatabase } from './database.js';
+import { TextSet } from '../runtime/text-map.js';
 
 /** What `etcdutl snapshot status` reports, with its field names. */
 export interface DatabaseStatus {
@@ -21,7 +22,7 @@ export async function statusOf(database: EtcdDatabase): Promise<DatabaseStatus> 
       if (name === 'key') revision = Number(key.readBigUInt64BE());
     }
   }
-  const keys = new Set<string>();
+  const keys = new TextSet();
   for await (const { key, version } of database.changes()) keys[version === 0 ? 'delete' : 'add'](key);
   const version = (await database.fields('meta')).get('storageVersion');
   return {

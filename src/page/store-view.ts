@@ -5,6 +5,7 @@ import { isTimed } from '../state/mvcc/leases.js';
 import type { ReadView } from '../state/read-view.js';
 import { revisionOf, isTombstone, type LeaseId, type Version } from '../state/mvcc/version.js';
 import type { KeyChange, KeyDetail, KeyRow, LeaseView, StoreQuery, StoreView } from './protocol.js';
+import { TextMap } from '../runtime/text-map.js';
 
 export type Rights = Pick<User, 'read' | 'write'>;
 
@@ -139,7 +140,7 @@ export class StoreReader {
         limits.scannedChanges * (store.administration.sharding?.map?.hasLanes ? laneCount : 1) +
         1,
     );
-    const groups = new Map<string, Version[]>();
+    const groups = new TextMap<Version[]>();
     for (const { change } of take(store.changes(from), limits.scannedChanges)) {
       const { key } = change;
       if (change.origin || !key.startsWith(query.prefix) || !this.#mayRead(key)) continue;

@@ -5,6 +5,7 @@ import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js
 import type { Version } from '../../state/mvcc/version.js';
 import { internalCall, type Call } from '../call/call.js';
 import type { Listed, LockKeys } from './lock-keys.js';
+import { TextMap } from '../../runtime/text-map.js';
 
 export interface LockClaim {
   readonly name: string;
@@ -65,7 +66,7 @@ const removalPauseMs = 500;
  */
 export class LockQueue {
   /** By key. */
-  readonly #callers = new Map<string, Callers>();
+  readonly #callers = new TextMap<Callers>();
 
   constructor(
     readonly keys: LockKeys,

@@ -1,6 +1,7 @@
 import sortedBTree from 'sorted-btree';
 import { compareKeys, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { CountKeys } from '../../state/read-view.js';
+import { TextMap } from '../../runtime/text-map.js';
 
 const memoryLimitBytes = 16 * 2 ** 20;
 /** Approximate memory of a mark and of a list, without their keys. */
@@ -34,7 +35,7 @@ interface List {
  */
 export class PageCounts {
   /** The least recently used list comes first. */
-  readonly #lists = new Map<string, List>();
+  readonly #lists = new TextMap<List>();
   #bytes = 0;
 
   /** Counts the keys after a page. */

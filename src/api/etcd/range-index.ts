@@ -1,16 +1,17 @@
 import { contains, unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
+import { TextMap } from '../../runtime/text-map.js';
 
 interface Ranged {
   readonly range: KeyRange;
 }
 
-function insert<Item>(sets: Map<string, Set<Item>>, name: string, item: Item): void {
+function insert<Item>(sets: TextMap<Set<Item>>, name: string, item: Item): void {
   const items = sets.get(name);
   if (items === undefined) sets.set(name, new Set([item]));
   else items.add(item);
 }
 
-function remove<Item>(sets: Map<string, Set<Item>>, name: string, item: Item): void {
+function remove<Item>(sets: TextMap<Set<Item>>, name: string, item: Item): void {
   const items = sets.get(name);
   items?.delete(item);
   if (items?.size === 0) sets.delete(name);
@@ -29,8 +30,8 @@ function commonPrefix(key: string, end: string): string {
  * map for each length of a common prefix.
  */
 export class RangeIndex<Item extends Ranged> {
-  readonly #keys = new Map<string, Set<Item>>();
-  readonly #ranges = new Map<number, Map<string, Set<Item>>>();
+  readonly #keys = new TextMap<Set<Item>>();
+  readonly #ranges = new Map<number, TextMap<Set<Item>>>();
 
   add(item: Item): void {
     const { key, end } = item.range;
@@ -39,7 +40,7 @@ export class RangeIndex<Item extends Ranged> {
       return;
     }
     const prefix = commonPrefix(key, end);
-    const ranges = this.#ranges.get(prefix.length) ?? new Map<string, Set<Item>>();
+    const ranges = this.#ranges.get(prefix.length) ?? new TextMap<Set<Item>>();
     this.#ranges.set(prefix.length, ranges);
     insert(ranges, prefix, item);
   }
