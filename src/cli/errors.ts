@@ -2,6 +2,7 @@ import { CommanderError } from 'commander';
 import type { EndpointFailure } from '../client/errors.js';
 import { errorMessage } from '../runtime/errors.js';
 import { isSystemError } from './format.js';
+import { oneLine } from '../runtime/printable.js';
 
 /** Exit codes of the command, documented in docs/reference/output.md. */
 export const exitCodes = {
@@ -106,11 +107,9 @@ export function toCommandFailure(error: unknown): CommandFailure {
   return new CommandFailure({ kind: 'internal', message: `internal error: ${messageWithLocation(error)}` });
 }
 
-const oneLine = (text: string): string => text.replaceAll(/\s*\n\s*/g, ' ').trim();
-
 /** The message and the top stack frame, on one line. */
 function messageWithLocation(error: unknown): string {
   if (!(error instanceof Error)) return oneLine(String(error));
-  const location = /^\s*at (.*)$/m.exec(error.stack ?? '')?.[1];
+  const location = /^ *at (.*)$/m.exec(error.stack ?? '')?.[1];
   return oneLine(`${error.message}${location === undefined ? '' : ` (at ${location})`}`);
 }

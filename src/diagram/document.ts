@@ -42,7 +42,7 @@ function inlineModules(entry: string): Record<string, string> {
   const urls: Record<string, string> = {};
   for (const name of names) {
     const code = String(read(libraries[name] ?? `browser/${name}`)).replace(
-      /from '\.\/(.+)';/g,
+      /from '\.\/([^']+)';/g,
       (_import, file: string) => {
         names.add(file);
         return `from '${file}';`;
@@ -56,8 +56,10 @@ function inlineModules(entry: string): Record<string, string> {
 function documentOf(title: string, styleFile: string, body: string): string {
   // The live page selects its theme by a script. A file follows the system.
   const base = String(read(`${shared}/base.css`))
-    .replace(/:root\[data-theme='dark'\] (\{[^}]*\})/, '@media (prefers-color-scheme: dark) { :root $1 }')
-    .replace(/[\w-]+\.woff2/g, (font) => dataUrl('font/woff2', read(`${shared}/${font}`)));
+    .replace(/:root\[data-theme='dark'\] (\{[^{}]*\})/, '@media (prefers-color-scheme: dark) { :root $1 }')
+    .replace(/[\w.-]+/g, (word) =>
+      word.endsWith('.woff2') ? dataUrl('font/woff2', read(`${shared}/${word}`)) : word,
+    );
   return `<!doctype html>
 <html lang="en">
 <head>

@@ -49,7 +49,7 @@ export class ObjectSplitter {
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
-const stringsAndNumbers = /"[^"\\]*(?:\\[^][^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const stringsAndNumbers = /"[^"\\]*(?:\\[^][^"\\]*)*"?|-?\d[\d.eE+-]*/g;
 
 /** `JSON.parse` would round these integers, and protobuf accepts them as strings too. */
 const quoteLongIntegers = (json: string): string =>

@@ -19,7 +19,7 @@ const types = new Map([
 
 /** Allows files of the same origin and the import map, and forbids frames around the page. */
 function securityPolicy(html: string): string {
-  const importMap = /<script type="importmap">(.*?)<\/script>/s.exec(html)?.[1] ?? '';
+  const importMap = /<script type="importmap">([^<]*)/.exec(html)?.[1] ?? '';
   const hash = createHash('sha256').update(importMap).digest('base64');
   return `default-src 'self'; script-src 'self' 'sha256-${hash}'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`;
 }

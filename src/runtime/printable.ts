@@ -9,3 +9,7 @@ export const printable = (text: string): string => text.replaceAll(unprintable, 
 /** Cuts a text that is longer than `limit`, with a note of its length. */
 export const shortened = (text: string, limit: number): string =>
   text.length <= limit ? text : `${text.slice(0, limit)}… (${text.length} characters)`;
+
+/** Joins the lines of a text with single spaces. */
+export const oneLine = (text: string): string =>
+  text.replaceAll(/\s+/g, (space) => (space.includes('\n') ? ' ' : space)).trim();

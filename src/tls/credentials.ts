@@ -91,7 +91,12 @@ async function readText(path: string | undefined): Promise<string | undefined> {
 
 /** @throws CredentialsError unless there is at least one certificate */
 function parseCertificates(pem: string, path: string): [X509Certificate, ...X509Certificate[]] {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
+  const blocks = pem
+    .split(/(?=-----BEGIN )/)
+    .filter(
+      (block) =>
+        block.startsWith('-----BEGIN CERTIFICATE-----') && block.includes('-----END CERTIFICATE-----'),
+    );
   try {
     const [first, ...others] = blocks.map((block) => new X509Certificate(block));
     if (first !== undefined) return [first, ...others];

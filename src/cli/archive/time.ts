@@ -6,8 +6,7 @@ const unitsMs = new Map([
 ]);
 /** The first letter of a unit stands for it. */
 const amountPattern =
-  /(\d{1,6}(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?) ?/g;
-const agoPattern = new RegExp(`^(?:${amountPattern.source})+ago$`);
+  /(\d{1,6}(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?) ?/gy;
 const timePattern =
   /^(?:(\d{4}-\d\d-\d\d)[t ])?(\d\d?):(\d\d)(?::(\d\d(?:\.\d{1,9})?))? ?(?:(z|utc|gmt)|([+-]\d\d)(?::?(\d\d))?)?$/;
 
@@ -32,7 +31,7 @@ const examples = 'Expected a time such as "2026-12-30 14:05", 2026-12-30T13:05:0
 /** Returns Unix time. A time without a zone is local, and one without a date is of today. @throws RangeError */
 export function parseTime(typed: string, nowMs = Date.now()): number {
   const text = typed.trim().replace(/\s+/g, ' ').toLowerCase();
-  if (agoPattern.test(text))
+  if (text !== 'ago' && text.replace(amountPattern, '') === 'ago')
     return Math.round(
       [...text.matchAll(amountPattern)].reduce(
         (timeMs, [, count, unit = '']) => timeMs - Number(count) * (unitsMs.get(unit.charAt(0)) ?? 0),

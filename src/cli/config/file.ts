@@ -6,6 +6,7 @@ import { decodeText, noBreakSpace, notUnicode } from '../../runtime/text.js';
 import { CommandFailure, toCommandFailure } from '../errors.js';
 import { serveOptions } from '../serve/flags.js';
 import { settings, takesList, takesValue } from './settings.js';
+import { oneLine } from '../../runtime/printable.js';
 
 /** A parser of the flags of `serve` that throws its errors. */
 export function serveParser(): Command {
@@ -92,4 +93,4 @@ function unknownSetting(name: string): string {
 }
 
 const wrongUsage = (message: string): CommandFailure =>
-  new CommandFailure({ kind: 'usage', message: message.replaceAll(/\s*\n\s*/g, ' ') });
+  new CommandFailure({ kind: 'usage', message: oneLine(message) });

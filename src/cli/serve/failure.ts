@@ -14,6 +14,7 @@ import { JoinError } from '../../server/join.js';
 import { OptionsError } from '../../server/members.js';
 import { StorageDamage, StorageFailure } from '../../storage/errors.js';
 import { CommandFailure, isNoSpace, toCommandFailure, type FailureKind } from '../errors.js';
+import { oneLine } from '../../runtime/printable.js';
 
 type ErrorClass = abstract new (...args: never[]) => Error;
 
@@ -53,10 +54,7 @@ export const stopFailure = (error: unknown): CommandFailure =>
 const kindOf = (error: unknown): FailureKind | undefined =>
   kinds.find(([errorClass]) => error instanceof errorClass)?.[1];
 
-const messageOf = (error: unknown): string =>
-  errorMessage(error)
-    .replaceAll(/\s*\n\s*/g, ' ')
-    .trim();
+const messageOf = (error: unknown): string => oneLine(errorMessage(error));
 
 function listenText({ address, message }: ListenError): string {
   if (message.includes('EADDRINUSE')) return `cannot listen on ${address}: address already in use`;

@@ -107,7 +107,11 @@ async function completions(
   flags: ClientFlags,
   terminal: Terminal,
 ): Promise<[string[], string]> {
-  const last = /(?:\\.|[^\s\\])*$/.exec(line)?.[0] ?? '';
+  const last =
+    line
+      .match(/(?:\\.|[^\s\\])+|[\s\\]/g)
+      ?.at(-1)
+      ?.replace(/^[\s\\]$/, '') ?? '';
   const words = splitWords(line.slice(0, line.length - last.length));
   let command = program;
   for (const word of words) command = command.commands.find((each) => each.name() === word) ?? command;

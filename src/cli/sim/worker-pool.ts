@@ -93,7 +93,7 @@ export class SeedProcess implements SeedRunner {
 
 /** Reports a crash of the worker as a failed seed. */
 function crashReply({ engine, seed }: SeedRequest, exit: string, stderr: string): SeedReply {
-  const reason = /^\s*(?:Uncaught )?(\S*Error\b.*)$/m.exec(stderr)?.[1];
+  const reason = /^ *(?:Uncaught )?(\w*Error\b.*)/m.exec(stderr)?.[1];
   const message = `the process ${exit}${reason === undefined ? '' : `: ${reason}`}`;
   return {
     result: {

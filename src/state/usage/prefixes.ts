@@ -6,7 +6,7 @@ export interface Grouping {
 }
 
 /** The folder of a kind of resource. Custom resources and services have a further level. */
-const kubernetesKind = /^\/registry\/(?:(?:[^/]*\.[^/]*|services)\/)?[^/]+\//;
+const kubernetesKind = /^\/registry\/(?:(?:[^/.]*\.[^/]*|services)\/)?[^/]+\//;
 /** Bounds the memory of a row. */
 const prefixLimitBytes = 256;
 
@@ -44,7 +44,9 @@ export class Sums<Field extends string> {
     let row = this.#rows.get(name);
     if (row === undefined) {
       if (this.#rows.size === rowsLimit) this.#rows = new Map(this.largest(rowsLimit / 2));
-      this.#rows.set(name, (row = { ...this.zero }));
+      row = { ...this.zero };
+      // A slice of a string keeps the whole string in memory, so the name is copied.
+      this.#rows.set(structuredClone(name), row);
     }
     for (const field of this.fields) {
       row[field] += amounts[field];

@@ -26,6 +26,28 @@ describe('the space by prefix', () => {
     expect(folders).to.deep.equal(['/a//b/', 'a/', '', 'x'.repeat(256)]);
   });
 
+  it('finds the folder of the longest key of one repeated character', () => {
+    for (const character of './x') {
+      const key = `/registry/${character.repeat(1_500_000)}`;
+      expect(folderOf(key, { prefix: '', depth: 0 })).to.equal('/registry/');
+    }
+  });
+
+  it('does not retain the long keys from which it has cut the names', () => {
+    const heapBytes = (): number => {
+      gc!();
+      return process.memoryUsage().heapUsed;
+    };
+    const sums = spaceSums();
+    const beforeBytes = heapBytes();
+    for (let index = 0; index < 200; index += 1) {
+      const key = `folder-of-tenant-${index}/`.padEnd(500_000);
+      sums.add(folderOf(key, { prefix: '', depth: 1 }), { keys: 1, bytes: 1, historyBytes: 0 });
+    }
+    expect(heapBytes() - beforeBytes).to.be.below(10_000_000);
+    expect(sums.largest()).to.have.length(200);
+  });
+
   it('keeps the largest of very many prefixes, and the total of all', () => {
     const sums = spaceSums();
     for (let index = 0; index < 50_000; index += 1)
