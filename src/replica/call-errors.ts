@@ -20,6 +20,7 @@ const refusalDetails: Record<Refusal, Omit<CallErrorDetails, 'message'>> = {
   'already-acknowledged': { code: 'FAILED_PRECONDITION', reason: 'ALREADY_ACKNOWLEDGED' },
   'sequence-reused': { code: 'INVALID_ARGUMENT', reason: 'SEQUENCE_REUSED' },
   'rights-changed': { code: 'UNAVAILABLE', reason: 'RIGHTS_CHANGED' },
+  postponed: { code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', retryAfterMs },
   'replies-full': { code: 'RESOURCE_EXHAUSTED', reason: 'REPLIES_FULL', retryAfterMs },
 };
 
@@ -67,6 +68,12 @@ export const sessionlessWriteError = (error: unknown): unknown =>
         message:
           'outcome unknown: the write was proposed but is not known to be decided. Without a session, a retry may execute it again',
       })
+    : error;
+
+/** A copy of a postponed write can still run from a later slot, so the rejection of its next proposal leaves its outcome open. */
+export const postponedWriteError = (error: unknown): unknown =>
+  error instanceof CallError && ['NOT_PROPOSED', 'QUEUE_FULL', 'DISK_FULL'].includes(error.reason)
+    ? logCallError(new LogError({ kind: 'outcome-unknown', stage: 'proposed' }))
     : error;
 
 export const invalidArgument = (

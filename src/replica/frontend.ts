@@ -9,7 +9,7 @@ import { encodeWriteCommand } from '../state/codec/encoded-write.js';
 import { encodeIssuer } from '../state/codec/issuer.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { LeaseId } from '../state/mvcc/version.js';
-import type { GetOperation, Result } from '../state/operation.js';
+import { postponed, type GetOperation, type Result } from '../state/operation.js';
 import { openSessionCommand } from '../state/parts/sessions.js';
 import type { ReadView } from '../state/read-view.js';
 import { operationProblem, requestIdProblem, sessionProblem } from '../state/validate.js';
@@ -19,6 +19,7 @@ import {
   leavingCluster,
   logCallError,
   notRemembered,
+  postponedWriteError,
   throwIfRefused,
   wrongCluster,
 } from './call-errors.js';
@@ -98,9 +99,17 @@ export class KeyValueFrontend implements Frontend {
       origin,
       bytes,
       () => this.#propose(proposal, origin.signal, outcomeWaitMsOf(origin)),
-      throwIfRefused,
+      (result) => (result === postponed ? this.#proposeAgain(proposal, origin) : throwIfRefused(result)),
       isRetryable,
     );
+  }
+
+  #proposeAgain(proposal: Proposal, origin: Origin): Promise<Result> {
+    // The copy of a batch runs only the writes that have their own session (R9).
+    const hasSession = proposal.kind === 'write' && proposal.session !== undefined;
+    return this.propose(proposal, origin).catch((error: unknown) => {
+      throw hasSession ? postponedWriteError(error) : error;
+    });
   }
 
   read(isSerializable: boolean, origin: Origin): Promise<ReadView> {
@@ -128,7 +137,7 @@ export class KeyValueFrontend implements Frontend {
       origin,
       operation.key.length,
       () => this.#get(operation, origin.signal),
-      throwIfRefused,
+      (result) => (result === postponed ? this.get(operation, origin) : throwIfRefused(result)),
     );
   }
 
@@ -136,7 +145,7 @@ export class KeyValueFrontend implements Frontend {
     { signal, clusterId, client = signal, waitsForLeader = false }: Origin,
     bytes: number,
     run: () => Promise<Done>,
-    respond: (done: Done) => Response,
+    respond: (done: Done) => Response | Promise<Response>,
     isRetryable = lacksLeader,
   ): Promise<Response> {
     let endMs: number | undefined;

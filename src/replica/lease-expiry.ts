@@ -1,5 +1,5 @@
 import sortedBTree from 'sorted-btree';
-import type { LeaseCommand } from '../state/operation.js';
+import { postponed, type LeaseCommand } from '../state/operation.js';
 import { isTimed, type Lease, type Leases } from '../state/mvcc/leases.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
@@ -248,11 +248,12 @@ export class LeaseExpiry {
     const { id, renewal } = deadline.lease;
     this.#order.delete(deadline);
     this.#proposals += 1;
-    const settle = () => {
+    const settle = (outcome: unknown) => {
       this.#proposals -= 1;
-      // The lease is still there and was not renewed, so the proposal failed.
-      if (this.#deadlines.get(id) === deadline) this.#move(deadline, this.#leaseClock.now() + turnMs);
-      else this.#endDue();
+      const isStillDue = this.#deadlines.get(id) === deadline;
+      const hasFailed = isStillDue && outcome !== postponed;
+      if (isStillDue) this.#move(deadline, hasFailed ? this.#leaseClock.now() + turnMs : deadline.dueMs);
+      if (!hasFailed) this.#endDue();
     };
     this.#options.propose({ kind: 'expire-lease', id, renewal }).then(settle, settle);
   }

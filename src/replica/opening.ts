@@ -12,6 +12,7 @@ export const newState = (
   new KeyValueStateMachine({
     ...settings,
     ...(settings.directory && { initialStateVersion: settings.directory.initialStateVersion }),
+    tombstonesLimitBytes: spareHeapBytes(settings) / 4,
     onCheckpoint: (slot, digest) => divergenceDetector.recordOwn({ slot, digest }),
     ...(settings.onApplied && { onApply: settings.onApplied }),
   });

@@ -59,6 +59,8 @@ export interface ReplicaSettings {
   readonly sliceLimits?: SliceLimits | undefined;
   /** For tests: a shorter distance from a change of the members to its first slot. */
   readonly changeDistanceSlots?: number;
+  /** For tests; see `KeyValueStateOptions`. */
+  readonly slotLimitBytes?: number | undefined;
   /** Undefined if the replica runs in memory. */
   readonly directory: DataDirectory | undefined;
   /** Discard the state on disk and fetch it from a peer. Votes are kept. */

@@ -147,12 +147,12 @@ export class ApplyLoop<Result> {
 
   /** Applies recovered slots and yields to the event loop every 5 ms, but not within a slot. Afterwards `advance` applies. */
   async replay(): Promise<void> {
-    const { clock, onProgress } = this.#options;
+    const { clock, onProgress, stateMachine } = this.#options;
     this.#guarded(onProgress);
     while (!this.#closed) {
       const endMs = clock.now() + replaySliceMs;
       if (!this.#guarded(() => this.#replayUntil(endMs))) break;
-      await clock.sleep(0);
+      await (stateMachine.makeRoom?.() ?? clock.sleep(0));
     }
     this.#awaitsReplay = false;
   }
@@ -199,7 +199,7 @@ export class ApplyLoop<Result> {
     }
   }
 
-  /** Applies consecutive decided slots until a time. Returns false if no decided slot is left. */
+  /** Applies consecutive decided slots until a time, or until the memory is full. Returns false if no decided slot is left. */
   #replayUntil(endMs: number): boolean {
     const { decidedValue, stateMachine, clock, onProgress } = this.#options;
     const before = this.#applied;
@@ -207,7 +207,7 @@ export class ApplyLoop<Result> {
     while ((value = decidedValue(this.nextSlot)) !== undefined) {
       const batch = decodeBatch(value);
       this.#complete(batch, stateMachine.apply(this.nextSlot, batch.commands));
-      if (clock.now() >= endMs) break;
+      if (clock.now() >= endMs || stateMachine.isCongested?.(true) === true) break;
     }
     if (this.#applied !== before) onProgress();
     return value !== undefined;

@@ -20,6 +20,8 @@ export interface StateMachine<Result> {
   prefetch?(commands: readonly Uint8Array[]): Promise<unknown> | undefined;
   /** Whether the next slot must wait until earlier changes are on disk. @param isLong the slot needs more than one slice */
   isCongested?: (isLong: boolean) => boolean;
+  /** For the replay, during which nothing else commits: writes the changes to disk if they fill the memory, or returns undefined. */
+  makeRoom?: () => Promise<void> | undefined;
   /**
    * Returns the recorded result of a command that has already executed. Answers commands that were in flight when a
    * snapshot replaced the state (R12).

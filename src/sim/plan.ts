@@ -53,6 +53,8 @@ export interface Plan {
   readonly checkpointIntervalSlots: number;
   /** Undefined for the default, which no simulated command exceeds. */
   readonly sliceLimits: SliceLimits | undefined;
+  /** In every third seed, a slot postpones all appends, range deletions and expiries but its first. */
+  readonly slotLimitBytes: number | undefined;
   readonly logLimits: LogLimits;
   /** In every other seed, the state moves to a state file early in the run. */
   readonly stateMemoryBytes: number | undefined;
@@ -124,6 +126,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     },
     checkpointIntervalSlots: 8 + random.below(9),
     sliceLimits: deriveSeed(seed, 'slices') % 2 === 0 ? tinySlices : undefined,
+    slotLimitBytes: deriveSeed(seed, 'slot limit') % 3 === 0 ? 1 : undefined,
     logLimits: { slots: 12 + random.below(25), bytes: 64 * 1024 },
     stateMemoryBytes:
       deriveSeed(seed, 'state file') % 2 === 0 ? 2000 + (deriveSeed(seed, 'memory') % 8000) : undefined,

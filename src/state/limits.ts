@@ -68,6 +68,9 @@ export const defaultSessionParameters: SessionParameters = {
   sequenceWindow: 1024,
 };
 
+/** Part of state version 15. Replies stay in the heap, and the earlier limits exceed that of a small replica. */
+export const recordedRepliesLimitBytes = { ofSessions: 32 * 2 ** 20, ofRequestIds: 16 * 2 ** 20 } as const;
+
 /** One line for error messages about a mismatch. */
 export const describeSessionParameters = (parameters: SessionParameters): string =>
   `${parameters.sessionLimit} sessions, ${parameters.repliesLimitBytes} bytes of replies, ` +

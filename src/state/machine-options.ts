@@ -25,6 +25,10 @@ export interface KeyValueStateOptions {
   readonly members?: readonly Member[];
   /** For tests: a shorter distance from a change of the members to its first slot, the same on all replicas. */
   readonly changeDistanceSlots?: number;
+  /** For tests: a lower limit for the cost of a slot, the same on all replicas. */
+  readonly slotLimitBytes?: number | undefined;
+  /** See `VersionedStore.tombstonesLimitBytes`. */
+  readonly tombstonesLimitBytes?: number;
   /** For tests: fewer fragments in each chunk of a snapshot, so that a small state has several. */
   readonly chunkLimitFragments?: number | undefined;
   /** Called at each checkpoint with the digest after `slot`. */

@@ -12,14 +12,13 @@ import type {
   StateMachine,
 } from '../replicated-log/state-machine.js';
 import { Listeners } from '../runtime/events.js';
-import { SliceBudget, atOnce, type Sliced } from '../runtime/time-slices.js';
+import { atOnce, type SliceBudget, type Sliced } from '../runtime/time-slices.js';
 import type { Administration, Login } from './administration.js';
 import { CheckpointSchedule } from './checkpoint-schedule.js';
 import { commandProblem } from './command-check.js';
 import { digestOf } from './digest.js';
 import { foundersOf, type KeyValueStateOptions } from './machine-options.js';
 import type { VersionedStore } from './mvcc/store.js';
-import { spendOnTransaction, spendOnLease } from './mvcc/work.js';
 import type { GetOperation, Result } from './operation.js';
 import { ruleOf } from './parts/all.js';
 import { readText } from './parts/keys.js';
@@ -29,10 +28,11 @@ import { setVersion } from './parts/version.js';
 import { inheritedLimits, usedBytes, type ClusterLimits } from './quota.js';
 import type { RecentRequests } from './recent-requests.js';
 import { Sessions } from './sessions.js';
-import { configureStore, mayErase } from './shards/commands.js';
+import { configureStore } from './shards/commands.js';
 import { turnIntoCopies } from './shards/leases.js';
 import type { DataOrigin, Sharding } from './shards/messages.js';
 import { withOrigin } from './shards/origin.js';
+import { isAmplified, postponedResultOf, resultBytes, slotLimitBytes, spendIfShort } from './slot-cost.js';
 import { prefetchSlot } from './slot-prefetch.js';
 import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.js';
 import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
@@ -60,6 +60,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   readonly changed = new Listeners<[]>();
   readonly loggedIn = new Listeners<[Login]>();
   isCongested?: (isLong: boolean) => boolean;
+  makeRoom?: () => Promise<void> | undefined;
   readonly #state: State;
   readonly #options: KeyValueStateOptions;
   readonly #schedule: CheckpointSchedule;
@@ -187,13 +188,15 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       batchRefusal: withoutSession,
     };
     const results: Result[] = [];
+    let restBytes = this.#options.slotLimitBytes ?? slotLimitBytes;
     for (const entry of entries) {
       const bytesWhileFull = state.limits?.isFull === true ? usedBytes(this.versions) : 0;
-      const work =
-        entry.kind === 'write'
-          ? applyWrite(context, entry)
-          : ruleOf(entry.command.kind).apply(context, entry.command, entry.issuer);
-      results.push('kind' in work ? work : yield* work);
+      const metered = state.version.boundsSlots && isAmplified(entry) ? this.versions : undefined;
+      const changedBytes = metered?.changedBytes ?? 0;
+      const work = applyEntry(context, entry, metered !== undefined && restBytes <= 0);
+      const result = 'kind' in work ? work : yield* work;
+      results.push(result);
+      if (metered !== undefined) restBytes -= metered.changedBytes - changedBytes + resultBytes(result);
       if (bytesWhileFull > 0) clearAlarm(state, bytesWhileFull);
     }
     this.#endSlot(slot, commands, results);
@@ -204,7 +207,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const expected = (this.#applied ?? -1) + 1;
     if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
     const { versions, version } = this;
-    if (versions !== undefined) versions.defersDeletions = version.defersDeletions;
+    if (versions !== undefined) {
+      versions.defersDeletions = version.defersDeletions;
+      versions.tombstonesLimitBytes = this.#options.tombstonesLimitBytes ?? Infinity;
+      versions.changedBytes = 0;
+    }
     this.#options.observer?.onApplyStart(slot);
   }
 
@@ -324,28 +331,15 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 }
 
+function applyEntry(context: SlotContext, entry: Entry, isPostponed: boolean): Result | Sliced<Result> {
+  if (entry.kind === 'write') return applyWrite(context, entry, isPostponed);
+  if (isPostponed) return postponedResultOf(entry);
+  return ruleOf(entry.command.kind).apply(context, entry.command, entry.issuer);
+}
+
 /** Once it is optimized, `map` returns another kind of array, for which V8 would compile the callers again. */
 function decodeSlot(commands: readonly Uint8Array[]): Entry[] {
   const entries: Entry[] = [];
   for (const command of commands) entries.push(decodeEntry(command));
   return entries;
-}
-
-/** Returns whether the commands of a slot need less than a slice. If so, their work is spent from the budget. */
-function spendIfShort(
-  store: VersionedStore | undefined,
-  entries: readonly Entry[],
-  budget: SliceBudget,
-): boolean {
-  if (store === undefined) return true;
-  const work = new SliceBudget(budget.limits);
-  for (const entry of entries) {
-    const operation = entry.kind === 'write' ? entry.operation : entry.command;
-    if (operation.kind === 'transaction') spendOnTransaction(store, operation.transaction, work);
-    else if (operation.kind === 'revoke-lease' || operation.kind === 'expire-lease')
-      spendOnLease(store, operation.id, work);
-    if (work.isSpent || (operation.kind === 'shard' && mayErase(operation.command))) return false;
-  }
-  budget.add(work);
-  return true;
 }

@@ -97,14 +97,15 @@ export type WriteResult =
  */
 export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused' | 'no-space' | 'not-here';
 
-/** Reasons to reject a write because of its session or its issuer. These results are not recorded. */
+/** Reasons to reject a write because of its session, its issuer or its slot. These results are not recorded. */
 export type SessionRefusal =
   | 'never-issued'
   | 'expired'
   | 'already-acknowledged'
   | 'sequence-reused'
   | 'replies-full'
-  | 'rights-changed';
+  | 'rights-changed'
+  | 'postponed';
 
 export type Result =
   | WriteResult
@@ -132,6 +133,13 @@ export type Request =
   /** With a session, a write is applied at most once, however often it is sent. Without, at most once per attempt. */
   | { readonly kind: 'operation'; readonly operation: Operation; readonly session: Session | undefined }
   | SessionRequest;
+
+/** The result of a command that must be proposed again; see slot-cost.ts. */
+export const postponed: Result = {
+  kind: 'refused',
+  refusal: 'postponed',
+  detail: 'earlier commands of the slot have changed too much data',
+};
 
 /** The result of an operation on the store that the state version lacks. */
 export const notAvailable: WriteResult = { kind: 'stored', outcome: 'not-available' };

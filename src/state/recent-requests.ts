@@ -112,6 +112,12 @@ export class RecentRequests {
       this.#forgetOldest(queue);
   }
 
+  /** Gives up the oldest requests until the replies of the others fit into a lower limit. */
+  trim(limitBytes: number): void {
+    while (this.#own.repliesBytes > limitBytes) this.#forgetOldest(this.#own);
+    while (this.#imported.repliesBytes > limitBytes) this.#forgetOldest(this.#imported);
+  }
+
   /** The requests for some keys that follow a sequence, in order. */
   after(sequence: number, hasKey: (key: string) => boolean): RecordedRequest[] {
     return inOrder(

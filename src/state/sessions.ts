@@ -214,7 +214,12 @@ export class Sessions {
     }
     const reply = recordedReply({ sequence, result, text: hashText(resultText(result)), writeHash });
     this.#repliesBytes += this.#writable(found).record(reply);
-    while (this.#repliesBytes > this.parameters.repliesLimitBytes) this.#endLeastRecentlyUsed();
+    this.trim(this.parameters.repliesLimitBytes);
+  }
+
+  /** Ends the least recently used sessions until the replies of the others fit into a limit. */
+  trim(limitBytes: number): void {
+    while (this.#repliesBytes > limitBytes) this.#endLeastRecentlyUsed();
   }
 
   /** Decides about a write whose sequence has a recorded reply; undefined if there is none. */

@@ -47,7 +47,7 @@ export interface StateVersion {
   readonly erasesMovedKeys: boolean;
   /** A backup has the map, and a group can be absent from its place in it, because it is lost or not restored yet. */
   readonly hasVacantGroups: boolean;
-  /** A slot changes only as much as fits into the memory of a small replica; see `SlotAllowance`. */
+  /** A slot changes only as much as fits into the memory of a small replica; see slot-cost.ts. Recorded replies have lower limits. */
   readonly boundsSlots: boolean;
   /** An import applies a revision that is longer than a step in parts, instead of collecting it in memory. */
   readonly importsInParts: boolean;

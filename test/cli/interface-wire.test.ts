@@ -91,6 +91,7 @@ const clientErrors = [
       'sequence-reused',
       'replies-full',
       'rights-changed',
+      'postponed',
       'request-id-reused',
     ] as const
   ).map((refusal) => refusalError(refusal, '')),

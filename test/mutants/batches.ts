@@ -83,6 +83,40 @@ export const batchMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'slot-without-limit',
+    rule: 'R25: a slot postpones the commands beyond its limit',
+    engine: 'omnipaxos',
+    detectedBy: 'state/slot-cost',
+    edits: [{ file: 'state/machine.js', find: 'restBytes <= 0', replace: 'false' }],
+  },
+  {
+    name: 'slot-limited-early',
+    rule: 'R14: a slot has a limit only from state version 15 on',
+    engine: 'omnipaxos',
+    detectedBy: 'state/slot-cost',
+    edits: [{ file: 'state/machine.js', find: 'state.version.boundsSlots &&', replace: '' }],
+  },
+  {
+    name: 'replay-without-commits',
+    rule: 'R25: the replay commits when the memory is full',
+    engine: 'omnipaxos',
+    detectedBy: 'sim/costly-slots',
+    edits: [{ file: 'replicated-log/apply-loop.js', find: 'stateMachine.makeRoom?.() ??', replace: '' }],
+  },
+  {
+    name: 'early-value-left-behind',
+    rule: 'a value that an interrupted commit has written is deleted with its version',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/state-file/large-changes',
+    edits: [
+      {
+        file: 'state/mvcc/disk/commit.js',
+        find: 'batch.delete(sections.values + stored.addressOf(before));',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'no-room-for-stamp',
     rule: 'Limits: a batch stays within its limit with its session',
     engine: 'omnipaxos',

@@ -41,6 +41,7 @@ export async function flaggedCluster(flags: readonly string[], environment: Reco
   return {
     path: directory.path,
     exitOf: (id: number) => running.get(id)!.command.exited,
+    pidOf: (id: number) => running.get(id)!.command.pid,
     addresses,
     client,
     launch,

@@ -17,6 +17,14 @@ export const putting = (key: string, value = '', lease?: string): TransactionOpe
   keepsLease: false,
 });
 
+export const keeping = (key: string, lease?: string): TransactionOperation => ({
+  kind: 'put',
+  key,
+  value: undefined,
+  lease,
+  keepsLease: false,
+});
+
 export const transaction = (...success: TransactionOperation[]): SessionOperation => ({
   kind: 'transaction',
   transaction: { compares: [], success, failure: [] },

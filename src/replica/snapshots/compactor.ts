@@ -105,6 +105,13 @@ export class LogCompactor {
     return isCongested;
   }
 
+  /** See `StateMachine.makeRoom`. Must not be called after `start`. */
+  makeRoom(): Promise<void> | undefined {
+    const { keeper } = this.#options;
+    if (keeper === undefined || !this.isCongested(true)) return undefined;
+    return this.#commitIfDue(keeper).then((isCovered) => void (this.#lacksSpace = !isCovered));
+  }
+
   /** Writes the state unless a slot is covered already. Resolves with false if `close` comes first. Calls must not overlap. */
   cover(through: Slot): Promise<boolean> {
     if (this.#closed || this.#options.storage === undefined) return Promise.resolve(!this.#closed);

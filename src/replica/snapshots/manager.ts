@@ -89,11 +89,12 @@ export class SnapshotManager {
       backlog,
       isAheadOfLog: () => logReceiver.isAhead,
     });
+    options.state.isCongested = (isLong) => this.#compactor.isCongested(isLong);
+    options.state.makeRoom = () => this.#compactor.makeRoom();
   }
 
   start(): void {
     const { missingThrough, state, clock, logger, onFailure } = this.#options;
-    state.isCongested = (isLong) => this.#compactor.isCongested(isLong);
     if (this.keeper !== undefined)
       scrubRegularly(state, clock, logger, this.#closing.signal).catch(onFailure);
     this.#compactor.start();

@@ -2,7 +2,7 @@ import { ReadExpired, rowsOf, TableBatch } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { TableBuilder } from '../../state/mvcc/disk/builder.js';
-import { StoreCommit } from '../../state/mvcc/disk/commit.js';
+import { commitBytesPerChange, StoreCommit } from '../../state/mvcc/disk/commit.js';
 import type { StoredVersions } from '../../state/mvcc/disk/stored-versions.js';
 import { Leases } from '../../state/mvcc/leases.js';
 import type { VersionedStore } from '../../state/mvcc/store.js';
@@ -17,8 +17,6 @@ export interface KeeperOptions extends StateFileOptions {
 
 /** Applying pauses when this many commits' worth of changes wait in memory. */
 const congestionFactor = 4;
-/** However small a change is, a start must replay it, and its commit can hold a page of the index in memory. */
-const commitBytesPerChange = 1024;
 const leastCommitChanges = 16_384;
 /** Each read looks at all deferred deletions. From half this number on, commits follow each other without a pause. */
 const deletionsLimit = 16;
@@ -30,6 +28,9 @@ const deletionsLimit = 16;
 const allowedCommits = (elapsedMs: number): number => 0.5 + (1.5 * elapsedMs) / (elapsedMs + 2000);
 /** The move from memory lasts as long as many commits, so writes would almost stop under that limit. */
 const allowedCommitsInMove = (elapsedMs: number): number => 0.5 + elapsedMs / 4000;
+
+const bytesOf = (store: VersionedStore): number =>
+  store.liveBytes + store.historyBytes + entryBytes * store.keyCount;
 
 /** A defragmentation in progress. It receives every commit, so the rows that it has copied stay current. */
 interface Copy {
@@ -57,10 +58,7 @@ export class StateKeeper {
     const { state, files, memoryBytes } = this.options;
     const store = state.versions;
     if (store === undefined || !state.version.hasLargeStores || !files.isSupported) return false;
-    return (
-      store.stored !== undefined ||
-      store.liveBytes + store.historyBytes + entryBytes * store.keyCount > memoryBytes
-    );
+    return store.stored !== undefined || bytesOf(store) > memoryBytes;
   }
 
   /** Whether the changes in memory call for a commit. */
@@ -98,16 +96,17 @@ export class StateKeeper {
 
   /** Whether the changes in memory leave no room for a command that changes many keys. */
   get isMemoryFull(): boolean {
-    return (
-      this.options.state.versions?.stored !== undefined &&
-      (this.#waitingCommits() > congestionFactor || this.#deletionCount() >= deletionsLimit)
-    );
+    const store = this.options.state.versions;
+    if (store !== undefined && store.unstored === undefined)
+      return bytesOf(store) > congestionFactor * this.#commitBytes() && this.isInCharge;
+    return this.#waitingCommits() > congestionFactor || this.#deletionCount() >= deletionsLimit;
   }
 
   get isCongested(): boolean {
     const { state, clock } = this.options;
     const store = state.versions;
-    if (store?.unstored === undefined) return false;
+    // Until the move from memory begins, nothing else bounds the store.
+    if (store?.unstored === undefined) return this.isMemoryFull;
     // One deletion can fill the memory. Other writes need not wait for its commit, which is long.
     if (this.isMemoryFull && this.#waitingCommits() - (this.#running?.commits ?? 0) > 1) return true;
     if (this.#running === undefined) return false;
@@ -211,7 +210,14 @@ export class StateKeeper {
     const commit = new StoreCommit(store, stored, upkeepLimit, state.version.hasSummarizedKeys);
     const snapshot = stored.withoutHolds(() => state.snapshot());
     this.restBytes = await addRest(commit.batch, file, snapshot, clock);
-    await new TimeSlices(clock).run(commit.encode());
+    const slices = new TimeSlices(clock);
+    for (const bytes of commit.encode()) {
+      const values = commit.takeEarlyValues(false);
+      if (values !== undefined) await this.#commitValues(file, values);
+      if (slices.isOver(bytes)) await slices.pause();
+    }
+    const lastValues = commit.takeEarlyValues(true);
+    if (lastValues !== undefined) await this.#commitValues(file, lastValues);
     const copy = this.#copy;
     const mirrored = copy && commit.batch.copy();
     files.trace?.('state-commit-begun');
@@ -220,6 +226,13 @@ export class StateKeeper {
     files.current = { ...file, through: snapshot.through ?? -1 };
     await this.#betweenSlots(() => commit.complete());
     if (mirrored) await copy.file.table.commit(mirrored).catch((error: unknown) => (copy.failure = error));
+  }
+
+  async #commitValues(file: StateFile, values: TableBatch): Promise<void> {
+    if (this.#isClosed) throw new ReadExpired();
+    const copy = this.#copy;
+    await copy?.file.table.commit(values.copy()).catch((error: unknown) => (copy.failure = error));
+    await file.table.commit(values);
   }
 
   async #move(store: VersionedStore): Promise<void> {

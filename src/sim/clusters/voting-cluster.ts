@@ -330,6 +330,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       stateMemoryBytes: this.#options.stateMemoryBytes,
       logLimits: this.#options.logLimits,
       checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
+      slotLimitBytes: this.#options.slotLimitBytes,
       sliceLimits: this.#options.sliceLimits,
       pieceBytes: this.#options.group?.pieceBytes,
       purgeDelayMs: this.#options.group?.purgeDelayMs,

@@ -20,7 +20,10 @@ export interface GroupOptions {
   readonly onStarted: (replica: Replica) => void;
 }
 
-export interface VotingClusterOptions extends Pick<ReplicaSettings, 'proposedLimits' | 'stateMemoryBytes'> {
+export interface VotingClusterOptions extends Pick<
+  ReplicaSettings,
+  'proposedLimits' | 'stateMemoryBytes' | 'slotLimitBytes'
+> {
   readonly engine: EngineName;
   readonly replicaCount: number;
   readonly sessionParameters: SessionParameters;

@@ -14,6 +14,7 @@ const coversAllCopies: Readonly<Record<Refusal, boolean>> = {
   'replies-full': true,
   'never-issued': false,
   'rights-changed': false,
+  postponed: false,
   expired: false,
   'already-acknowledged': false,
 };

@@ -18,6 +18,10 @@ export const memoryBytesOf = (version: Version): number =>
   version.key.length +
   (version.valueBytes === undefined ? version.value.length : 0);
 
+/** Approximate memory of a change and of the stored version that it supersedes. Part of state version 15. */
+export const costOfChange = (keyBytes: number, valueBytes: number): number =>
+  2 * (changeBytes + versionBytes + keyBytes) + valueBytes;
+
 /** For a caller that uses a value many times: returns a version that has it in memory, unless it is long. */
 export function withShortValue(version: Version): Version {
   if ((version.valueBytes ?? Infinity) > shortValueBytes) return version;

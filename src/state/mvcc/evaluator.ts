@@ -4,7 +4,13 @@
  * readers see all of them or none (R22). The result does not depend on the pauses, and nothing else may change the store during them.
  */
 
-import { atOnce, type Sliced, type SliceBudget, type Steps } from '../../runtime/time-slices.js';
+import {
+  atOnce,
+  defaultSliceLimits,
+  SliceBudget,
+  type Sliced,
+  type Steps,
+} from '../../runtime/time-slices.js';
 import type { KeyRange } from './key-range.js';
 import { deferRange } from './large-deletions.js';
 import { latest, type VersionedStore } from './store.js';
@@ -19,8 +25,8 @@ import {
   type PutOperation,
   type Relation,
 } from './transaction.js';
-import { noBytes, valueOf, hashBytes, revisionOf, type Version } from './version.js';
-import { comparedBytes, writtenBytes } from './work.js';
+import { hashBytes, revisionOf, type Version } from './version.js';
+import { copiedBytes, readBytes, writtenBytes } from './work.js';
 
 /** Visits the keys of a compare until `visit` returns false, and returns whether it never did. */
 export type Scan = (compare: Compare, visit: (version: Version) => boolean) => Sliced<boolean>;
@@ -76,7 +82,7 @@ export function* transact(
 ): Sliced<Outcome | StoreRefusal> {
   const decision: Decision = { succeeded: [], taken: [] };
   const scan: Scan = (compare, visit) =>
-    scanNewest(store, compare.range, comparedBytes(compare), budget, visit);
+    scanNewest(store, compare.range, compare.target === 'value', budget, visit);
   yield* decide(transaction, decision, scan, budget ? undefined : store);
   const refusal = refusalOfTaken(store, decision.taken, admits);
   if (refusal !== undefined) return refusal;
@@ -87,7 +93,7 @@ export function* transact(
       if (operation.kind === 'read') continue;
       if (budget?.isSpent) yield;
       if (operation.kind === 'put') {
-        budget?.spend(1, writtenBytes(operation));
+        budget?.spend(1, copiedBytes(store, operation));
         put(store, operation);
       } else yield* deleteRange(store, operation.range, budget);
     }
@@ -130,12 +136,10 @@ export function* visitEach(steps: Steps<Version>, visit: (version: Version) => b
 }
 
 function put(store: VersionedStore, { key, value, lease, keepsLease }: PutOperation): void {
-  const before = value === undefined || keepsLease ? store.get(key, latest) : undefined;
-  const valueBefore = before === undefined ? noBytes : valueOf(before);
   store.put(
     hashBytes(key),
-    value === undefined ? valueBefore : hashBytes(value),
-    keepsLease ? before?.lease : lease,
+    value === undefined ? undefined : hashBytes(value),
+    keepsLease ? store.get(key, latest)?.lease : lease,
   );
 }
 
@@ -145,7 +149,7 @@ function* deleteRange(store: VersionedStore, range: KeyRange, budget: SliceBudge
     store.delete(range);
     return;
   }
-  yield* scanNewest(store, range, 0, budget, (version) => {
+  yield* scanNewest(store, range, false, budget, (version) => {
     store.deleteVersion(version);
     return true;
   });
@@ -155,7 +159,7 @@ function* deleteRange(store: VersionedStore, range: KeyRange, budget: SliceBudge
 function* scanNewest(
   store: VersionedStore,
   range: KeyRange,
-  bytesPerKey: number,
+  readsValues: boolean,
   budget: SliceBudget | undefined,
   visit: (version: Version) => boolean,
 ): Sliced<boolean> {
@@ -163,13 +167,16 @@ function* scanNewest(
   for (let rest: KeyRange | undefined = range; rest !== undefined;) {
     if (budget?.isSpent) yield;
     const versions: Version[] = [];
+    // A page bounds the memory of a scan that has no budget, as during the replay at a start.
+    const page = new SliceBudget(defaultSliceLimits);
     let next: KeyRange | undefined;
     for (const [key, version] of store.reader.newest(rest)) {
-      if (budget?.isSpent || versions.length === pageKeys) {
+      if (budget?.isSpent || page.isSpent) {
         next = { key, end: range.end };
         break;
       }
-      budget?.spend(store.reader.itemsPerKey, key.length + bytesPerKey);
+      budget?.spend(store.reader.itemsPerKey, readBytes(key, version, readsValues));
+      page.spend(1, key.length);
       if (version !== undefined) versions.push(version);
     }
     if (!versions.every(visit)) return false;
@@ -177,9 +184,6 @@ function* scanNewest(
   }
   return true;
 }
-
-/** Bounds the memory of a scan that has no budget, as during the replay at a start. */
-const pageKeys = 2048;
 
 function refusalOf(store: VersionedStore, operation: Taken): StoreRefusal | undefined {
   switch (operation.kind) {

@@ -1,8 +1,7 @@
-import sortedBTree from 'sorted-btree';
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { transact } from './evaluator.js';
-import { oneKey, compareKeys } from './key-range.js';
-import { deferLease } from './large-deletions.js';
+import { withPrefix } from './key-range.js';
+import { deleteLeased } from './large-deletions.js';
 import { isTimed, type LeaseShare } from './leases.js';
 import type { VersionedStore } from './store.js';
 import {
@@ -73,26 +72,10 @@ function* revokeLease(
 ): Sliced<Outcome | StoreRefusal> {
   const lease = store.leases.get(id);
   if (lease === undefined) return 'lease-not-found';
-  if (!(yield* deferLease(store, id, budget))) yield* deleteLeased(store, id, budget);
+  yield* deleteLeased(store, id, withPrefix(''), budget);
   const changes = store.commit();
   store.leases.remove(lease);
   return { revision: store.revision, changes, succeeded: [] };
-}
-
-function* deleteLeased(store: VersionedStore, id: LeaseId, budget?: SliceBudget): Sliced<void> {
-  // Sorting an array cannot be interrupted.
-  const sorted = new sortedBTree.default<string, undefined>(undefined, compareKeys);
-  for (const key of store.leases.keys(id)) {
-    if (budget?.isSpent) yield;
-    budget?.spend(1, key.length);
-    sorted.set(key, undefined);
-  }
-  if (budget) store.beginDraft();
-  for (const key of sorted.keys()) {
-    if (budget?.isSpent) yield;
-    budget?.spend(store.reader.itemsPerKey, key.length);
-    store.delete(oneKey(key));
-  }
 }
 
 /** Renews the leases that exist, and returns their ids. */

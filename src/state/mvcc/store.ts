@@ -1,7 +1,8 @@
 import { HashSum, type Hash64 } from '../../runtime/hash.js';
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { hashesOutside, type ContentHash } from './content-hash.js';
-import { Chunk, type StoreEvent } from './chunk.js';
+import { Chunk, costOfChange, type StoreEvent } from './chunk.js';
+import { InheritedVersion } from './disk/inherited-version.js';
 import type { StoredVersions } from './disk/stored-versions.js';
 import { ErasedKeys, firstKeysToErase } from './erased-keys.js';
 import { isErasedBy, type Erasure } from './erasure.js';
@@ -21,6 +22,8 @@ import {
   liveBytesOf,
   noBytes,
   tombstoneOf,
+  valueBytesOf,
+  valueOf,
   versionOf,
   withOrigin,
   type Origin,
@@ -77,6 +80,10 @@ export class VersionedStore implements StoreCounters {
   lane: number | undefined;
   /** See `StateVersion.defersDeletions`. */
   defersDeletions = false;
+  /** A deletion that needs more memory is deferred even if that takes longer. It differs between replicas. */
+  tombstonesLimitBytes = Infinity;
+  /** The sum of `costOfChange` since the owner has reset it. Deferred deletions count too, so it is the same on all replicas. */
+  changedBytes = 0;
   /** Versions through this revision can be missing from the ranges that the group does not serve. It differs between replicas. */
   purgeRevision: number;
   /** The newest version of each key, unless it is in the state file. */
@@ -232,7 +239,8 @@ export class VersionedStore implements StoreCounters {
     };
   }
 
-  put(key: HashedBytes, value: HashedBytes, lease?: LeaseId): void {
+  /** @param value undefined if the key keeps its value */
+  put(key: HashedBytes, value: HashedBytes | undefined, lease?: LeaseId): void {
     const newest = this.#newestOf(key.text);
     const before = live(newest);
     if (before === undefined) this.#keyCount += 1;
@@ -573,7 +581,7 @@ export class VersionedStore implements StoreCounters {
   #change(
     newest: Version | undefined,
     key: HashedBytes,
-    value: HashedBytes,
+    value: HashedBytes | undefined,
     createRevision: number,
     version: number,
     lease: LeaseId | undefined,
@@ -583,10 +591,13 @@ export class VersionedStore implements StoreCounters {
     const draft = this.#draft?.chunk;
     if (this.#changes === 0 && draft === undefined) this.#history.begin(revision);
     const name = newest === undefined ? key.text : newest.key;
-    const change = withOrigin(
-      versionOf(name, key, value, createRevision, revision, this.#changes, version, lease),
+    const kept = value === undefined ? live(newest) : undefined;
+    const bytes = value ?? (kept === undefined ? noBytes : valueOf(kept));
+    let change = withOrigin(
+      versionOf(name, key, bytes, createRevision, revision, this.#changes, version, lease),
       origin,
     );
+    if (kept?.valueBytes !== undefined && this.stored) change = new InheritedVersion(change, this.stored);
     this.#count(change, newest);
     (draft ?? this.#history).add(change, newest);
     const leaseBefore = newest?.lease;
@@ -601,6 +612,7 @@ export class VersionedStore implements StoreCounters {
 
   #count(change: Version, superseded: Version | undefined): void {
     this.#changes += 1;
+    this.changedBytes += costOfChange(change.key.length, valueBytesOf(change));
     this.#versionCount += 1;
     this.#liveBytes += liveBytesOf(change) - liveBytesOf(superseded);
     this.#sum.add(change);

@@ -10,7 +10,7 @@ export class Unstored {
   readonly adopted: Version[] = [];
   /** The first revisions of the chunks whose counters an erasure has changed. */
   readonly recounted = new Set<number>();
-  /** Approximate memory. */
+  /** Approximate memory, plus the stored values that the commit must copy. */
   bytes = 0;
   /** A further change of a key counts as a part of one, because its commit needs no further page of the index. */
   changeCount = 0;
@@ -23,7 +23,9 @@ export class Unstored {
     this.#firstRevision = Math.min(this.#firstRevision, change.modRevision);
     this.changeCount += (superseded?.modRevision ?? -1) >= this.#firstRevision ? repeatedChange : 1;
     this.bytes +=
-      memoryBytesOf(change) + (superseded?.valueBytes === undefined ? 0 : memoryBytesOf(superseded));
+      memoryBytesOf(change) +
+      (change.valueBytes ?? 0) +
+      (superseded?.valueBytes === undefined ? 0 : memoryBytesOf(superseded));
     this.#remainder?.unstored.add(change, superseded);
     this.#remainder?.newest.set(change.key, change);
   }

@@ -3,26 +3,34 @@
 import type { SliceBudget } from '../../runtime/time-slices.js';
 import type { KeyRange } from './key-range.js';
 import type { VersionedStore } from './store.js';
-import type { Compare, Transaction, PutOperation, TransactionOperation } from './transaction.js';
-import type { LeaseId } from './version.js';
+import type { Transaction, PutOperation, TransactionOperation } from './transaction.js';
+import { valueBytesOf, type LeaseId, type Version } from './version.js';
 
-export const comparedBytes = (compare: Compare): number =>
-  compare.target === 'value' ? compare.operand.length : 0;
-
+/** What a put counts against the quota. Part of every state version. */
 export const writtenBytes = ({ key, value }: PutOperation): number => key.length + (value?.length ?? 0);
+
+export const readBytes = (key: string, version: Version | undefined, readsValue: boolean): number =>
+  key.length + (readsValue && version !== undefined ? valueBytesOf(version) : 0);
+
+/** As `writtenBytes`, with the value that the put keeps. */
+export const copiedBytes = (store: VersionedStore, put: PutOperation): number =>
+  put.value === undefined ? readBytes(put.key, store.get(put.key), true) : writtenBytes(put);
 
 /** Spends the work for the keys of a range, but stops counting when the budget is spent. */
 function spendOnRange(
   store: VersionedStore,
   range: KeyRange,
-  bytesPerKey: number,
+  readsValues: boolean,
   budget: SliceBudget,
 ): void {
-  budget.spend(1, range.key.length + bytesPerKey);
-  if (range.end === undefined) return;
-  for (const [key] of store.reader.newest(range)) {
+  budget.spend(1, range.key.length);
+  if (range.end === undefined) {
+    if (readsValues) budget.spend(0, readBytes('', store.get(range.key), true));
+    return;
+  }
+  for (const [key, version] of store.reader.newest(range)) {
     if (budget.isSpent) return;
-    budget.spend(store.reader.itemsPerKey, key.length + bytesPerKey);
+    budget.spend(store.reader.itemsPerKey, readBytes(key, version, readsValues));
   }
 }
 
@@ -34,7 +42,7 @@ export function spendOnTransaction(
 ): void {
   for (const compare of transaction.compares) {
     if (budget.isSpent) return;
-    spendOnRange(store, compare.range, comparedBytes(compare), budget);
+    spendOnRange(store, compare.range, compare.target === 'value', budget);
   }
   spendOnBranch(store, transaction.success, budget);
   spendOnBranch(store, transaction.failure, budget);
@@ -47,9 +55,9 @@ function spendOnBranch(
 ): void {
   for (const operation of branch) {
     if (budget.isSpent) return;
-    if (operation.kind === 'put') budget.spend(1, writtenBytes(operation));
+    if (operation.kind === 'put') budget.spend(1, copiedBytes(store, operation));
     else if (operation.kind === 'transaction') spendOnTransaction(store, operation.transaction, budget);
-    else if (operation.kind === 'delete') spendOnRange(store, operation.range, 0, budget);
+    else if (operation.kind === 'delete') spendOnRange(store, operation.range, false, budget);
   }
 }
 

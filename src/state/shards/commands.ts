@@ -155,7 +155,7 @@ function* applied(
       return withCompaction(before, kind.value);
     case 'lease': {
       if (before.sharding === undefined) return 'this cluster has no shards';
-      const { sharding, ...outcome } = applyLeaseStep(before.sharding, context, kind.value);
+      const { sharding, ...outcome } = yield* applyLeaseStep(before.sharding, context, kind.value);
       Object.assign(result, outcome);
       return sharding === before.sharding ? before : { ...before, sharding };
     }

@@ -1,12 +1,15 @@
 import { Phase, type LeaseName, type LeaseStep, type Sharding } from '../../../gen/synod/shard/v1/state.js';
+import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { oneKey } from '../mvcc/key-range.js';
+import { deleteLeased } from '../mvcc/large-deletions.js';
 import { isTimed, type Lease, type LeaseShare } from '../mvcc/leases.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import type { Admission } from '../mvcc/transaction.js';
 import type { LeaseId } from '../mvcc/version.js';
+import type { StateVersion } from '../versions.js';
 import { isReadable, isWritable } from './holdings.js';
 import { rootGroup } from './map.js';
-import { allKeys, cutAt, includes, overlaps, partsIn, type Span } from './spans.js';
+import { allKeys, cutAt, includes, keyRangeOf, overlaps, partsIn, type Span } from './spans.js';
 
 // Group 1 has each lease, with the spans in which it can have keys (S13). Another group has a copy, with the spans in which it accepts
 // further keys, as long as it has such spans or keys.
@@ -62,10 +65,10 @@ const hullOf = (spans: readonly Span[]): Span =>
 const acceptsSpan = ({ holdings }: Sharding, span: Span): boolean =>
   partsIn(holdings, span).every(isWritable);
 
-/** Keeps a copy only while it is needed. */
-function setCopy({ leases }: VersionedStore, lease: Lease, spans: readonly Span[]): void {
-  const [key] = spans.length > 0 ? [''] : leases.keys(lease.id);
-  if (key === undefined) leases.remove(lease);
+/** Keeps a copy only while it is needed. @param hasKeys saves a search that is long after a deferred deletion */
+function setCopy({ leases }: VersionedStore, lease: Lease, spans: readonly Span[], hasKeys?: boolean): void {
+  const isNeeded = spans.length > 0 || (hasKeys ?? leases.keys(lease.id).next().done !== true);
+  if (!isNeeded) leases.remove(lease);
   else if (spans.length + shareOf(lease).spans.length > 0)
     leases.set(withShare(lease, { spans: spans.slice(-limits.spans) }));
 }
@@ -131,8 +134,24 @@ function share({ leases }: VersionedStore, lease: Lease | undefined, span: Span)
   return nameOf(lease);
 }
 
+interface LeaseContext {
+  readonly store: VersionedStore;
+  readonly admits: Admission;
+  readonly version: Pick<StateVersion, 'boundsSlots'>;
+  readonly budget?: SliceBudget | undefined;
+}
+
 /** Returns whether keys are left in the span. */
-function end(store: VersionedStore, lease: Lease, span: Span): boolean {
+function* end({ store, version, budget }: LeaseContext, lease: Lease, span: Span): Sliced<boolean> {
+  if (!version.boundsSlots) return endFirstKeys(store, lease, span);
+  const hasKeys = yield* deleteLeased(store, lease.id, keyRangeOf(span), budget);
+  store.commit();
+  if (shareOf(lease).isCopy) setCopy(store, lease, [], hasKeys);
+  return false;
+}
+
+/** As `end`, before state version 15. */
+function endFirstKeys(store: VersionedStore, lease: Lease, span: Span): boolean {
   const keys = [...store.leases.keys(lease.id)].filter((key) => includes(span, key)).sort();
   for (const key of keys.slice(0, limits.keysPerEnd)) store.delete(oneKey(key));
   store.commit();
@@ -147,11 +166,12 @@ export interface LeaseOutcome {
   readonly isFull?: boolean;
 }
 
-export function applyLeaseStep(
+export function* applyLeaseStep(
   sharding: Sharding,
-  { store, admits }: { readonly store: VersionedStore; readonly admits: Admission },
+  context: LeaseContext,
   { lease: name, span = allKeys, kind }: LeaseStep,
-): LeaseOutcome {
+): Sliced<LeaseOutcome> {
+  const { store, admits } = context;
   if (name === undefined || kind === undefined) return { sharding };
   const present = store.leases.get(name.id);
   // A late step must not affect a later lease with the same id (S15).
@@ -171,7 +191,7 @@ export function applyLeaseStep(
       if (!acceptsSpan(sharding, span)) return { sharding, hasMore: true };
       return {
         sharding: withRaisedFence(sharding, name.id),
-        hasMore: named !== undefined && end(store, named, span),
+        hasMore: named !== undefined && (yield* end(context, named, span)),
       };
     case 'forget':
       store.advance(kind.value);

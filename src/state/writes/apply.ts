@@ -8,10 +8,17 @@ import type { Sliced } from '../../runtime/time-slices.js';
 import { leaseDenial, type Issuer } from '../administration.js';
 import { bytesWriteOf, type BytesWrite } from '../codec/write-decoder.js';
 import { textHashOf } from '../legacy/write-hash.js';
+import { recordedRepliesLimitBytes } from '../limits.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { runOperation } from '../mvcc/operation.js';
 import { hashBytes } from '../mvcc/version.js';
-import { notAvailable, type SessionOperation, type Result, type WriteResult } from '../operation.js';
+import {
+  notAvailable,
+  postponed,
+  type SessionOperation,
+  type Result,
+  type WriteResult,
+} from '../operation.js';
 import type { SlotContext } from '../parts/part.js';
 import { runOverGroups } from '../parts/shards.js';
 import { isFenced, rightsChanged, applyAuthChange } from '../parts/users.js';
@@ -31,7 +38,8 @@ import {
 /** An operation whose texts are hashed. */
 type Prepared = SessionOperation | BytesWrite;
 
-export function* applyWrite(context: SlotContext, write: Write): Sliced<Result> {
+/** @param isPostponed see slot-cost.ts */
+export function* applyWrite(context: SlotContext, write: Write, isPostponed: boolean): Sliced<Result> {
   const { state } = context;
   const { version, sessions } = state;
   const store = state.store.versions;
@@ -43,6 +51,7 @@ export function* applyWrite(context: SlotContext, write: Write): Sliced<Result> 
   if (write.batchSession !== undefined && version.numbersBatches)
     context.batchRefusal = sessions.beginBatch(write.batchSession);
   if (session === undefined && context.batchRefusal !== undefined) return context.batchRefusal;
+  if (isPostponed) return postponed;
 
   if (write.operation.kind !== 'text') {
     if (store === undefined) return notAvailable;
@@ -75,6 +84,10 @@ export function* applyWrite(context: SlotContext, write: Write): Sliced<Result> 
   }
   if (session !== undefined)
     sessions.record(session, result, version.recordsWriteHashes ? identity.hash : undefined);
+  if (version.boundsSlots && identity !== noIdentity) {
+    sessions.trim(recordedRepliesLimitBytes.ofSessions);
+    state.requests.trim(recordedRepliesLimitBytes.ofRequestIds);
+  }
   return result.kind === 'put' && requestId === undefined && store
     ? { kind: 'put', revision: store.revision }
     : result;

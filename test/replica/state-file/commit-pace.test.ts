@@ -99,7 +99,11 @@ describe('commits of small keys', () => {
     put(64, 2 ** 20);
     expect(keeper.isCongested).to.equal(true);
     fail(new Error('cancelled'));
-    expect([await moved, keeper.isCongested]).to.deep.equal(['Error: cancelled', false]);
+    expect(await moved).to.equal('Error: cancelled');
+    expect(keeper.isCongested, 'until the next attempt begins').to.equal(true);
+    void keeper.commit();
+    await turns();
+    expect(keeper.isCongested).to.equal(false);
   });
 
   it('end without sorting the keys that were written meanwhile', async () => {

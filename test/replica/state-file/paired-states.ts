@@ -44,9 +44,10 @@ export const textOf = (version: Version | undefined) =>
 export const bytesOf = (snapshot: { chunks(): Iterable<Uint8Array> }) =>
   Buffer.concat([...snapshot.chunks()]).toString('latin1');
 
-const newState = (initialStateVersion: number) =>
+const newState = (initialStateVersion: number, tombstonesLimitBytes: number) =>
   new KeyValueStateMachine({
     initialStateVersion,
+    tombstonesLimitBytes,
     sessionParameters: defaultSessionParameters,
     historyLimits: { historyBytes: 6000, chunkBytes: 400 },
     chunkLimitFragments: 5,
@@ -54,7 +55,7 @@ const newState = (initialStateVersion: number) =>
 
 /** Applies the same log to a state in memory and to one with a state file. */
 export class PairedStates {
-  readonly newState = () => newState(this.initialStateVersion);
+  readonly newState = () => newState(this.initialStateVersion, this.tombstonesLimitBytes);
   readonly memory: KeyValueStateMachine;
   keeper: StateKeeper;
   readonly #log: Uint8Array[] = [];
@@ -64,6 +65,7 @@ export class PairedStates {
     public disk: Disk,
     private readonly memoryBytes = 1000,
     private readonly initialStateVersion = stateVersions.maximum,
+    private readonly tombstonesLimitBytes = Infinity,
   ) {
     this.memory = this.newState();
     this.keeper = this.#keeperOf(new StateFiles(disk, []));

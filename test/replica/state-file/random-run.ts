@@ -16,7 +16,7 @@ import { cursorAt } from '../../../src/state/shards/move-steps.js';
 import { endless } from '../../../src/state/shards/spans.js';
 import { encodeChunk } from '../../../src/state/snapshot/wire.js';
 import type { Disk } from '../../../src/storage/disk.js';
-import { putting, transaction } from '../../state/driven-state.js';
+import { keeping, putting, transaction } from '../../state/driven-state.js';
 import { groupNamed } from '../../state/shards/two-groups.js';
 import { bytesOf, everything, instantClock, PairedStates, textOf } from './paired-states.js';
 
@@ -53,7 +53,12 @@ export class RandomRun {
     disk: Disk,
     private readonly random: Random,
   ) {
-    this.pair = new PairedStates(disk, this.#oneOf([100, 1000, 4000]), this.#oneOf([11, 13, 14]));
+    this.pair = new PairedStates(
+      disk,
+      this.#oneOf([100, 1000, 4000]),
+      this.#oneOf([11, 13, 14, 15]),
+      this.#oneOf([400, Infinity]),
+    );
     this.#compacts = random.below(2) === 0;
     this.#hasMoves = random.below(2) === 0;
     const command = mapCommand({ $case: 'join', value: { groups: [groupNamed('two')] } }, groupNamed('one'));
@@ -63,7 +68,7 @@ export class RandomRun {
   async run(rounds: number) {
     const { pair } = this;
     for (let round = 0; round < rounds; round += 1) {
-      if (this.random.below(rounds) < 2) pair.apply({ kind: 'raise-version', stateVersion: 14 });
+      if (this.random.below(rounds) < 2) pair.apply({ kind: 'raise-version', stateVersion: 15 });
       await this.write();
       await this.#oneOf([
         () => this.#during(pair.keeper.commit()),
@@ -195,6 +200,7 @@ export class RandomRun {
 
   #change(): TransactionOperation {
     if (this.random.below(5) === 0) return { kind: 'delete', range: this.#range() };
+    if (this.random.below(5) === 0) return keeping(this.#oneOf(keys), this.#oneOf([undefined, ...leases]));
     const value = this.random
       .hex(2)
       .padEnd(this.#oneOf([0, 0, 0, 0, 0, 9, shortValueBytes, shortValueBytes + 1, 4096]), '\xe9');

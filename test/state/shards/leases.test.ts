@@ -1,9 +1,11 @@
 import { expect } from 'chai';
 import { Step, type LeaseName, type LeaseStep } from '../../../gen/synod/shard/v1/state.js';
+import { atOnce } from '../../../src/runtime/time-slices.js';
 import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';
 import { entryBytes, usedBytes } from '../../../src/state/quota.js';
-import { fenceOf } from '../../../src/state/shards/leases.js';
+import { applyLeaseStep, fenceOf } from '../../../src/state/shards/leases.js';
+import type { Span } from '../../../src/state/shards/spans.js';
 import { named, putCommand } from '../../support/commands.js';
 import {
   copyAll,
@@ -129,11 +131,38 @@ describe('a lease with keys in another group', () => {
     expect(two.store.keyCount).to.equal(1);
   });
 
-  it('ends in several commands if it has many keys, and covers any number of spans', () => {
-    adopt();
-    for (let index = 0; index < 5000; index += 1) two.store.put(hashBytes(`a${index}`), hashBytes(''), id);
-    two.store.commit();
-    expect([end(two), end(two), two.store.keyCount]).to.deep.equal([true, false, 0]);
+  for (const boundsSlots of [false, true]) {
+    it(`ends in ${boundsSlots ? 'one command' : 'several commands before state version 15'} if it has many keys`, () => {
+      adopt();
+      const { store, state } = two;
+      for (let index = 0; index < 5000; index += 1) store.put(hashBytes(`a${index}`), hashBytes(''), id);
+      store.put(hashBytes('b'), hashBytes(''), id);
+      store.commit();
+      const context = { store, admits: () => true, version: { boundsSlots } };
+      const endIn = (span: Span) =>
+        atOnce(
+          applyLeaseStep(state.administration.sharding!, context, {
+            lease,
+            span,
+            kind: { $case: 'end', value: true },
+          }),
+        ).hasMore;
+      const span = { start: 'a', end: 'b' };
+      expect([endIn(span), endIn(span), store.keyCount, store.leases.size]).to.deep.equal([
+        !boundsSlots,
+        false,
+        1,
+        1,
+      ]);
+      expect([endIn({ start: 'b', end: 'c' }), store.keyCount, store.leases.size]).to.deep.equal([
+        false,
+        0,
+        0,
+      ]);
+    });
+  }
+
+  it('covers any number of spans', () => {
     const starts = Array.from({ length: 40 }, (_, index) => `k${index}/`);
     for (const start of starts) share({ start, end: `${start}z` });
     expect(one.store.leases.get(id)!.share!.spans).to.have.length.below(33);

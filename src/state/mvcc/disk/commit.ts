@@ -1,9 +1,9 @@
 import { rowsOf, TableBatch } from '../../../runtime/table.js';
-import type { Chunk } from '../chunk.js';
+import { shortValueBytes, type Chunk } from '../chunk.js';
 import type { Erasure } from '../erasure.js';
 import { DeferredTombstone, type RangeDeletion } from '../range-deletion.js';
 import type { VersionedStore } from '../store.js';
-import { endsVersion, isTombstone, live, liveBytesOf, type Version } from '../version.js';
+import { endsVersion, isTombstone, live, liveBytesOf, valueBytesOf, type Version } from '../version.js';
 import type { StoreTotals } from '../view.js';
 import { putCounters } from './counters.js';
 import type { KeyCounts } from './key-counts.js';
@@ -16,7 +16,7 @@ import {
   type PendingDeletion,
 } from './pending-deletions.js';
 import { Purge, putErasures } from './purge.js';
-import { deleteVersion, putVersion, StoredVersion } from './record.js';
+import { deleteVersion, putVersion, StoredVersion, type Links } from './record.js';
 import { SpanUpdate } from './span-update.js';
 import type { FileProgress, StoredVersions } from './stored-versions.js';
 
@@ -29,6 +29,12 @@ interface Head extends Place {
   /** Whether the key existed before the commit. */
   readonly existed: boolean;
 }
+
+/** The unit of `upkeepLimit`. However small a change is, a start must replay it, and its commit can hold a page of the index in memory. */
+export const commitBytesPerChange = 1024;
+
+/** A tombstone has its key in its record and in the index, and the commit keeps a third copy. */
+const upkeepOf = (key: string): number => 1 + Math.floor((3 * key.length) / commitBytesPerChange);
 
 /** Brings a state file up to the present revision of its store. The store can change while the batch is encoded and written. */
 export class StoreCommit {
@@ -45,6 +51,7 @@ export class StoreCommit {
   /** By revision. */
   readonly #pending = new Map<number, PendingDeletion>();
   readonly #spans: SpanUpdate | undefined;
+  #earlyValues = new TableBatch();
   #counts: KeyCounts | undefined;
   #swept: Place;
   #nextNumber: number;
@@ -110,6 +117,26 @@ export class StoreCommit {
     putCounters(batch, this.#totals, this.#progress);
   }
 
+  /**
+   * A commit holds its rows in memory three times, so the long values of a large one are committed before it, in parts. No row refers to
+   * them until `batch` follows, and after a crash the replay writes the same values again. Returns the next part if it is due.
+   */
+  takeEarlyValues(isLast: boolean): TableBatch | undefined {
+    const values = this.#earlyValues;
+    if (values.bytes <= (isLast ? 0 : this.#usualBytes / 2)) return undefined;
+    this.#earlyValues = new TableBatch();
+    return values;
+  }
+
+  get #usualBytes(): number {
+    return this.upkeepLimit * commitBytesPerChange;
+  }
+
+  #put(address: string, version: Version, links?: Links): void {
+    const values = this.batch.bytes > 1.5 * this.#usualBytes ? this.#earlyValues : this.batch;
+    putVersion(this.batch, address, version, this.isSummarized, links, values);
+  }
+
   /** To be called when the batch is committed, and not during a draft. */
   complete(): void {
     this.stored.advance(this.#progress, this.#counts, [...this.#pending.values()]);
@@ -169,7 +196,8 @@ export class StoreCommit {
         this.#writeTombstone(tombstone);
         nextIndex += 1;
         yield tombstone.key.length;
-        if ((restKeys -= 1) === 0) break;
+        restKeys -= upkeepOf(tombstone.key);
+        if (restKeys <= 0) break;
       }
       const indexedKeys = this.#pending.get(record.revision)?.indexedKeys ?? 0;
       const isStored = record.revision <= stored.progress.revision;
@@ -239,11 +267,14 @@ export class StoreCommit {
     }
     if (isWritten) {
       if (before !== undefined) this.#keep(before);
-      putVersion(batch, addressOf(modRevision, index), change, this.isSummarized, { previous, shortcut });
+      this.#put(addressOf(modRevision, index), change, { previous, shortcut });
+    } else if (before !== undefined && valueBytesOf(before.version) > shortValueBytes) {
+      // An interrupted commit can have left this value; see `takeEarlyValues`.
+      batch.delete(sections.values + stored.addressOf(before));
     }
     const existed = before?.existed ?? live(superseded) !== undefined;
     this.#heads.set(key, { version: change, modRevision, number: index, shortcut, isWritten, existed });
-    return liveBytesOf(change);
+    return key.length + valueBytesOf(change);
   }
 
   #index(head: Head): number {
@@ -259,8 +290,7 @@ export class StoreCommit {
   }
 
   #keep(head: Head): void {
-    if (!head.isWritten && !isTombstone(head.version))
-      putVersion(this.batch, this.stored.addressOf(head), head.version, this.isSummarized);
+    if (!head.isWritten && !isTombstone(head.version)) this.#put(this.stored.addressOf(head), head.version);
   }
 
   /** The place of the newest stored version of a key. */

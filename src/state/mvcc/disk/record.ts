@@ -50,13 +50,17 @@ function longRowBytes(valueBytes: number, fillsPages: boolean): number {
   return fillsPages && remainderBytes <= shortValueBytes ? valueBytes - remainderBytes : valueBytes;
 }
 
-/** @param fillsPages see `StateVersion.hasSummarizedKeys` */
+/**
+ * @param fillsPages see `StateVersion.hasSummarizedKeys`
+ * @param values receives the row of a long value
+ */
 export function putVersion(
   batch: TableBatch,
   address: string,
   version: Version,
   fillsPages: boolean,
   links: Links = {},
+  values = batch,
 ): void {
   const { key, value, lease = '', origin } = version;
   const rowBytes = longRowBytes(value.length, fillsPages);
@@ -82,7 +86,7 @@ export function putVersion(
   const leaseEnd = writeBinaryString(buffer, lease, writeBinaryString(buffer, key, start + at.key));
   const valueStart = origin ? buffer.writeDoubleLE(origin.revision, leaseEnd) : leaseEnd;
   writeBinaryString(buffer, value.slice(rowBytes), valueStart);
-  if (rowBytes > 0) batch.put(sections.values + address, value.slice(0, rowBytes));
+  if (rowBytes > 0) values.put(sections.values + address, value.slice(0, rowBytes));
 }
 
 /** Writes a stored record again, with a link to its previous version. */
