@@ -28,3 +28,10 @@ export const limits = {
   /** A log does not grow by more frames between two Hellos. */
   leadFrames: 2 ** 20,
 } as const;
+
+/** Approximate memory of a slot, without its value. */
+const slotOverheadBytes = 512;
+
+/** Approximate memory of the slots that an engine holds. */
+export const logMemoryBytes = (slotCount: number, valueBytes: number): number =>
+  slotOverheadBytes * slotCount + valueBytes;

@@ -19,6 +19,8 @@ import { packPart } from './log-part.js';
 
 /** The backlog leaves this much of the disk free, and as much again as it takes itself. */
 const leastFreeBytes = 256 * 2 ** 20;
+/** A transfer needs a smaller margin, because its slots would otherwise take the same space in the log. */
+const leastFreeInTransferBytes = 64 * 2 ** 20;
 
 export interface BacklogOptions {
   readonly files: BacklogFiles;
@@ -104,18 +106,28 @@ export class Backlog {
     if (needed === Infinity) return needed;
     const freeBytes = (await files.disk.freeBytes?.()) ?? 0;
     if (freeBytes >= leastFreeBytes + files.bytesFrom(0)) return needed;
+    const transferred = this.#firstNeededByTransfers();
+    if (transferred < Infinity && freeBytes >= leastFreeInTransferBytes) {
+      await files.dropBelow(transferred);
+      return transferred;
+    }
     await this.drop('the disk is nearly full');
     return undefined;
   }
 
+  #firstNeededByTransfers(): Slot {
+    const { files, log, activeTransferSlots } = this.options;
+    const available = files.firstSlot ?? log.status().floor;
+    const needed = activeTransferSlots().map((slot) => slot + 1);
+    return Math.min(...needed.filter((slot) => slot >= available));
+  }
+
   #firstNeeded(through: Slot): Slot {
-    const { files, registry, state, log, activeTransferSlots } = this.options;
+    const { files, registry, state, log } = this.options;
     const { liveBytes = 0, historyBytes = 0, keyCount = 0 } = state.versions ?? {};
     const snapshotBytes = liveBytes + historyBytes + entryBytes * keyCount;
     const available = files.firstSlot ?? log.status().floor;
-    const needed = activeTransferSlots()
-      .map((slot) => slot + 1)
-      .filter((slot) => slot >= available);
+    const needed = [this.#firstNeededByTransfers()];
     for (const peer of registry.peers) {
       const doneEnd = (registry.watermarks.throughOf(peer) ?? -1) + 1;
       const decidedEnd = Math.max(doneEnd, (registry.peer(peer).decidedThrough ?? -1) + 1);

@@ -1,4 +1,5 @@
 import type { Slot } from '../../replicated-log/ids.js';
+import { logMemoryBytes } from '../../replicated-log/limits.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { Snapshotable, StateSnapshot } from '../../replicated-log/state-machine.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -315,7 +316,7 @@ export class LogCompactor {
 
   /** Truncates a log that exceeds its limit, as far as the last snapshot and the agreed checkpoint allow. */
   async #truncate(): Promise<void> {
-    const { log, storage, agreedThrough, limits, backlog, activeTransferSlots, isAheadOfLog } = this.#options;
+    const { log, storage, agreedThrough, limits, backlog, isAheadOfLog } = this.#options;
     if (!this.#isOverLimit() || storage?.log.hasSpace === false || isAheadOfLog?.() === true) return;
     const covered = storage === undefined ? log.applied : this.#covered;
     const agreed = agreedThrough();
@@ -328,8 +329,32 @@ export class LogCompactor {
     const wanted = Math.min(covered, agreed, ...needed);
     // Without a backlog, the slots that a transfer needs stay in memory.
     const isKept = wanted >= log.status().floor && (await backlog?.keep(wanted)) === true;
-    const through = isKept ? wanted : Math.min(wanted, ...activeTransferSlots());
+    const through = isKept ? wanted : Math.min(wanted, ...this.#transfersInMemory());
     if (through >= log.status().floor && !this.#closed) await log.truncate(through);
+  }
+
+  /**
+   * The slots after which the log stays in memory for a transfer. The oldest transfer loses its log when that is too large, and its
+   * receiver then needs another snapshot. For a state in memory, that is by then less to send than the log.
+   */
+  #transfersInMemory(): Slot[] {
+    const { log, limits, state, keeper, logger, activeTransferSlots } = this.#options;
+    const { held, heldBytes, floor } = log.status();
+    const slots = activeTransferSlots().filter((slot) => slot + 1 >= floor);
+    const stateBytes = (state.versions?.liveBytes ?? 0) + (state.historyBytes ?? 0);
+    const limitBytes = Math.max(
+      maxOverrun * Math.max(limits.bytes, defaultLogLimits.bytes),
+      keeper?.isInCharge === true ? 0 : stateBytes,
+    );
+    if (logMemoryBytes(held, heldBytes) <= limitBytes || !slots.includes(floor - 1)) return slots;
+    logger.warn(
+      'backlog-dropped',
+      'dropped the writes during a transfer: its receiver may need another snapshot',
+      {
+        why: 'they do not fit into memory; write less, or raise --log-limit-bytes',
+      },
+    );
+    return slots.filter((slot) => slot >= floor);
   }
 
   /** Deletes segments that are truncated and covered by a durable snapshot. Retried later if the disk is full. */

@@ -320,7 +320,7 @@ describe('the log compactor', () => {
       expect(fixture.truncations).to.deep.equal([12, 49]);
     });
 
-    it('never beyond the snapshot of an active transfer', async () => {
+    it('not beyond the snapshot of an active transfer', async () => {
       await grown();
       fixture.transfers = [30, 20];
       fixture.held = 100 * limits.slots;
@@ -330,6 +330,21 @@ describe('the log compactor', () => {
       await fixture.run();
       expect(fixture.truncations).to.deep.equal([20, 49]);
     });
+
+    for (const excess of [{ heldBytes: 65 * 2 ** 20 }, { held: 140_000 }])
+      it(`beyond the oldest transfer once the log has ${JSON.stringify(excess)}`, async () => {
+        await grown();
+        fixture.transfers = [30, 20];
+        await fixture.run();
+        Object.assign(fixture, excess);
+        await fixture.clock.runUntil(() => fixture.truncations.length > 1, 1000);
+        Object.assign(fixture, { held: undefined, heldBytes: 0 });
+        await fixture.run();
+        expect(fixture.truncations).to.deep.equal([20, 30]);
+        fixture.transfers = [20];
+        await fixture.run();
+        expect(fixture.truncations).to.deep.equal([20, 30, 49]);
+      });
 
     it('not again at the same slot', async () => {
       await grown();
