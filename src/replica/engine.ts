@@ -85,7 +85,7 @@ export interface EngineOptions<Link, Recovered> {
   readonly roundTimeoutMs: number;
   /** Time without heartbeats after which a new leader is elected; ignored by engines without a leader. */
   readonly electionTimeoutMs: number;
-  /** A replica that has lost its state can truncate nothing, so `omnipaxos` accepts no entries beyond this size until it has one. */
+  /** A replica that waits for a state can truncate nothing, so it accepts no entries beyond this size until it has one. */
   readonly statelessLogBytes?: number | undefined;
   /** Called when this replica needs slots that `peer` has compacted; the log of `peer` starts at `firstSlot`. */
   readonly onSnapshotRequired: (peer: ReplicaId, firstSlot: Slot) => void;

@@ -5,6 +5,7 @@ import { paxosJournal, paxosRecordToLog } from '../engines/paxos/records.js';
 import { recoverPaxos, type RecoveredPaxos } from '../engines/paxos/recovery.js';
 import { batchCheck } from '../replicated-log/batch-check.js';
 import type { Slot } from '../replicated-log/ids.js';
+import { limits, logMemoryBytes } from '../replicated-log/limits.js';
 import type { Engine, EngineFactory, EngineOptions, StoredValue } from './engine.js';
 
 /** A log of independent Paxos instances, one for each slot. */
@@ -31,11 +32,16 @@ export const paxosEngine: EngineFactory<PaxosLink, RecoveredPaxos, PaxosEngine> 
 
 function open(options: EngineOptions<PaxosLink, RecoveredPaxos>): PaxosEngine {
   const { clock, random, trace, fatal, recovered, loadedThrough } = options;
+  // The slots that are applied next always have room, so a full log never keeps the replica from catching up (R12).
+  const hasRoomFor = (slot: Slot): boolean =>
+    slot <= (log.applied ?? -1) + limits.windowSlots ||
+    logMemoryBytes(peer.heldInstances, peer.heldBytes) <= (options.statelessLogBytes ?? Infinity);
   const peer = new PaxosPeer({
     registry: options.registry,
     links: options.links,
     journal: paxosJournal(options.journal),
     voteGuard: options.voteGuard,
+    hasRoomFor,
     checkValue: batchCheck(options.stateMachine),
     ...(recovered === undefined ? {} : { recovered }),
     clock,

@@ -102,22 +102,24 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
       expect(cluster.snapshots()).to.be.above(0);
     });
 
-    it('holds the writes during a transfer, however many they are', async () => {
-      const cluster = await afterAbsence();
-      await cluster.write(60, 2000);
-      // Only the sender keeps these writes, and a follower that is cut off from its leader never catches up.
-      const other = cluster.proposer === 1 ? 2 : 1;
-      cluster.cut(3, other);
-      cluster.boot(3);
-      await cluster.until(() => cluster.snapshots() > 0);
-      cluster.isolate(3);
-      expect(await cluster.write(60, 2000), 'slots in memory').to.be.below(5 * limitSlots);
-      cluster.heal();
-      cluster.cut(3, other);
-      await cluster.expectCaughtUp();
-      await cluster.until(() => cluster.count('backlog-applied') > 0);
-      expect(cluster.snapshots()).to.equal(1);
-    });
+    for (const freeMiB of [1000, 100])
+      it(`holds the writes during a transfer, however many they are, with ${freeMiB} MiB of disk`, async () => {
+        const cluster = await afterAbsence();
+        await cluster.write(60, 2000);
+        for (const id of [1, 2]) cluster.machine(id).disk.capacityBytes = freeMiB * 2 ** 20;
+        // Only the sender keeps these writes, and a follower that is cut off from its leader never catches up.
+        const other = cluster.proposer === 1 ? 2 : 1;
+        cluster.cut(3, other);
+        cluster.boot(3);
+        await cluster.until(() => cluster.snapshots() > 0);
+        cluster.isolate(3);
+        expect(await cluster.write(60, 2000), 'slots in memory').to.be.below(5 * limitSlots);
+        cluster.heal();
+        cluster.cut(3, other);
+        await cluster.expectCaughtUp();
+        await cluster.until(() => cluster.count('backlog-applied') > 0);
+        expect(cluster.snapshots()).to.equal(1);
+      });
 
     const failures: Record<string, (cluster: Awaited<ReturnType<typeof largeCluster>>, id: number) => void> =
       {
@@ -167,24 +169,51 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
   });
 }
 
+function damageState(cluster: SimulatedCluster) {
+  const { disk } = cluster.machine(3);
+  const file = disk.fileNames().find((name) => /^state-\d+$/.test(name))!;
+  disk.flipBit(file, 40, 1);
+}
+
+/** Returns a function that ends the delay. */
+function delayTransfers(cluster: SimulatedCluster) {
+  let isDelayed = true;
+  for (const { snapshotProvider } of [cluster.replica(1), cluster.replica(2)]) {
+    const handlePull = snapshotProvider.handlePull.bind(snapshotProvider);
+    snapshotProvider.handlePull = async function* (...call) {
+      if (!isDelayed) yield* handlePull(...call);
+    };
+  }
+  return () => void (isDelayed = false);
+}
+
+describe(`A replica of paxos that fetches a state (seed ${seed})`, () => {
+  for (const cause of ['damage', 'an absence'])
+    it(`holds a limited log after ${cause}, and then catches up and votes with only one peer left`, async () => {
+      const cluster = await largeCluster('paxos');
+      await cluster.write(80);
+      cluster.crash(3);
+      if (cause === 'damage') damageState(cluster);
+      else await cluster.write(80);
+      const resumeTransfers = delayTransfers(cluster);
+      cluster.boot(3);
+      await cluster.pass(2000);
+      await cluster.write(60, 10_000);
+      expect(cluster.replica(3).engine.log.status().heldBytes).to.be.below(6 * 64 * 1024);
+      cluster.crash(2);
+      resumeTransfers();
+      await cluster.expectCaughtUp();
+      await cluster.run(cluster.clerk().put('with', 'the votes of 1 and 3'));
+    });
+});
+
 describe(`A replica of omnipaxos that has lost its state (seed ${seed})`, () => {
   it('does not lead, holds a limited log during the transfer, and catches up afterwards', async () => {
     const cluster = await largeCluster('omnipaxos');
     await cluster.write(40);
     cluster.crash(3);
-    const { disk } = cluster.machine(3);
-    disk.flipBit(
-      disk.fileNames().find((name) => /^state-\d+$/.test(name))!,
-      40,
-      1,
-    );
-    let isDelayed = true;
-    for (const { snapshotProvider } of [cluster.replica(1), cluster.replica(2)]) {
-      const handlePull = snapshotProvider.handlePull.bind(snapshotProvider);
-      snapshotProvider.handlePull = async function* (...call) {
-        if (!isDelayed) yield* handlePull(...call);
-      };
-    }
+    damageState(cluster);
+    const resumeTransfers = delayTransfers(cluster);
     cluster.boot(3);
     await cluster.pass(2000);
     const leader = cluster.replica(3).engine.leader!.replica!;
@@ -195,7 +224,7 @@ describe(`A replica of omnipaxos that has lost its state (seed ${seed})`, () => 
     const { applied, heldBytes } = cluster.replica(3).engine.log.status();
     expect(applied).to.equal(undefined);
     expect(heldBytes).to.be.within(4 * 64 * 1024, 5 * 64 * 1024);
-    isDelayed = false;
+    resumeTransfers();
     await cluster.expectCaughtUp();
   });
 });

@@ -18,6 +18,7 @@ export interface DecisionsOptions {
   readonly client: PeerClient;
   readonly trace: Trace;
   readonly isClosed: () => boolean;
+  readonly hasRoomFor: (slot: Slot) => boolean;
   /** Called once per slot, before its decision is on disk. */
   readonly onDecided: (slot: Slot, value: Uint8Array) => void;
   /** Called when a slot is decided whose value this peer does not have. */
@@ -87,12 +88,14 @@ export class Decisions {
 
   /** Resolves with the last slot received; undefined if none. */
   async fetch(peer: ReplicaId, firstSlot: Slot, lastSlot: Slot): Promise<Slot | undefined> {
-    const { client, isClosed } = this.#options;
-    if (isClosed()) return undefined;
+    const { client, isClosed, hasRoomFor } = this.#options;
+    if (isClosed() || !hasRoomFor(firstSlot)) return undefined;
     const reply = await client.learn(peer, { firstSlot, lastSlot });
     if (reply === undefined || !this.agreeWith(peer, reply.decided)) return undefined;
     if (reply.compacted !== undefined) this.handlePeerCompacted(peer, firstSlot, reply.compacted.floor);
     else this.#peerFloors.set(peer, Math.min(this.floorOf(peer), firstSlot));
+    // Other pages can have arrived meanwhile.
+    if (!hasRoomFor(reply.decided[0]?.slot ?? firstSlot)) return undefined;
     for (const { slot, value } of reply.decided) this.#storeInBackground(slot, value);
     return reply.decided.at(-1)?.slot;
   }

@@ -33,6 +33,7 @@ export interface LocalAcceptorOptions {
   readonly journal: Journal<PaxosRecord>;
   readonly voteGuard: VoteGuard;
   readonly abstention: SlotRange | undefined;
+  readonly hasRoomFor: (slot: Slot) => boolean;
   readonly trace: Trace;
   /** Called on an invariant violation or a journal failure. */
   readonly onFailure: (error: unknown) => void;
@@ -142,6 +143,7 @@ export class LocalAcceptor {
     const isFarAhead = slot > (instances.decidedThrough ?? -1) + limits.leadSlots;
     if (!voteGuard.canVote || isFarAhead || slot <= (this.#abstention?.last ?? -1))
       return refused('not-voting');
+    if (!this.#options.hasRoomFor(slot)) return refused('not-voting');
     try {
       const { state, step } = transition(instances.find(slot)?.acceptor ?? initialAcceptorState);
       if (step.records.length > 0 && !journal.hasSpace) return refused('no-space');

@@ -58,6 +58,8 @@ export interface PaxosPeerOptions {
    * or the sender repeats it at its own address. Default: every value is valid, and every decision is believed.
    */
   readonly checkValue?: CheckValue;
+  /** Whether this peer may propose, vote for or fetch a value of a slot now. Default: always. */
+  readonly hasRoomFor?: (slot: Slot) => boolean;
   /** State recovered from the journal; default: none. */
   readonly recovered?: RecoveredPaxos;
   readonly clock: Clock;
@@ -85,6 +87,7 @@ export class PaxosPeer {
   readonly #rounds: DurableRound;
   readonly #truncation: LogTruncation;
   readonly #voteGuard: VoteGuard;
+  readonly #hasRoomFor: (slot: Slot) => boolean;
   readonly #client: PeerClient;
   readonly #checks: MessageChecks;
   readonly #decisions: Decisions;
@@ -118,6 +121,7 @@ export class PaxosPeer {
     this.isRecovered = recovered !== undefined;
     this.#journal = journal;
     this.#voteGuard = voteGuard;
+    this.#hasRoomFor = options.hasRoomFor ?? (() => true);
     this.#trace = trace;
     this.#onFatalError = options.onFatalError ?? crashProcess;
     this.#unapplied = new Map(recovered?.unapplied);
@@ -137,6 +141,7 @@ export class PaxosPeer {
       journal,
       voteGuard,
       abstention: recovered?.abstention,
+      hasRoomFor: this.#hasRoomFor,
       trace,
       onFailure: (error) => this.#fail(error),
       onDecisionDurable: (slot) => this.#handleDecisionDurable(slot),
@@ -174,6 +179,7 @@ export class PaxosPeer {
   start(slot: Slot, value: Uint8Array, preparesNext = false): void {
     this.#checkSlot(slot);
     if (this.#closed || this.#truncation.isTruncated(slot)) return;
+    if (!this.#hasRoomFor(slot)) return;
     // There are no proposals for a slot whose voters are not known yet (R17). The caller starts it again.
     const epoch = this.registry.epochs.at(slot);
     if (epoch === undefined) return;
@@ -431,6 +437,7 @@ export class PaxosPeer {
       client: this.#client,
       trace: this.#trace,
       isClosed: () => this.#closed,
+      hasRoomFor: this.#hasRoomFor,
       onDecided: (slot, value) => {
         this.#onDecided.emit(slot, value);
         this.#reportOvertaken();
