@@ -46,8 +46,8 @@ export interface ServerCall {
   readonly socket: Duplex;
   readonly flow: FlowControl;
   /**
-   * Called at most once, if the call ends before the handler ended it: the client cancelled or disconnected, or the deadline
-   * passed. Set it in the turn in which the handler is called.
+   * Called at most once, if the call ends before the handler ended it: the client cancelled or disconnected, the deadline
+   * passed, or the handler threw. Set it in the turn in which the handler is called.
    */
   onCancel: (() => void) | undefined;
   /**
@@ -62,7 +62,7 @@ export interface ServerCall {
    * @param onSent called when the connection has taken all bytes of the message
    */
   send(message: Uint8Array, onSent?: () => void): boolean;
-  /** Ends the call after all messages that were sent. */
+  /** Ends the call after all messages that were sent. Only the first status counts. */
   end(status: CallStatus): void;
   /**
    * Sends the only message, whose bytes must not change afterwards, and the status OK; a short one in one write.

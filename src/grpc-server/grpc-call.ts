@@ -86,6 +86,8 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   private delivery: NodeJS.Immediate | undefined;
   /** Parts of a reply are missing. */
   private isWithinMessage = false;
+  /** The status waits behind postponed replies. */
+  private isEnding = false;
   private deadline: Deadline | undefined;
   private startMs: number | undefined;
   private code: number = statusCode.cancelled;
@@ -286,8 +288,12 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
       this.cancel({ code: error.code, message: error.message });
       return;
     }
-    this.end({ code: statusCode.unknown, message: 'the handler failed' });
+    const { onCancel } = this;
+    // Later replies would hide from the client that one is missing.
+    this.host.sendQueue.dropPostponed(this);
+    this.sendStatus({ code: statusCode.unknown, message: 'the handler failed' });
     this.options.onHandlerError(error, this.path);
+    if (onCancel !== undefined) this.guard(onCancel);
   }
 
   override cancelByServer(): void {
@@ -305,11 +311,12 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     this.code = status.code;
     // A client that does not take what is queued would not receive the status either.
     if (this.isHeldBack || this.isWithinMessage) this.reset(errorCode.cancel);
-    else this.end(status);
+    else this.sendStatus(status);
     if (onCancel !== undefined) this.guard(onCancel);
   }
 
   whenTaken(send: () => void): void {
+    if (this.isEnding) return;
     const { sendQueue } = this.host;
     if (!this.isBackedUp) send();
     else if (!this.isFinished) {
@@ -338,17 +345,25 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   }
 
   end(status: CallStatus): void {
-    if (this.isFinished) return;
+    if (this.isEnding) return;
     const { sendQueue } = this.host;
-    if (sendQueue.hasPostponed(this)) {
-      sendQueue.postpone(this, () => this.end(status));
+    this.isEnding = sendQueue.hasPostponed(this);
+    if (this.isEnding) sendQueue.postpone(this, () => this.sendStatus(status));
+    else this.sendStatus(status);
+  }
+
+  private sendStatus(status: CallStatus): void {
+    if (this.isFinished) return;
+    this.code = status.code;
+    this.onCancel = undefined;
+    if (this.isWithinMessage) {
+      // No status can follow half a message. The clients of etcd resume their watches after this error.
+      this.reset(errorCode.internalError);
       return;
     }
     // Only errors may come without separate headers.
     if (status.code === statusCode.ok) this.sendMetadata([]);
     const fields = statusFields(status);
-    this.code = status.code;
-    this.onCancel = undefined;
     if (this.areHeadersSent) this.finish(encodeFields(fields));
     else this.finish(encodeFields([...responseFields, ...fields]));
   }

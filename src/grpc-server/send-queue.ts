@@ -84,13 +84,16 @@ export class SendQueue {
     this.run();
   }
 
+  dropPostponed(stream: QueuedStream): void {
+    const replies = this.postponed.get(stream);
+    if (replies === undefined) return;
+    this.postponed.delete(stream);
+    this.countPostponed(-replies.length);
+  }
+
   remove(stream: QueuedStream): void {
     this.waiting.delete(stream);
-    const replies = this.postponed.get(stream);
-    if (replies !== undefined) {
-      this.postponed.delete(stream);
-      this.countPostponed(-replies.length);
-    }
+    this.dropPostponed(stream);
     // The queue may have room again.
     if (this.postponed.size > 0) this.run();
   }

@@ -29,6 +29,8 @@ export interface HandlerHooks {
   readonly onMalformed?: (problem: string) => void;
   /** Called when a handler throws anything but `CallError`. The client receives INTERNAL. */
   readonly onFailure?: (error: unknown) => void;
+  /** Translates an error in the encoding of a unary reply, whose values can be gone when a slow client takes it. */
+  readonly toEncodingError?: ((error: unknown) => unknown) | undefined;
   /** The address of the leader if that is another replica. Sent with each reply of a unary method. */
   readonly leader?: (() => string | undefined) | undefined;
   /** The largest request. Default: the limit of the server. */
@@ -87,13 +89,14 @@ export function mountUnary<Reply>(
       // Thousands of calls can be cancelled at once, when a client disconnects.
       if (!signal.aborted) call.end(toCallStatus(failure));
     };
-    const respond = (reply: Reply): void => {
-      try {
-        call.whenTaken(() => call.reply(serialize(reply), hooks.leader && leaderTrailers(hooks.leader())));
-      } catch (error) {
-        fail(error);
-      }
-    };
+    const respond = (reply: Reply): void =>
+      call.whenTaken(() => {
+        try {
+          call.reply(serialize(reply), hooks.leader && leaderTrailers(hooks.leader()));
+        } catch (error) {
+          fail(hooks.toEncodingError?.(error) ?? error);
+        }
+      });
     try {
       handler(message, { signal, call }, respond, fail);
     } catch (error) {

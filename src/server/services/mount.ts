@@ -11,7 +11,7 @@ import {
 } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
 
-export interface MountOptions extends Omit<HandlerHooks, 'receiveLimitBytes'> {
+export interface MountOptions extends Omit<HandlerHooks, 'receiveLimitBytes' | 'toEncodingError'> {
   /** Undefined if every client may call every method. */
   readonly access: AccessControl | undefined;
   /** Returns `MethodContext.intercept` for a call. */
@@ -32,7 +32,12 @@ export function mount(server: Server, methods: readonly Method[], options: Mount
   const table = new MethodTable(methods, access);
   for (const method of table.methods) {
     const { path, receiveLimitBytes, namesLeader } = method;
-    const hooks = { ...reports, receiveLimitBytes, leader: namesLeader === true ? leader : undefined };
+    const hooks = {
+      ...reports,
+      receiveLimitBytes,
+      toEncodingError: method.toError,
+      leader: namesLeader === true ? leader : undefined,
+    };
     if (method.kind === 'unary')
       mountUnary(
         server,
