@@ -136,7 +136,7 @@ describe('a lease with keys in another group', () => {
       adopt();
       const { store, state } = two;
       for (let index = 0; index < 5000; index += 1) store.put(hashBytes(`a${index}`), hashBytes(''), id);
-      store.put(hashBytes('b'), hashBytes(''), id);
+      store.put(hashBytes('az'), hashBytes(''), id);
       store.commit();
       const context = { store, admits: () => true, version: { boundsSlots } };
       const endIn = (span: Span) =>
@@ -147,14 +147,14 @@ describe('a lease with keys in another group', () => {
             kind: { $case: 'end', value: true },
           }),
         ).hasMore;
-      const span = { start: 'a', end: 'b' };
+      const span = { start: 'a', end: 'az' };
       expect([endIn(span), endIn(span), store.keyCount, store.leases.size]).to.deep.equal([
         !boundsSlots,
         false,
         1,
         1,
       ]);
-      expect([endIn({ start: 'b', end: 'c' }), store.keyCount, store.leases.size]).to.deep.equal([
+      expect([endIn({ start: 'az', end: 'b' }), store.keyCount, store.leases.size]).to.deep.equal([
         false,
         0,
         0,
