@@ -8,6 +8,7 @@ import type { LeaseCommand } from '../state/operation.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { ReadView } from '../state/read-view.js';
 import { MemoryBudget } from '../state/request-memory.js';
+import { keepResponseHistory, type ResponseHistory } from '../state/response-history.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
@@ -85,6 +86,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly #closing = new AbortController();
   readonly #missingThrough: Slot | undefined;
   readonly #requestBudget: MemoryBudget;
+  readonly #responseHistory: () => ResponseHistory | undefined;
   #isSuspended = false;
   #hasState = false;
   #isRemoved = false;
@@ -151,6 +153,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.#engineName = parts.engineName;
     this.#state = state;
     this.#missingThrough = missingThrough;
+    this.#responseHistory = keepResponseHistory(state, clock);
     this.#requestBudget = new MemoryBudget(spareHeapBytes(settings), clock);
     this.#divergenceDetector = divergenceDetector;
     this.registry = registry;
@@ -322,7 +325,7 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   view(): ReadView {
-    return new ReadView(this.#state, this.#settings.clock, this.#requestBudget);
+    return new ReadView(this.#state, this.#settings.clock, this.#requestBudget, this.#responseHistory());
   }
 
   leaseRemainingMs(id: LeaseId): number | undefined {

@@ -8,6 +8,7 @@ import {
   revisionRefusal,
   type OperationReply,
   type Outcome,
+  type ReplySource,
   type StoreRefusal,
   type Transaction,
   type TransactionOperation,
@@ -29,7 +30,7 @@ export const readsRanges = ({ compares, success, failure }: Transaction): boolea
 
 /** As `replyOf`, but reads the ranges in slices. Changes and compactions between the slices do not affect the result. */
 export async function replyInSlices(
-  store: VersionedStore,
+  store: ReplySource,
   transaction: Transaction,
   outcome: Outcome,
   clock: Clock,

@@ -17,6 +17,7 @@ import {
   replyOf,
   revisionRefusal,
   type Outcome,
+  type ReplySource,
   type StoreRefusal,
   type Transaction,
   type TransactionReply,
@@ -24,7 +25,8 @@ import {
 import { liveBytesOf, type Version } from './mvcc/version.js';
 import { entryBytes } from './quota.js';
 import { rangesHeldBy, RequestMemory, type MemoryBudget } from './request-memory.js';
-import { hasRangeAt, readsLostHistory, servesTransaction } from './shards/ownership.js';
+import type { ResponseHistory } from './response-history.js';
+import { footprintOf, hasRangeAt, readsLostHistory, servesTransaction } from './shards/ownership.js';
 import { movedReplyOf, ranElsewhere } from './shards/replies.js';
 import type { StateVersion } from './versions.js';
 
@@ -82,6 +84,7 @@ export class ReadView {
     private readonly source: ViewSource,
     private readonly clock: Clock,
     private readonly budget?: MemoryBudget,
+    private readonly responseHistory?: ResponseHistory,
   ) {}
 
   get isAvailable(): boolean {
@@ -310,7 +313,8 @@ export class ReadView {
     const { sharding } = this.administration;
     if (sharding && ranElsewhere(sharding, transaction, outcome))
       return movedReplyOf(sharding, this.#pin(), transaction, outcome);
-    return this.#mayBePurged(transaction, outcome) ? undefined : replyOf(this.#pin(), transaction, outcome);
+    if (this.#mayBePurged(transaction, outcome)) return undefined;
+    return replyOf(this.#sourceOf(transaction, outcome), transaction, outcome);
   }
 
   /** As `evaluate` and `replyOf` together, for a transaction whose operations are all reads. Long ranges are read in slices. */
@@ -330,7 +334,7 @@ export class ReadView {
     const { sharding } = this.administration;
     if ((sharding && ranElsewhere(sharding, transaction, outcome)) || this.#mayBePurged(transaction, outcome))
       return Promise.resolve(this.replyOf(transaction, outcome));
-    return replyInSlices(this.#pin(), transaction, outcome, this.clock);
+    return replyInSlices(this.#sourceOf(transaction, outcome), transaction, outcome, this.clock);
   }
 
   /** Hashes what a read at `revision` can see. */
@@ -340,6 +344,14 @@ export class ReadView {
     sum.add(kept);
     await new TimeSlices(this.clock).forEach(others, (hash) => sum.subtract(hash));
     return sum;
+  }
+
+  #sourceOf(transaction: Transaction, { revision }: Outcome): ReplySource {
+    const store = this.#pin();
+    const history = this.responseHistory;
+    if (history?.store !== store || !history.isBehind) return store;
+    const oldestRevision = Math.min(revision - 1, footprintOf(transaction).oldestRevision);
+    return oldestRevision < store.compactRevision ? (history.source() ?? store) : store;
   }
 
   /** Whether the keys of a transaction have left, and this replica may no longer have their history (S20). */

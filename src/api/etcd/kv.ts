@@ -266,7 +266,7 @@ export class KeyValueApi {
 
   #replyOf(transaction: Transaction, outcome: Outcome): TransactionReply {
     const reply = this.backend.view().replyOf(transaction, outcome);
-    // The transaction has run, but what it read was compacted before this replica could answer.
+    // The outcome is that of an earlier attempt, or from a snapshot, and what the transaction read has been compacted since.
     if (reply === undefined) throw outcomeUnknown();
     return reply;
   }

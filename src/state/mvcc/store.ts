@@ -200,9 +200,15 @@ export class VersionedStore implements StoreCounters {
     return this.#reader;
   }
 
-  /** Returns a reader that goes on reading the present versions when the store changes. */
-  frozen(): VersionReader {
-    const [chunks, draft] = [[...this.#history.inMemory], this.#draft?.chunk];
+  /**
+   * Returns a reader that goes on reading the present versions when the store changes.
+   * @param firstRevision where its history begins. A follower of the history can name an earlier one, with the chunks `dropped` since
+   */
+  frozen(firstRevision = this.historyRevision, dropped: readonly Chunk[] = []): VersionReader {
+    const { inMemory } = this.#history;
+    const firstInMemory = inMemory[0]?.firstRevision ?? 0;
+    const chunks = [...dropped.filter((chunk) => chunk.firstRevision < firstInMemory), ...inMemory];
+    const draft = this.#draft?.chunk;
     const hasAdopted = this.#unstored?.changesPast === true;
     return new VersionReader(
       {
@@ -215,7 +221,7 @@ export class VersionedStore implements StoreCounters {
         reopened: this.#unstored?.reopened,
       },
       this.stored,
-      this.historyRevision,
+      firstRevision,
       this.#revision,
     );
   }
@@ -476,15 +482,17 @@ export class VersionedStore implements StoreCounters {
     // A tombstone must hide the stored version until it is stored itself.
     if (this.#unstored !== undefined) return;
     for (let rest = sweepLimit; rest > 0;) {
-      const tombstones = this.#dropped.at(-1);
+      const tombstones = this.#dropped[0];
       if (tombstones === undefined) return;
+      // A follower reaches the earlier versions of a key through its tombstone.
+      if ((tombstones[0]?.modRevision ?? 0) >= this.history.neededRevision) return;
       for (; rest > 0 && tombstones.length > 0; rest -= 1) {
         const tombstone = tombstones.pop();
         if (tombstone !== undefined && this.#newest.get(tombstone.key) === tombstone) {
           this.#newest.delete(tombstone.key);
         }
       }
-      if (tombstones.length === 0) this.#dropped.pop();
+      if (tombstones.length === 0) this.#dropped.shift();
     }
   }
 

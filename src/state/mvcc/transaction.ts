@@ -1,4 +1,5 @@
 import { contains, type KeyRange } from './key-range.js';
+import type { VersionReader } from './reader.js';
 import type { Position, VersionedStore } from './store.js';
 import { isTombstone, type LeaseId, type Version } from './version.js';
 
@@ -86,8 +87,13 @@ export interface Outcome {
   readonly succeeded: readonly boolean[];
 }
 
+/** The history from which a reply is read. */
+export interface ReplySource extends Pick<VersionedStore, 'compactRevision' | 'changes' | 'range' | 'get'> {
+  frozen(): VersionReader;
+}
+
 /** The versions in a range, now or at a position. */
-function versionsOf(store: VersionedStore, range: KeyRange, at?: Position): Iterable<Version> {
+function versionsOf(store: ReplySource, range: KeyRange, at?: Position): Iterable<Version> {
   if (range.end !== undefined) return store.range(range, at);
   const version = store.get(range.key, at);
   return version === undefined ? [] : [version];
@@ -126,7 +132,7 @@ export interface TransactionReply {
  * @param collect returns the versions that a read finds
  */
 export function replyOf(
-  store: VersionedStore,
+  store: ReplySource,
   transaction: Transaction,
   outcome: Outcome,
   collect = (range: KeyRange, at: Position): readonly Version[] => [...versionsOf(store, range, at)],
@@ -162,6 +168,7 @@ export function replyOf(
         const now: Position = { revision, index: changes === 0 ? Infinity : index, horizon: revision };
         if (operation.revision === undefined) return collect(operation.range, now);
         oldest = Math.min(oldest, operation.revision);
+        if (oldest < store.compactRevision) return [];
         return collect(operation.range, { revision: operation.revision, horizon: revision });
       }
     }
