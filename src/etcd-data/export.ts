@@ -176,6 +176,20 @@ export async function* boltFile(
 
 /** Encodes a state as the snapshot file of etcd 3.4 and later. */
 export async function* etcdFile(state: StateView, clock: Clock): AsyncGenerator<FilePart> {
+  const read = storeOf(state).reader.runningRead();
+  const parts = hashedFile(state, clock);
+  try {
+    for (;;) {
+      const part = await read.during(parts.next());
+      if (part.done === true) return;
+      yield part.value;
+    }
+  } finally {
+    read.end();
+  }
+}
+
+async function* hashedFile(state: StateView, clock: Clock): AsyncGenerator<FilePart> {
   const [slices, hash] = [new TimeSlices(clock), createHash('sha256')];
   const versions = await keptVersions(storeOf(state), slices);
   for await (const part of boltFile(state, () => keyEntries(versions()), slices)) {

@@ -4,6 +4,7 @@ import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
 import { evaluateInSlices, readsRanges, replyInSlices } from './long-reads.js';
 import { ReadAhead } from './mvcc/disk/read-ahead.js';
+import { RunningRead } from './mvcc/disk/running-read.js';
 import { evaluate } from './mvcc/evaluator.js';
 import type { FollowedHistory } from './mvcc/followed-history.js';
 import type { StoreEvent } from './mvcc/history.js';
@@ -202,6 +203,13 @@ export class ReadView {
     return store.stored && new LaterReader(store, store.stored, revision);
   }
 
+  /** Keeps what is read in this turn across a defragmentation. */
+  runningRead(): RunningRead {
+    const { stored, revision } = this.#pinned ?? this.source.versions ?? {};
+    const firstRevision = stored?.holdPresent() ?? 0;
+    return new RunningRead(() => stored?.hold(firstRevision, revision), stored?.runningReads);
+  }
+
   /** Leases stay in memory, however large the quota is. */
   get hasRoomForLease(): boolean {
     return 2 * entryBytes * (this.source.versions?.leases.size ?? 0) < this.requestMemory().limitBytes;
@@ -342,7 +350,9 @@ export class ReadView {
     const { kept, others } = this.#at(revision).contentAt(revision);
     const sum = new HashSum();
     sum.add(kept);
-    await new TimeSlices(this.clock).forEach(others, (hash) => sum.subtract(hash));
+    await this.runningRead().through(
+      new TimeSlices(this.clock).forEach(others, (hash) => sum.subtract(hash)),
+    );
     return sum;
   }
 

@@ -52,5 +52,6 @@ function measure<Response>({ task, tasks, memory }: Attempt<Response>): Promise<
   if (task.kind !== 'change' || task.operation.kind !== 'transaction') return undefined;
   const view = tasks.replica.view();
   view.memory = memory;
-  return view.memoryCheck(task.operation.transaction, task.reveals.length > 0)?.();
+  const check = view.memoryCheck(task.operation.transaction, task.reveals.length > 0);
+  return check && view.runningRead().through(check());
 }

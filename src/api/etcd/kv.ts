@@ -124,6 +124,11 @@ export class KeyValueApi {
 
   /** Applies the options of a request to a range of the local store. */
   async select(request: RangeRequest, range: KeyRange, view: ReadView): Promise<RangeReply> {
+    const read = view.runningRead();
+    return { ...(await read.during(this.#select(request, range, view))), read };
+  }
+
+  async #select(request: RangeRequest, range: KeyRange, view: ReadView): Promise<RangeReply> {
     const revision = requestedRevision(request) ?? view.revision;
     const reader = range.end === undefined ? undefined : view.laterReader(revision);
     const tail = reader && new ListTail(request, reader);
@@ -181,7 +186,7 @@ export class KeyValueApi {
     const respond = (outcome: Outcome): Encoded | Promise<Encoded> => {
       const response = encodeDeletionReply(this.#headers.encodedAt(outcome.revision), outcome.changes);
       if (!request.prevKv) return response;
-      return this.#longReplyOf(transaction, outcome).then(({ operations }) =>
+      return this.#encodeRunning(this.#longReplyOf(transaction, outcome), ({ operations }) =>
         withKeyValues(
           response,
           deletionTags.prevKvs,
@@ -240,17 +245,24 @@ export class KeyValueApi {
     );
   }
 
-  async #encodeLong(
+  #encodeLong(
     request: TxnRequest | undefined,
     revision: number,
     reply: Promise<TransactionReply>,
   ): Promise<EncodedReply> {
-    return encodeLongTransaction(
-      request,
-      this.#headers.encodedAt(revision),
-      await reply,
-      new TimeSlices(this.clock),
+    const header = this.#headers.encodedAt(revision);
+    return this.#encodeRunning(reply, (read) =>
+      encodeLongTransaction(request, header, read, new TimeSlices(this.clock)),
     );
+  }
+
+  /** Keeps the versions of a reply, whose read has begun in this turn, until they are sent. */
+  async #encodeRunning(
+    reply: Promise<TransactionReply>,
+    encode: (reply: TransactionReply) => Promise<EncodedReply>,
+  ): Promise<EncodedReply> {
+    const read = this.backend.view().runningRead();
+    return sentWithin(read, await read.during(reply.then(encode)));
   }
 
   /** What the only operation of a transaction replaced. */

@@ -1,3 +1,4 @@
+import type { RunningRead } from '../../state/mvcc/disk/running-read.js';
 import { revisionOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import { TooManyKeys, type RequestMemory } from '../../state/request-memory.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
@@ -36,6 +37,8 @@ export interface RangeReply extends Selected {
   readonly tail?: Tail | undefined;
   /** Has counted the versions, and is kept until they are sent. */
   readonly memory?: RequestMemory | undefined;
+  /** Keeps the versions in the state file until they are sent. */
+  readonly read?: RunningRead | undefined;
 }
 
 /** An encoded message, whose parts are produced when they are sent. */
@@ -128,19 +131,25 @@ export async function withKeyValues(
 
 /** Encodes a `RangeResponse`. */
 export const encodeRange = async (reply: RangeReply, slices: TimeSlices): Promise<EncodedReply> =>
-  sentWithin(reply.memory, await withKeyValues(encodeRest(reply), rangeTags.kvs, reply, slices));
+  sentWithin(
+    reply.read,
+    sentWithin(reply.memory, await withKeyValues(encodeRest(reply), rangeTags.kvs, reply, slices)),
+  );
 
+/** @param held is released after the last part */
 export const sentWithin = (
-  memory: RequestMemory | undefined,
+  held: Pick<RequestMemory, 'sending'> | undefined,
   { length, parts }: EncodedReply,
 ): EncodedReply => ({
   length,
-  parts: memory?.sending(parts) ?? parts,
+  parts: held?.sending(parts) ?? parts,
 });
 
 /** Encodes messages `RangeStreamResponse`. Only the last one has a header and the count. Empty ones stand for pauses. */
-export const encodeRangeStream = (reply: RangeReply): Iterable<Uint8Array> =>
-  reply.memory?.sending(streamedMessages(reply)) ?? streamedMessages(reply);
+export function encodeRangeStream(reply: RangeReply): Iterable<Uint8Array> {
+  const messages = reply.memory?.sending(streamedMessages(reply)) ?? streamedMessages(reply);
+  return reply.read?.sending(messages) ?? messages;
+}
 
 function* streamedMessages(reply: RangeReply): Generator<Buffer> {
   let last: Uint8Array = noBytes;

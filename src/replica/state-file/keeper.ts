@@ -289,9 +289,8 @@ export class StateKeeper {
     while (isCurrent() && (state.versions?.deletions[0]?.record.revision ?? Infinity) <= lastRevision)
       await this.commit();
     const needed = stored.neededRevision();
-    // Readers from before the last compaction would keep its space in use, so they expire.
-    stored.expireHolds();
-    stored.expireHolds();
+    // Reads from before the last compaction would keep its space in use for a minute.
+    stored.expireFinishedReads();
     do await this.commit();
     while (isCurrent() && this.hasGarbage && stored.progress.swept.modRevision < needed);
     state.versions?.purge(lastRevision);

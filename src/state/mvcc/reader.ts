@@ -7,6 +7,7 @@ import type { CountedRange, KeyCounts } from './disk/key-counts.js';
 import { IndexEntry } from './disk/key-index.js';
 import type { ReadAhead } from './disk/read-ahead.js';
 import { StoredVersion } from './disk/record.js';
+import { RunningRead } from './disk/running-read.js';
 import type { StoredVersions } from './disk/stored-versions.js';
 import { isErasedBy, type Erasure } from './erasure.js';
 import { compareKeys, endOf, overlaps, unlimited, type KeyRange } from './key-range.js';
@@ -84,6 +85,11 @@ export class VersionReader {
       heldRevision === undefined ||
       (stored.adoptions === this.#adoptions && stored.hold(heldRevision, this.horizon))
     );
+  }
+
+  /** Keeps a frozen reader usable across a defragmentation. */
+  runningRead(): RunningRead {
+    return new RunningRead(() => this.hold(), this.stored?.runningReads);
   }
 
   /** Whether a version that can still be read is no part of the replicated state. */

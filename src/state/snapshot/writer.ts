@@ -248,7 +248,9 @@ export function createSnapshot(view: StateView): ViewSnapshot {
   const { versions } = view.store;
   const isOnDisk = versions?.reader.stored !== undefined;
   const steps = (): Steps<Uint8Array> =>
-    isOnDisk ? encodeStored(view, versions, digest) : encodeState(view, digest);
+    isOnDisk
+      ? versions.reader.runningRead().sending(encodeStored(view, versions, digest))
+      : encodeState(view, digest);
   const hold = (): void => void view.store.versions?.reader.hold();
   const takeLoad = (): Promise<void> | undefined => view.store.versions?.ahead.takeLoad();
   return {

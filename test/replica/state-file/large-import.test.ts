@@ -53,14 +53,14 @@ function contentOf({ versions }: KeyValueStateMachine) {
   const store = versions!;
   const eventsFrom = (revision: number, skipped: number) =>
     Array.from(store.changes(revision, skipped), ({ change, before }) => [change, before].map(textOf));
-  return [
+  return JSON.stringify([
     store.totals(),
     store.view().borders(),
     [...store.leases.keys('7')].sort(),
     atOnce(store.frozen().countKeys(everything, store.revision)),
     eventsFrom(store.historyRevision, 0),
     eventsFrom(Math.max(store.revision, store.historyRevision), 5),
-  ];
+  ]);
 }
 
 function unlessExpired(read: () => string) {

@@ -7,6 +7,7 @@ import { indexPrefix, KeyIndex, type IndexRow } from './key-index.js';
 import { addressOf, after, leasePrefix, sections, type Place } from './layout.js';
 import type { PendingDeletion } from './pending-deletions.js';
 import { linksIn, longValueBytesIn, StoredVersion, type VersionSource } from './record.js';
+import type { RunningRead } from './running-read.js';
 
 /** What each commit records about the file itself. It differs between replicas. */
 export interface FileProgress {
@@ -25,6 +26,7 @@ export interface FileProgress {
  */
 export class StoredVersions implements VersionSource {
   readonly index = new KeyIndex(this);
+  readonly runningReads = new Set<RunningRead>();
   /** What was superseded before this revision may be deleted. */
   floor: number;
   /** Counts the commits that have replaced keys without history or continued a revision, which no earlier reader survives. */
@@ -84,6 +86,16 @@ export class StoredVersions implements VersionSource {
     this.#last = undefined;
     [this.#heldBefore, this.#held] = [this.#held, Infinity];
     this.#horizons = { now: Infinity, before: this.#horizons.now };
+    for (const read of this.runningReads) read.age();
+  }
+
+  /** Ends all holds at once, except those of the running reads. */
+  expireFinishedReads(): void {
+    this.#last = undefined;
+    this.#held = Infinity;
+    this.#heldBefore = Infinity;
+    this.#horizons = { now: Infinity, before: Infinity };
+    for (const read of this.runningReads) read.hold();
   }
 
   /** The erasures through this revision are in the file, and no reader needs their versions. */
