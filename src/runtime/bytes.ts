@@ -24,6 +24,9 @@ export const toBinaryString = (bytes: Uint8Array): string => bufferOf(bytes).toS
 
 export const fromBinaryString = (text: string): Buffer => Buffer.from(text, 'latin1');
 
+/** In V8, a slice of a binary string keeps the whole string in memory, and this copy does not. */
+export const copyOf = (text: string): string => toBinaryString(fromBinaryString(text));
+
 export const readBinaryString = (source: Buffer, start: number, end: number): string =>
   start < end ? latin1Slice.call(source, start, end) : '';
 

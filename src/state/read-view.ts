@@ -1,3 +1,4 @@
+import { copyOf } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
@@ -29,6 +30,7 @@ import { rangesHeldBy, RequestMemory, type MemoryBudget } from './request-memory
 import type { ResponseHistory } from './response-history.js';
 import { footprintOf, hasRangeAt, readsLostHistory, servesTransaction } from './shards/ownership.js';
 import { movedReplyOf, ranElsewhere } from './shards/replies.js';
+import { borderLimitBytes } from './shards/spans.js';
 import type { StateVersion } from './versions.js';
 
 /** The store rejected a read or a write, and nothing has changed. */
@@ -40,12 +42,14 @@ export class StoreRefused extends Error {
 }
 
 const marksLimit = 128;
+/** Marks serve to choose a border between shards, so further bytes decide nothing. */
+const markLimitBytes = borderLimitBytes + 1;
 
 export interface RangeSize {
   readonly keyCount: number;
   /** Of the keys and their values, without history. */
   readonly bytes: number;
-  /** Evenly spaced keys, each with the bytes up to the next one. */
+  /** The starts of evenly spaced keys, each with the bytes up to the next one. */
   readonly marks: readonly { readonly key: string; readonly weight: number }[];
 }
 
@@ -267,7 +271,7 @@ export class ReadView {
       }
       const load = ahead.takeLoad();
       if (load !== undefined) await load;
-      if (slices.isOver()) await slices.pause();
+      if (slices.isOver(version?.key.length)) await slices.pause();
     }
     return undefined;
   }
@@ -284,7 +288,7 @@ export class ReadView {
     let [keyCount, bytes, spacingBytes] = [0, 0, 0];
     const visit = (version: Version): void => {
       if (bytes >= (starts.at(-1)?.offsetBytes ?? 0) + spacingBytes)
-        starts.push({ key: version.key, offsetBytes: bytes });
+        starts.push({ key: copyOf(version.key.slice(0, markLimitBytes)), offsetBytes: bytes });
       if (starts.length > marksLimit) {
         starts = starts.filter((_, index) => index % 2 === 0);
         spacingBytes = bytes / starts.length;

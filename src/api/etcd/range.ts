@@ -118,6 +118,8 @@ export interface Selected {
 
 /** A list in key order holds this many versions, which fit into the memory that each request has for itself. */
 const heldKeys = 1024;
+/** Fewer are held once their keys have this size. */
+const heldKeyBytes = 256 * 1024;
 
 /** Selects from the versions of a range, which must be added in order of their keys, what a request asks for. */
 export class Selection {
@@ -129,6 +131,7 @@ export class Selection {
   readonly #isSortedByValue: boolean;
   readonly #selected: Version[] = [];
   #selectedCount = 0;
+  #keyBytes = 0;
   #count = 0;
 
   /** @param tail receives the selected versions that need not be held */
@@ -158,12 +161,14 @@ export class Selection {
     this.#count += 1;
     if (this.isComplete || this.#filter?.(version) === false) return;
     this.#selectedCount += 1;
-    if (this.tail !== undefined && this.#order === undefined && this.#selectedCount > heldKeys) {
+    const isFull = this.#selectedCount > heldKeys || this.#keyBytes >= heldKeyBytes;
+    if (this.tail !== undefined && this.#order === undefined && isFull) {
       if (this.#selectedCount <= this.#limit) this.tail.add(version);
       return;
     }
     const held = this.#isSortedByValue ? withShortValue(version) : version;
     this.memory?.count(held);
+    this.#keyBytes += version.key.length;
     this.#selected.push(held);
   }
 

@@ -28,7 +28,8 @@ async function verifyDigest(state: KeyValueStateMachine, clock: Clock, signal: C
     const needsValues = (view.ahead.needsValues = kind === 'superseded');
     for (const version of view.steps(kind)) {
       if (version !== undefined) sum.add(version);
-      if (!slices.isOver(needsValues ? version?.value.length : 0)) continue;
+      const valueBytes = needsValues ? (version?.value.length ?? 0) : 0;
+      if (!slices.isOver((version?.key.length ?? 0) + valueBytes)) continue;
       await clock.sleep(pauseMs, signal);
       await view.ahead.takeLoad();
       if (signal.aborted) throw new ReadExpired();
@@ -48,7 +49,7 @@ async function verifyValues(state: KeyValueStateMachine, clock: Clock, signal: C
     const visit = ({ key, value }: Version): void => {
       nextKey = `${key}\0`;
       keyCount += 1;
-      bytes += value.length;
+      bytes += key.length + value.length;
     };
     const isDone = (): boolean => keyCount === batchLimits.keys || bytes >= batchLimits.bytes;
     const rest = await new ReadView(state, clock).scan(

@@ -40,3 +40,15 @@ export function withPrefix(prefix: string): KeyRange {
 }
 
 export const compareKeys = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0);
+
+/** Compares halves, because a loop over the bytes of a long key takes many times as long. */
+export function commonPrefixLength(one: string, other: string): number {
+  let low = 0;
+  let high = Math.min(one.length, other.length);
+  while (low < high) {
+    const middle = (low + high + 1) >>> 1;
+    if (one.slice(low, middle) === other.slice(low, middle)) low = middle;
+    else high = middle - 1;
+  }
+  return low;
+}

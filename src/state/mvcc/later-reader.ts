@@ -12,8 +12,8 @@ import type { KeyRange } from './key-range.js';
 import type { VersionedStore } from './store.js';
 import type { Version } from './version.js';
 
-/** The rows of the first four scans of `pagesOf`. */
-const pageLimitRows = 4 + 16 + 64 + 256;
+/** The rows of the first four scans of `pagesOf`, without the one at which the next page begins. */
+const pageLimitRows = 4 + 16 + 64 + 256 - 1;
 const pageLimitBytes = 256 * 1024;
 
 export class LaterReader {
@@ -59,11 +59,13 @@ export class LaterReader {
       let [rowCount, bytes] = [0, 0];
       next = undefined;
       for (const [key, version] of store.reader.newest(rest, at)) {
+        if (rowCount >= pageLimitRows || bytes >= pageLimitBytes) {
+          next = key;
+          break;
+        }
         if (version !== undefined) page.push(version);
-        bytes += version === undefined ? 0 : memoryBytesOf(version);
-        if ((rowCount += 1) < pageLimitRows && bytes < pageLimitBytes) continue;
-        next = `${key}\0`;
-        break;
+        rowCount += 1;
+        bytes += version === undefined ? key.length : memoryBytesOf(version);
       }
       yield page;
     }

@@ -1,6 +1,7 @@
 import sortedBTree from 'sorted-btree';
 import { Listeners } from '../../runtime/events.js';
 import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
+import { TextMap, TextSet } from '../../runtime/text-map.js';
 import type { LeaseId, Version } from './version.js';
 
 /**
@@ -50,7 +51,7 @@ export interface LeasesView {
   entries(): Iterable<Lease>;
 }
 
-function* keysBefore(keys: Iterable<string>, moved: ReadonlyMap<string, boolean>): Generator<string> {
+function* keysBefore(keys: Iterable<string>, moved: TextMap<boolean>): Generator<string> {
   for (const key of keys) if (!moved.has(key)) yield key;
   for (const [key, wasAttached] of moved) if (wasAttached) yield key;
 }
@@ -65,10 +66,10 @@ export class Leases {
   isAttached: ((key: string, id: LeaseId | undefined) => boolean) | undefined;
   readonly #leases = new sortedBTree.default<LeaseId, Lease>(undefined, compareIds);
   /** Keys of the leases that have any. Follows from the newest versions in memory. */
-  readonly #keys = new Map<LeaseId, Set<string>>();
+  readonly #keys = new Map<LeaseId, TextSet>();
   #storedKeys: StoredKeys | undefined;
   /** During a draft: the keys that have joined or left each lease, and whether they belonged to it before. */
-  #moved: Map<LeaseId, Map<string, boolean>> | undefined;
+  #moved: Map<LeaseId, TextMap<boolean>> | undefined;
   readonly #ending = new Set<LeaseId>();
   readonly #sum = new HashSum();
   #lastRenewal: number;
@@ -181,7 +182,7 @@ export class Leases {
   attach(id: LeaseId, key: string): void {
     this.#noteMove(id, key, false);
     const keys = this.#keys.get(id);
-    if (keys === undefined) this.#keys.set(id, new Set([key]));
+    if (keys === undefined) this.#keys.set(id, new TextSet().add(key));
     else keys.add(key);
   }
 
@@ -202,7 +203,7 @@ export class Leases {
 
   #noteMove(id: LeaseId, key: string, wasAttached: boolean): void {
     if (this.#moved === undefined) return;
-    const moved = this.#moved.get(id) ?? new Map<string, boolean>();
+    const moved = this.#moved.get(id) ?? new TextMap<boolean>();
     this.#moved.set(id, moved);
     if (!moved.has(key)) moved.set(key, wasAttached);
   }

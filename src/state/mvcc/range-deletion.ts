@@ -40,9 +40,22 @@ interface PresentStore {
   };
 }
 
+/** Consecutive versions that a deletion has ended: a page, or a part of it if its keys are long. */
+interface Run {
+  readonly page: number;
+  readonly firstIndex: number;
+  readonly endIndex: number;
+  readonly firstKey: string;
+  readonly lastKey: string;
+  readonly versions: readonly Version[];
+}
+
+/** A run ends with the key that reaches this size. */
+const runKeyBytes = 256 * 1024;
+
 export class RangeDeletion {
   /** Most readers go through the keys in order. */
-  #lastPage: { readonly position: number; readonly versions: readonly Version[] } | undefined;
+  #lastRun: Run | undefined;
 
   constructor(
     readonly record: Deletion,
@@ -63,37 +76,51 @@ export class RangeDeletion {
   /** The tombstones from an index on. @throws ReadExpired */
   *tombstones(index: number): Generator<DeferredTombstone> {
     const { pages, keyCount } = this.record;
-    if (index >= keyCount) return;
-    let position = countBefore(pages, ({ firstIndex }) => firstIndex <= index) - 1;
-    for (let page = pages[position]; page !== undefined; page = pages[(position += 1)]) {
-      let next = page.firstIndex;
-      for (const version of this.#versionsOf(position)) {
-        if (next >= index) yield new DeferredTombstone(this, version, next);
-        next += 1;
-      }
+    let run = this.#lastRun;
+    for (let next = index; next < keyCount;) {
+      const wanted = next;
+      const page = countBefore(pages, ({ firstIndex }) => firstIndex <= wanted) - 1;
+      if (run?.page !== page || run.firstIndex > next) run = this.#read(page);
+      while (run.endIndex <= next) run = this.#read(page, run);
+      this.#checkKept();
+      for (const version of run.versions.slice(next - run.firstIndex))
+        yield new DeferredTombstone(this, version, next++);
     }
   }
 
   /** @throws ReadExpired */
   indexOf(key: string): number {
-    const { pages } = this.record;
-    const position = countBefore(pages, ({ firstKey }) => firstKey <= key) - 1;
-    const offset = countBefore(this.#versionsOf(position), (version) => version.key < key);
-    return (pages[position]?.firstIndex ?? 0) + offset;
+    this.#checkKept();
+    const page = countBefore(this.record.pages, ({ firstKey }) => firstKey <= key) - 1;
+    let run = this.#lastRun;
+    if (run?.page !== page || run.firstKey > key) run = this.#read(page);
+    while (run.lastKey < key) run = this.#read(page, run);
+    return run.firstIndex + countBefore(run.versions, (version) => version.key < key);
   }
 
-  #versionsOf(position: number): readonly Version[] {
+  #checkKept(): void {
+    if ((this.store.stored?.floor ?? 0) > this.record.revision) throw new ReadExpired();
+  }
+
+  /** Reads the first run of a page, or the one after `previous`. */
+  #read(page: number, previous?: Run): Run {
     const { record, store } = this;
-    if ((store.stored?.floor ?? 0) > record.revision) throw new ReadExpired();
-    if (this.#lastPage?.position === position) return this.#lastPage.versions;
-    const { firstKey = '', firstIndex = 0 } = record.pages[position] ?? {};
-    const count = (record.pages[position + 1]?.firstIndex ?? record.keyCount) - firstIndex;
+    this.#checkKept();
+    const { firstKey = '', firstIndex = 0 } =
+      previous === undefined
+        ? (record.pages[page] ?? {})
+        : { firstKey: `${previous.lastKey}\0`, firstIndex: previous.endIndex };
+    const pageEnd = record.pages[page + 1]?.firstIndex ?? record.keyCount;
     const before = { revision: record.revision - 1, horizon: record.revision - 1 };
     const versions: Version[] = [];
+    let keyBytes = 0;
     for (const version of store.reader.liveSteps({ key: firstKey, end: record.range.end }, before)) {
-      if (version === undefined || !isSelected(record, version) || versions.push(version) < count) continue;
-      this.#lastPage = { position, versions };
-      return versions;
+      if (version === undefined || !isSelected(record, version)) continue;
+      const endIndex = firstIndex + versions.push(version);
+      keyBytes += version.key.length;
+      if (endIndex < pageEnd && keyBytes < runKeyBytes) continue;
+      this.#lastRun = { page, firstIndex, endIndex, firstKey, lastKey: version.key, versions };
+      return this.#lastRun;
     }
     throw new Error(`keys that revision ${record.revision} has deleted are missing from the history`);
   }

@@ -46,6 +46,9 @@ export const storedChangeCount = (
   reopened: Position | undefined,
 ): number => (reopened?.revision === stored?.progress.revision ? (reopened?.index ?? Infinity) : Infinity);
 
+/** The newest version of a key, or its place. Undefined stands for a step of other work; see `KeyIndex.pages`. */
+type Head = Version | IndexEntry | undefined;
+
 /** A count prefers the index if reading the changes would take longer. */
 const keysPerChange = 2;
 const leastCountedChanges = 64;
@@ -150,9 +153,17 @@ export class VersionReader {
     for (const head of this.#loadedHeads(range, ahead)) yield this.#resolve(head, at);
   }
 
-  /** The newest version of each key of a range, now or at a position, or only its key if that is deleted. */
+  /**
+   * The newest version of each key of a range, now or at a position, or only its key if that is deleted. A step of other work also has no
+   * version, and its key can follow again. A caller that stops at any item can continue with the key of that item.
+   */
   *newest(range: KeyRange, at?: Position): Generator<readonly [key: string, version: Version | undefined]> {
-    for (const head of this.#heads(range)) yield [head.key, live(this.#resolve(head, at))];
+    let lastKey: string | undefined;
+    for (const head of this.#heads(range)) {
+      const key = head?.key ?? (lastKey === undefined ? range.key : `${lastKey}\0`);
+      yield [key, live(this.#resolve(head, at))];
+      lastKey = head?.key ?? lastKey;
+    }
   }
 
   /** As `steps`, without tombstones. */
@@ -275,12 +286,12 @@ export class VersionReader {
     yield* changesIn(this.recent.chunks(), this.#storedRevision, this.#storedChangeCount, compactRevision);
   }
 
-  #resolve(head: Version | IndexEntry, at: Position | undefined): Version | undefined {
+  #resolve(head: Head, at: Position | undefined): Version | undefined {
     this.#check();
     return this.visibleAt(at, this.afterDeletions(head instanceof IndexEntry ? this.stored?.of(head) : head));
   }
 
-  #loadedHeads(range: KeyRange, ahead: ReadAhead | undefined): Iterable<Version | IndexEntry> {
+  #loadedHeads(range: KeyRange, ahead: ReadAhead | undefined): Iterable<Head> {
     const heads = this.#heads(range);
     if (ahead === undefined || this.stored === undefined) return heads;
     return ahead.over(heads, this.stored, (head) =>
@@ -289,13 +300,14 @@ export class VersionReader {
   }
 
   /** The newest version of each key. One in memory hides the stored one. */
-  *#heads(range: KeyRange): Generator<Version | IndexEntry> {
+  *#heads(range: KeyRange): Generator<Head> {
     const end = endOf(range);
     const recent: Iterator<Version, undefined> = this.recent.newest.values(range.key);
     let version = recent.next().value;
     const isEarlier = ({ key }: { readonly key: string }): boolean =>
       version === undefined || key < version.key;
     for (const page of this.stored?.index.pages(range.key, end) ?? []) {
+      if (page.length === 0) yield undefined;
       // Few keys are in memory, so a search needs fewer comparisons than a merge.
       let earlierCount = countBefore(page, isEarlier);
       let position = 0;

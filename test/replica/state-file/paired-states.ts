@@ -194,3 +194,27 @@ export class PairedStates {
     });
   }
 }
+
+/** Counts the rows with a prefix that are read from the state file. */
+export function countRows({ store }: PairedStates, prefix: string) {
+  const { table } = store.stored!;
+  const get = table.get.bind(table);
+  const scan = table.scan.bind(table);
+  let count = 0;
+  table.get = (name) => {
+    count += Number(name.startsWith(prefix));
+    return get(name);
+  };
+  table.scan = (from, to, limit, visit) =>
+    scan(from, to, limit, (name, row) => {
+      count += Number(name.startsWith(prefix));
+      visit(name, row);
+    });
+  const take = () => {
+    const taken = count;
+    count = 0;
+    return taken;
+  };
+  const mostPerStep = (steps: Iterable<unknown>) => Math.max(...Array.from(steps, take), take());
+  return { take, mostPerStep };
+}

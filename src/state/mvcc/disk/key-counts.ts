@@ -6,9 +6,9 @@
  */
 
 import { countBefore } from '../../../runtime/binary-search.js';
-import { writeBinaryString } from '../../../runtime/bytes.js';
+import { copyOf, writeBinaryString } from '../../../runtime/bytes.js';
 import { rowsOf, type Table, type TableBatch } from '../../../runtime/table.js';
-import { compareKeys } from '../key-range.js';
+import { commonPrefixLength, compareKeys } from '../key-range.js';
 import { addressOf, after, readInteger, sections } from './layout.js';
 
 /** The keys from `start` to the start of the next span. */
@@ -19,6 +19,8 @@ export interface Span {
   readonly keyCount: number;
   /** False while rows of the index from before state version 12 can lack their summaries. */
   readonly isSummarized: boolean;
+  /** Its keys after the last attempt to split it. Long keys can prevent that, so the next one waits until they have doubled. Not stored. */
+  readonly unsplitCount?: number;
 }
 
 /** Whole spans. */
@@ -32,11 +34,20 @@ export interface CountedRange {
 /** The usual size of a span. It keeps both the spans and the keys at the ends of a range few. */
 export const spanKeysFor = (keyCount: number): number => Math.max(2, Math.ceil(Math.sqrt(keyCount) / 2));
 
-/** The shortest start for a span that has `key`, and not the key before it. */
-export function startBetween(before: string, key: string): string {
-  let length = 0;
-  while (length < before.length && before.charCodeAt(length) === key.charCodeAt(length)) length += 1;
-  return key.slice(0, length + 1);
+/** The starts of all spans are in memory, so a longer one needs enough keys in the span before it. */
+const startLimitBytes = { perSpan: 4096, perKey: 64 } as const;
+
+/** The number of keys that justify a start of this length. */
+export const keysForStart = (startBytes: number): number =>
+  (startBytes - startLimitBytes.perSpan) / startLimitBytes.perKey;
+
+/**
+ * The shortest start for a span that has `key`, and not the key before it. Undefined if it is too long.
+ * @param keyCount of the span that would end there
+ */
+export function startBetween(before: string, key: string, keyCount: number): string | undefined {
+  const length = commonPrefixLength(before, key) + 1;
+  return keyCount < keysForStart(length) ? undefined : copyOf(key.slice(0, length));
 }
 
 const at = { id: 0, keyCount: 8, isSummarized: 16, start: 17 } as const;
@@ -99,9 +110,11 @@ export class SpanBuilder {
   #totalCount = 0;
 
   add(key: string): void {
-    if (this.#spanCount >= spanKeysFor(this.#totalCount)) {
+    const isFull = this.#spanCount >= spanKeysFor(this.#totalCount);
+    const start = isFull ? startBetween(this.#lastKey, key, this.#spanCount) : undefined;
+    if (start !== undefined) {
       this.#endSpan();
-      this.#start = startBetween(this.#lastKey, key);
+      this.#start = start;
     }
     this.#lastKey = key;
     this.#spanCount += 1;

@@ -1,6 +1,7 @@
 import { pagesOf, type Table, type TableBatch } from '../../../runtime/table.js';
 import { compareKeys } from '../key-range.js';
 import { hashBytes, isTombstone, type Version } from '../version.js';
+import { highest, KeyGroups } from './key-groups.js';
 import { addressOf, after, placeBytes, sections, writePlace, type Place } from './layout.js';
 import type { StoredVersion, VersionSource } from './record.js';
 import { putSummary, readSummary } from './summary.js';
@@ -23,29 +24,41 @@ export type IndexRow = IndexEntry | StoredVersion;
  */
 const startBytes = 1900;
 const tailOffset = placeBytes + 1;
-/** Sorts after any address. */
-const highest = '\xff';
 
 export const indexPrefix = (key: string): string => sections.keys + key.slice(0, startBytes);
 
-function hashedPrefix(key: string): string {
+/** In the limits of a commit, each KiB of a key counts as a further row. */
+export const extraRowsOf = (key: string): number => key.length >>> 10;
+
+function hashOf(key: string): string {
   // The padding makes the hash cover a last incomplete group of bytes.
   const { first, second } = hashBytes(`${key}\0\0\0`);
-  return indexPrefix(key) + addressOf(first >>> 0, second);
+  return addressOf(first >>> 0, second);
 }
 
-const rowKeyOf = (key: string, { modRevision, number }: Place): string =>
-  key.length <= startBytes ? sections.keys + key : hashedPrefix(key) + addressOf(modRevision, number);
+const rowIdOf = (hash: string, { modRevision, number }: Place): string =>
+  hash + addressOf(modRevision, number);
+
+export const isLong = ({ key }: IndexRow): boolean => key.length > startBytes;
+
+const sortedWithout = (prefix: string | undefined, rows: readonly IndexRow[]): IndexRow[] =>
+  rows
+    .filter((row) => !isLong(row) || indexPrefix(row.key) !== prefix)
+    .sort((one, other) => compareKeys(one.key, other.key));
 
 const entryOf = (key: string, row: Buffer): IndexEntry =>
   new IndexEntry(key, row.readDoubleLE(0), row.readUInt32LE(8), row[placeBytes] === 1);
 
 /** The keys of a state file in their order. */
 export class KeyIndex {
-  constructor(private readonly source: VersionSource & { readonly table: Table }) {}
+  readonly #groups: KeyGroups<IndexRow>;
+
+  constructor(private readonly source: VersionSource & { readonly table: Table }) {
+    this.#groups = new KeyGroups(source, this.#decodeRow);
+  }
 
   get(key: string): IndexRow | undefined {
-    if (key.length > startBytes) return this.#longKeys(hashedPrefix(key)).find((entry) => entry.key === key);
+    if (key.length > startBytes) return this.#findLong(key, hashOf(key));
     const row = this.source.table.get(sections.keys + key);
     return row && this.#decode(key, row);
   }
@@ -55,28 +68,32 @@ export class KeyIndex {
     return key.length > startBytes || this.source.table.seemsToHave(sections.keys + key);
   }
 
-  /** @param end undefined for all keys from `first` on */
+  /**
+   * An empty page stands for a step of other work, after which the caller can pause.
+   * @param end undefined for all keys from `first` on
+   */
   *pages(first: string, end: string | undefined): Generator<readonly IndexRow[]> {
+    if (first.length > startBytes && end === `${first}\0`) {
+      const entry = this.get(first);
+      if (entry !== undefined) yield [entry];
+      return;
+    }
     const to =
       end === undefined ? after(sections.keys) : indexPrefix(end) + (end.length > startBytes ? highest : '');
-    const isInRange = ({ key }: IndexRow): boolean => key >= first && (end === undefined || key < end);
-    let lastGroup = '';
-    for (const page of pagesOf(this.source, indexPrefix(first), to, this.#decodeRow)) {
-      const isPlain = first.length <= startBytes && page.every(({ key }) => key.length <= startBytes);
-      if (isPlain) yield page;
-      else {
-        for (const entry of page) {
-          if (entry.key.length <= startBytes) {
-            if (entry.key >= first) yield [entry];
-          } else if (indexPrefix(entry.key) !== lastGroup) {
-            lastGroup = indexPrefix(entry.key);
-            yield this.#longKeys(lastGroup)
-              .filter(isInRange)
-              .sort((one, other) => compareKeys(one.key, other.key));
-          }
-        }
+    let prefix =
+      first.length > startBytes ? indexPrefix(first) : yield* this.#upToGroup(indexPrefix(first), to);
+    while (prefix !== undefined) {
+      for (const entry of this.#groups.rows(prefix, first)) {
+        if (entry !== undefined && end !== undefined && entry.key >= end) return;
+        yield entry === undefined ? [] : [entry];
       }
+      prefix = yield* this.#upToGroup(prefix + highest, to);
     }
+  }
+
+  /** To be called after each commit. */
+  advance(): void {
+    this.#groups.followTable(true);
   }
 
   /**
@@ -90,9 +107,9 @@ export class KeyIndex {
       putSummary(batch, sections.keys + key, version, number);
       return;
     }
-    if (tail !== '') this.delete(batch, key);
     const place = { modRevision, number };
-    const offset = batch.reserve(rowKeyOf(key, place), tailOffset + tail.length);
+    const id = tail === '' ? '' : this.#replaceLong(batch, key, place);
+    const offset = batch.reserve(indexPrefix(key) + id, tailOffset + tail.length);
     writePlace(batch.view, offset, place);
     batch.buffer[offset + placeBytes] = Number(isTombstone(version));
     if (tail !== '') batch.buffer.write(tail, offset + tailOffset, 'latin1');
@@ -103,8 +120,38 @@ export class KeyIndex {
       batch.delete(sections.keys + key);
       return;
     }
-    const entry = this.get(key);
-    if (entry !== undefined) batch.delete(rowKeyOf(key, entry));
+    const hash = hashOf(key);
+    const entry = this.#findLong(key, hash);
+    if (entry !== undefined) this.#deleteLong(batch, key, rowIdOf(hash, entry));
+  }
+
+  /** Deletes the row that a long key has for another place, and returns the id of the row for this one. */
+  #replaceLong(batch: TableBatch, key: string, place: Place): string {
+    const hash = hashOf(key);
+    const entry = this.#findLong(key, hash);
+    const formerId = entry && rowIdOf(hash, entry);
+    const id = rowIdOf(hash, place);
+    if (id === formerId) return id;
+    if (formerId !== undefined) this.#deleteLong(batch, key, formerId);
+    this.#groups.record(batch, 'added', indexPrefix(key), id);
+    return id;
+  }
+
+  #deleteLong(batch: TableBatch, key: string, id: string): void {
+    batch.delete(indexPrefix(key) + id);
+    this.#groups.record(batch, 'removed', indexPrefix(key), id);
+  }
+
+  /** Reads until a page ends within a group of long keys, and returns the prefix of that group. */
+  *#upToGroup(from: string, to: string): Generator<readonly IndexRow[], string | undefined> {
+    for (const page of pagesOf(this.source, from, to, this.#decodeRow)) {
+      const last = page.at(-1);
+      const prefix = last !== undefined && isLong(last) ? indexPrefix(last.key) : undefined;
+      const rows = page.some(isLong) ? sortedWithout(prefix, page) : page;
+      if (rows.length > 0) yield rows;
+      if (prefix !== undefined) return prefix;
+    }
+    return undefined;
   }
 
   /** A summary is longer than a place. */
@@ -117,7 +164,10 @@ export class KeyIndex {
       ? this.#decode(name.slice(1), row)
       : entryOf(name.slice(1, 1 + startBytes) + row.toString('latin1', tailOffset), row);
 
-  #longKeys(prefix: string): IndexRow[] {
-    return [...pagesOf(this.source, `${prefix}\0`, prefix + highest, this.#decodeRow)].flat();
+  #findLong(key: string, hash: string): IndexRow | undefined {
+    const prefix = indexPrefix(key) + hash;
+    for (const page of pagesOf(this.source, prefix, prefix + highest, this.#decodeRow))
+      for (const entry of page) if (entry.key === key) return entry;
+    return undefined;
   }
 }

@@ -4,6 +4,7 @@ import { writeBinaryString } from '../../../runtime/bytes.js';
 import { rowsOf, type Table, type TableBatch } from '../../../runtime/table.js';
 import type { Erasure } from '../erasure.js';
 import { endOf } from '../key-range.js';
+import { extraRowsOf } from './key-index.js';
 import { addressOf, after, readInteger, sections, type Place } from './layout.js';
 import { deleteVersion, linksIn } from './record.js';
 import type { StoredVersions } from './stored-versions.js';
@@ -48,12 +49,14 @@ export class Purge {
     const { stored, batch } = this;
     const { range, revision } = erasure;
     for (const page of stored.index.pages(range.key, endOf(range))) {
+      if (page.length === 0) yield 0;
       for (const entry of page) {
         const { key } = entry;
         if (this.restRecords <= 0) {
           this.rests.set(erasure, [{ revision, range: { ...range, key } }]);
           return;
         }
+        this.restRecords -= extraRowsOf(key);
         if (entry.modRevision <= revision) stored.index.delete(batch, key);
         // The links also lead to compacted records, which no later sweep would find without their successors.
         for (let place: Place | undefined = entry; place !== undefined; this.restRecords -= 1) {

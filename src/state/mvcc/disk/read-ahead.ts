@@ -2,6 +2,8 @@ import type { Place } from './layout.js';
 import type { StoredVersions } from './stored-versions.js';
 
 const batchItems = 64;
+/** A reader holds three batches, so longer keys are not read ahead. */
+const keyLimitBytes = 4096;
 /** Bounds the wait for one batch, and what it displaces from the page cache. */
 export const batchValueBytes = 8 * 2 ** 20;
 
@@ -20,7 +22,7 @@ export class ReadAhead {
   }
 
   /** Passes on the items in order. The first ones are not loaded, because most reads end there. */
-  *over<Item>(
+  *over<Item extends { readonly key: string } | undefined>(
     items: Iterable<Item>,
     stored: StoredVersions,
     placeOf: (item: Item) => Place | undefined,
@@ -31,7 +33,11 @@ export class ReadAhead {
     for (const item of items) {
       count += 1;
       if (count <= batchItems || (!stored.table.isCold && requested.length + batch.length === 0)) yield item;
-      else if (batch.push(item) === batchItems) {
+      else if ((item?.key.length ?? 0) > keyLimitBytes) {
+        for (const earlier of requested.splice(0)) yield* earlier.items;
+        yield* batch.splice(0);
+        yield item;
+      } else if (batch.push(item) === batchItems) {
         const places = stored.table.isCold ? batch.flatMap((each) => placeOf(each) ?? []) : [];
         requested.push({ items: batch, loaded: this.#load(stored, places) });
         batch = [];

@@ -7,8 +7,17 @@
 
 import { countBefore } from '../../../runtime/binary-search.js';
 import type { TableBatch } from '../../../runtime/table.js';
-import { KeyCounts, keysIn, putSpan, spanKeysFor, spanRow, startBetween, type Span } from './key-counts.js';
-import { IndexEntry } from './key-index.js';
+import {
+  KeyCounts,
+  keysForStart,
+  keysIn,
+  putSpan,
+  spanKeysFor,
+  spanRow,
+  startBetween,
+  type Span,
+} from './key-counts.js';
+import { extraRowsOf, IndexEntry, isLong } from './key-index.js';
 import type { StoredVersions } from './stored-versions.js';
 
 /** A conversion reads a record, often from disk, so it counts as this many rows of the index. */
@@ -40,7 +49,7 @@ export class SpanUpdate {
     for (const [position, span] of this.#before.entries()) {
       const end = this.#before[position + 1]?.start;
       let rest: Span | undefined = span;
-      while (rest && this.#restRows > 0 && (!rest.isSummarized || rest.keyCount > 2 * this.#spanKeys))
+      while (rest && this.#restRows > 0 && (!rest.isSummarized || this.#hasGrown(rest)))
         rest = yield* this.#splitOff(rest, end, spans);
       if (rest) spans.push(rest);
     }
@@ -69,23 +78,29 @@ export class SpanUpdate {
     return new KeyCounts(spans);
   }
 
+  #hasGrown({ keyCount, unsplitCount = 0 }: Span): boolean {
+    return keyCount > 2 * Math.max(this.#spanKeys, unsplitCount);
+  }
+
   /** Adds the first keys of a span to `spans`, as a span that is summarized. Returns the rest, if any. */
   *#splitOff(span: Span, end: string | undefined, spans: Span[]): Generator<number, Span | undefined> {
     const { stored } = this;
     let keyCount = 0;
     let lastKey: string | undefined;
     for (const page of stored.index.pages(span.start, end)) {
+      if (page.length === 0) yield 0;
       for (const entry of page) {
         const { key } = entry;
-        if (lastKey !== undefined && (keyCount === this.#spanKeys || this.#restRows <= 0)) {
-          spans.push({ ...span, keyCount, isSummarized: true });
-          const start = startBetween(lastKey, key);
-          return { ...span, id: this.#nextId++, start, keyCount: span.keyCount - keyCount };
+        const isFull = keyCount >= this.#spanKeys || this.#restRows <= 0;
+        const start = isFull && lastKey !== undefined ? startBetween(lastKey, key, keyCount) : undefined;
+        if (start !== undefined) {
+          spans.push({ ...span, keyCount, isSummarized: true, unsplitCount: keyCount });
+          return { ...span, id: this.#nextId++, start, keyCount: span.keyCount - keyCount, unsplitCount: 0 };
         }
         lastKey = key;
-        this.#restRows -= 1;
+        this.#restRows -= 1 + extraRowsOf(key);
         if (!entry.isDeleted) keyCount += 1;
-        if (!span.isSummarized && entry instanceof IndexEntry && !entry.isDeleted) {
+        if (!span.isSummarized && entry instanceof IndexEntry && !entry.isDeleted && !isLong(entry)) {
           stored.index.put(this.batch, stored.at(entry), entry.number, true);
           this.#restRows -= rowsPerConversion;
         }
@@ -93,7 +108,7 @@ export class SpanUpdate {
       }
     }
     if (keyCount !== span.keyCount) throw stored.table.damaged('its index does not match its key counts');
-    spans.push({ ...span, isSummarized: true });
+    spans.push({ ...span, isSummarized: true, unsplitCount: keyCount });
     return undefined;
   }
 
@@ -104,7 +119,8 @@ export class SpanUpdate {
       const span = addedKeys === 0 ? before : { ...before, keyCount: before.keyCount + addedKeys };
       const last = spans.at(-1);
       const keyCount = (last?.keyCount ?? Infinity) + span.keyCount;
-      if (last?.isSummarized === true && span.isSummarized && keyCount <= this.#spanKeys)
+      const isSmall = keyCount <= Math.max(this.#spanKeys, keysForStart(span.start.length) / 2);
+      if (last?.isSummarized === true && span.isSummarized && isSmall)
         spans[spans.length - 1] = { ...last, keyCount };
       else spans.push(span);
     }

@@ -137,6 +137,7 @@ export class StoredVersions implements VersionSource {
     this.counts = counts;
     this.deletions = deletions;
     this.#last = undefined;
+    this.index.advance();
     for (const revision of this.#unsweptBytes.keys())
       if (revision <= progress.swept.modRevision) this.#unsweptBytes.delete(revision);
   }
