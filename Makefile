@@ -89,7 +89,7 @@ LONG_SEEDS = $(if $(filter file,$(origin SEEDS)),20000,$(SEEDS))
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-deploy test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz bench lint format gen clean
+.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-deploy test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz stress bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
@@ -255,6 +255,9 @@ mutants: build-tests ## break one rule after the other, and check that the simul
 
 fuzz: build-tests ## send random messages to all services of a cluster; SEED=, COUNT=, ENGINE= or ARGS=--help
 	node build/test/fuzz/run.js $(FUZZ_FLAGS) $(ARGS)
+
+stress: build-tests ## drive real replicas with a small heap hard; ARGS=--help
+	node build/test/stress/run.js $(ARGS)
 
 bench: build-tests build/go/.built ## compare the speed of Synod and etcd; ARGS='--baseline DIR' compares two builds; needs Go and micromamba
 	node build/bench/versus-etcd.js $(ARGS)
