@@ -1,3 +1,4 @@
+import { wholeMessage } from '../grpc-server/whole-message.js';
 import { CallError } from '../rpc/call-error.js';
 import type { StreamHandler } from '../rpc/handlers.js';
 import type { AccessControl } from './access/access-control.js';
@@ -44,9 +45,7 @@ export class MethodTable {
     const method = this.#methods.get(path);
     if (method?.kind !== 'unary') throw unknownMethod(path);
     const response = await callUnary(method, requestSerialize(request), context);
-    return responseDeserialize(
-      Buffer.concat(response instanceof Uint8Array ? [response] : [...response.parts]),
-    );
+    return responseDeserialize(await wholeMessage(response));
   }
 
   /** Opens a stream of a bidirectional method. @throws CallError */

@@ -97,7 +97,7 @@ export class GatewayCall implements ServerCall, FlowControl {
     this.#sending = this.#sending
       .then(async () => {
         const parts = responseToJson(this.options.method.output, message);
-        await (this.#isUnary ? this.#sendBody(parts) : this.#sendLine(parts));
+        await (this.#isUnary ? this.#sendBody(parts, message) : this.#sendLine(parts));
         this.#unsentCount -= 1;
         while (!this.isBackedUp && this.#postponed.length > 0) this.#postponed.shift()?.();
         if (!this.#isEnded) onSent?.();
@@ -152,11 +152,13 @@ export class GatewayCall implements ServerCall, FlowControl {
     return true;
   }
 
-  async #sendBody(parts: Iterable<Buffer>): Promise<void> {
+  async #sendBody(parts: Iterable<Buffer>, message: Uint8Array | MessageInParts): Promise<void> {
     for (const part of parts) {
-      const previous = this.#lastPart;
-      this.#lastPart = part;
-      if (previous.length > 0) await this.#write(previous);
+      if (part.length > 0) {
+        const previous = this.#lastPart;
+        this.#lastPart = part;
+        if (previous.length > 0) await this.#write(previous);
+      } else if (!(message instanceof Uint8Array)) await (message.arrival ?? nextTurn());
       if (this.#isEnded) return;
     }
   }

@@ -4,6 +4,8 @@ import type { MessageInParts } from '../grpc-server/call.js';
 
 /** A longer message is converted field by field, and its JSON is returned in parts of about this length. */
 const partBytes = 64 * 1024;
+/** A tag and a varint. */
+const fieldHeadBytes = 15;
 const varintType: number = WireType.Varint;
 
 /** Reads an encoded message whose parts are produced on demand. */
@@ -11,8 +13,21 @@ class PartReader {
   position = 0;
   #part: Uint8Array = new Uint8Array(0);
   #offset = 0;
+  readonly #loaded: Uint8Array[] = [];
+  #loadedEnd = 0;
 
   constructor(private readonly parts: Iterator<Uint8Array>) {}
+
+  /** Must precede the reading of any bytes. Yields an empty text for each empty part. */
+  *load(length: number): Generator<string> {
+    while (this.#loadedEnd < this.position + length) {
+      const next = this.parts.next();
+      if (next.done === true) return;
+      this.#loadedEnd += next.value.length;
+      if (next.value.length === 0) yield '';
+      else this.#loaded.push(next.value);
+    }
+  }
 
   bytes(length: number): Uint8Array {
     const pieces: Uint8Array[] = [];
@@ -38,9 +53,9 @@ class PartReader {
 
   #fill(): void {
     while (this.#offset === this.#part.length) {
-      const next = this.parts.next();
-      if (next.done === true) throw new Error('a response is shorter than its length');
-      [this.#part, this.#offset] = [next.value, 0];
+      const next = this.#loaded.shift();
+      if (next === undefined) throw new Error('a response is shorter than its length');
+      [this.#part, this.#offset] = [next, 0];
     }
   }
 }
@@ -53,12 +68,14 @@ const closing = (field: DescField | undefined): string => (field?.fieldKind === 
 /** The messages of the etcd API have no maps and no numbers of fixed size, and the elements of a list follow each other. */
 function* piecesOf(type: DescMessage, reader: PartReader, length: number): Generator<string> {
   if (length <= partBytes) {
+    yield* reader.load(length);
     yield jsonOf(type, reader.bytes(length));
     return;
   }
   const scalars = new BinaryWriter();
   let last: DescField | undefined;
   for (const end = reader.position + length; reader.position < end;) {
+    yield* reader.load(fieldHeadBytes);
     const tag = Number(reader.varint());
     const value = reader.varint();
     const field = type.fields.find(({ number }) => number === tag >>> 3);
@@ -69,22 +86,34 @@ function* piecesOf(type: DescMessage, reader: PartReader, length: number): Gener
       last = field;
       yield* piecesOf(field.message, reader, Number(value));
     } else if ((tag & 7) === varintType) scalars.uint32(tag).uint64(value);
-    else scalars.uint32(tag).bytes(reader.bytes(Number(value)));
+    else {
+      yield* reader.load(Number(value));
+      scalars.uint32(tag).bytes(reader.bytes(Number(value)));
+    }
   }
   const rest = jsonOf(type, scalars.finish());
   yield last === undefined ? rest : `${closing(last)}${rest === '{}' ? '' : ','}${rest.slice(1)}`;
 }
 
-/** Converts a response from protobuf to JSON. Each step does bounded work, so a list of any length blocks no other client. */
+/**
+ * Converts a response from protobuf to JSON. Each step does bounded work, so a list of any length blocks no other client. An empty part of
+ * the response yields an empty one.
+ */
 export function* responseToJson(type: DescMessage, response: Uint8Array | MessageInParts): Generator<Buffer> {
-  const parts = response instanceof Uint8Array ? [response] : response.parts;
+  const parts = (response instanceof Uint8Array ? [response] : response.parts)[Symbol.iterator]();
   let text = '';
-  for (const piece of piecesOf(type, new PartReader(parts[Symbol.iterator]()), response.length)) {
-    if (text.length >= partBytes) {
-      yield Buffer.from(text);
-      text = '';
+  try {
+    for (const piece of piecesOf(type, new PartReader(parts), response.length)) {
+      if (piece === '') yield Buffer.alloc(0);
+      if (text.length >= partBytes) {
+        yield Buffer.from(text);
+        text = '';
+      }
+      text += piece;
     }
-    text += piece;
+  } finally {
+    // This frees the memory of the request.
+    parts.return?.();
   }
   yield Buffer.from(text);
 }

@@ -25,6 +25,8 @@ export interface MessageInParts {
   readonly length: number;
   /** Read once. A part must not change afterwards. An empty one lets other calls run. */
   readonly parts: Iterable<Uint8Array>;
+  /** Read after each empty part: if the parts come from the network, further ones are empty until this resolves. It never rejects. */
+  readonly arrival?: Promise<void> | undefined;
 }
 
 /** Lets the handler of a stream slow its client down. */

@@ -395,7 +395,8 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   }
 
   /** Takes the next part when the client has taken the one before, so only one needs memory. */
-  private replyInParts({ length, parts }: MessageInParts, trailers: readonly MetadataEntry[] = []): void {
+  private replyInParts(message: MessageInParts, trailers: readonly MetadataEntry[] = []): void {
+    const { length, parts } = message;
     const iterator = parts[Symbol.iterator]();
     let turnBytes = 0;
     const sendNext = () => {
@@ -409,8 +410,9 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
         const part = iterator.next();
         if (part.done !== true) {
           turnBytes += part.value.length;
-          if (part.value.length === 0) setImmediate(sendNext);
-          else this.queueData(part.value, sendNext);
+          if (part.value.length > 0) this.queueData(part.value, sendNext);
+          else if (message.arrival === undefined) setImmediate(sendNext);
+          else void message.arrival.then(sendNext);
           return;
         }
         this.isWithinMessage = false;

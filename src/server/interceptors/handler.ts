@@ -2,6 +2,7 @@ import { Metadata, status, type ServerInterceptor } from '@grpc/grpc-js';
 import type { MetadataEntry, MethodHandler, ServerCall, StreamReceiver } from '../../grpc-server/call.js';
 import { ReceivedMetadata, toFields } from '../../grpc-server/metadata.js';
 import { statusCode } from '../../grpc-server/status-code.js';
+import { wholeMessage } from '../../grpc-server/whole-message.js';
 import { methodAt } from './methods.js';
 import { entriesOf, transportOf, type Chain, type Method } from './transport.js';
 
@@ -90,8 +91,13 @@ function callThrough(chain: Chain, method: Method, outer: ServerCall, metadata: 
       );
     },
     reply: (message, trailers = []) => {
-      call.send(message instanceof Uint8Array ? message : Buffer.concat([...message.parts]));
-      call.end({ code: statusCode.ok, metadata: trailers });
+      wholeMessage(message).then(
+        (whole) => {
+          call.send(whole);
+          call.end({ code: statusCode.ok, metadata: trailers });
+        },
+        () => call.end({ code: statusCode.unknown, message: 'the handler failed' }),
+      );
     },
   };
   return call;
