@@ -14,6 +14,7 @@ import { keyValueMethods } from './kv/methods.js';
 import type { OperationObserver } from './kv/pipeline.js';
 import type { Method } from './method.js';
 import { readAllGroups } from './shards/backup.js';
+import { CopyMemory } from './shards/copy-memory.js';
 import { exchangeMethod } from './shards/exchange-service.js';
 import { followChanges } from './shards/follow-changes.js';
 import { groupCalls } from './shards/group-calls.js';
@@ -60,7 +61,15 @@ export function storeMethods({
   operations,
   connectToGroup,
 }: StoreMethodsOptions): StoreMethods {
-  const router = etcd && replica.group && connectToGroup && new Router(replica.group, connectToGroup);
+  const router =
+    etcd &&
+    replica.group &&
+    connectToGroup &&
+    new Router(
+      replica.group,
+      connectToGroup,
+      new CopyMemory(Math.floor(replica.view().copyMemory().limitBytes), etcd.clock),
+    );
   const queries = router && new GroupQueries(router, (query, signal) => execute(query, signal));
   const groups = queries && new LinkedGroups(replica, queries);
   const tasks = taskRunner(replica, groups);

@@ -1,4 +1,5 @@
 import { CallError } from '../../rpc/call-error.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
 import { readsRanges } from '../../state/long-reads.js';
 import { MemoryTaken, type RequestMemory } from '../../state/request-memory.js';
 import { whenPermitted } from './permissions.js';
@@ -22,20 +23,29 @@ function hasRanges(task: Task<unknown>): boolean {
   );
 }
 
-/** Runs a task, and again whenever it had to wait for memory. */
-async function runWithin<Response>(
+function runWithin<Response>(
   memory: RequestMemory,
   attempt: Attempt<Response>,
   next: TaskStep,
 ): Promise<Response> {
-  const { signal } = attempt.call;
   attempt.memory = memory;
+  return withinMemory(memory, attempt.call.signal, async (hasWaited) => {
+    const measured = measure(attempt);
+    if (measured !== undefined) await measured;
+    // Permissions can change during a wait.
+    return hasWaited || measured ? whenPermitted(attempt, next) : next(attempt);
+  });
+}
+
+/** Runs a request, and again whenever it had to wait for memory. */
+export async function withinMemory<Response>(
+  memory: RequestMemory,
+  signal: CancelSignal,
+  run: (hasWaited: boolean) => Promise<Response>,
+): Promise<Response> {
   for (let hasWaited = false; ; hasWaited = true) {
     try {
-      const measured = measure(attempt);
-      if (measured !== undefined) await measured;
-      // Permissions can change during a wait.
-      const response = await (hasWaited || measured ? whenPermitted(attempt, next) : next(attempt));
+      const response = await run(hasWaited);
       if (memory.isKept && !signal.aborted) signal.addEventListener('abort', () => memory.release());
       else memory.release();
       return response;

@@ -36,7 +36,7 @@ export interface RangeReply extends Selected {
   /** Follows the versions. */
   readonly tail?: Tail | undefined;
   /** Has counted the versions, and is kept until they are sent. */
-  readonly memory?: RequestMemory | undefined;
+  readonly memory?: Pick<RequestMemory, 'sending'> | undefined;
   /** Keeps the versions in the state file until they are sent. */
   readonly read?: RunningRead | undefined;
 }

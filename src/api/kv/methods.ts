@@ -13,13 +13,14 @@ import {
   type WriteRequest,
 } from '../../state/codec/wire.js';
 import { clientId, type Request, type Result, type WriteOperation } from '../../state/operation.js';
+import type { ResultFrame } from '../../state/pipeline-frame.js';
 import { operationProblem } from '../../state/validate.js';
 import type { Call } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { textTask, type TaskRunner } from '../call/task.js';
 import { duplex, unary, type Method } from '../method.js';
 import { pipelineMethod } from './pipeline-wire.js';
-import { PipelineServer, type OperationObserver } from './pipeline.js';
+import { PipelineServer, releaseResult, type OperationObserver } from './pipeline.js';
 
 export const keyValueService = 'synod.kv.v1.KVService';
 
@@ -30,6 +31,20 @@ const unexpected = (result: Result): never => {
 };
 
 const noBytes = Buffer.alloc(0);
+
+function encodeValue(result: Result): Uint8Array {
+  if (result.kind !== 'get' && result.kind !== 'put-hash') return unexpected(result);
+  const encoded =
+    result.kind === 'get' ? encodeGetResponse(result) : definition.putHash.responseSerialize(result);
+  releaseResult(result);
+  return encoded;
+}
+
+function encodeFrame(frame: ResultFrame): Uint8Array {
+  const encoded = pipelineMethod.responseSerialize(frame);
+  for (const { outcome } of frame.results) releaseResult(outcome);
+  return encoded;
+}
 
 /** Executes a request of `KVService`, which arrives in a unary call or in a Pipeline frame. Rejects with `CallError`. */
 export function execute(tasks: TaskRunner, request: KeyValueRequest, call: Call): Promise<Result> {
@@ -73,8 +88,7 @@ export function keyValueMethods(
     unary(
       {
         ...{ ...definition.get, readKnown: readGetRequest },
-        responseSerialize: (result: Result) =>
-          result.kind === 'get' ? encodeGetResponse(result) : unexpected(result),
+        responseSerialize: encodeValue,
       },
       traits,
       ({ key }, call) =>
@@ -82,9 +96,7 @@ export function keyValueMethods(
     ),
     write('put', definition.put, () => noBytes),
     write('append', definition.append, () => noBytes),
-    write('put-hash', definition.putHash, (result) =>
-      result.kind === 'put-hash' ? definition.putHash.responseSerialize(result) : unexpected(result),
-    ),
+    write('put-hash', definition.putHash, encodeValue),
     unary(definition.openSession, traits, async (_request, call) => {
       const result = await execute(tasks, { kind: 'open-session' }, call);
       return result.kind === 'session-opened' ? { clientId: result.clientId } : unexpected(result);
@@ -97,14 +109,18 @@ export function keyValueMethods(
       );
       return {};
     }),
-    duplex({ ...pipelineMethod, readKnown: readOperationFrame }, traits, (send, call) => {
-      const stream = new PipelineServer({
-        ...{ send, observer },
-        execute: (request) => execute(tasks, request, call),
-        leader: () => replica.leaderAddress,
-        members: () => replica.membersHash,
-      });
-      return { onMessage: (frame) => stream.receive(frame), onHalfClose: () => stream.idle() };
-    }),
+    duplex(
+      { ...pipelineMethod, readKnown: readOperationFrame, responseSerialize: encodeFrame },
+      traits,
+      (send, call) => {
+        const stream = new PipelineServer({
+          ...{ send, observer },
+          execute: (request) => execute(tasks, request, call),
+          leader: () => replica.leaderAddress,
+          members: () => replica.membersHash,
+        });
+        return { onMessage: (frame) => stream.receive(frame), onHalfClose: () => stream.idle() };
+      },
+    ),
   ];
 }

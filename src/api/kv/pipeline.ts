@@ -16,6 +16,15 @@ const streamLimitOperations = 4096;
 /** A response frame is sent when its values reach this size. */
 const responseFrameBytes = 1024 * 1024;
 
+/** A long value from another group holds memory, which is released when its response is encoded. */
+export type HeldResult = Result & {
+  readonly hold?: { readonly bytes: number; readonly release: () => void };
+};
+
+export function releaseResult(outcome: HeldResult | Error): void {
+  if ('hold' in outcome) outcome.hold?.release();
+}
+
 /** Observes the operations within streams. */
 export interface OperationObserver {
   /** Returns the time, which is passed to `onEnd`. */
@@ -40,7 +49,8 @@ const textBytes = (operation: ReceivedOperation): number => {
   return Buffer.byteLength(operation.key, 'utf8') + Buffer.byteLength(value, 'utf8');
 };
 
-const resultUnits = (outcome: Result | Error): number => {
+const resultUnits = (outcome: HeldResult | Error): number => {
+  if ('hold' in outcome) return outcome.hold?.bytes ?? 0;
   if ('value' in outcome) return outcome.value.length;
   return 'previousValue' in outcome ? outcome.previousValue.length : 0;
 };

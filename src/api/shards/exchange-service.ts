@@ -11,10 +11,15 @@ import { CallError, toCallError } from '../../rpc/call-error.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import { fromRpcStatus, toRpcStatus } from '../../rpc/status.js';
 import { bufferOf } from '../../runtime/bytes.js';
+import { Cancellation } from '../../runtime/cancellation.js';
+import { errorMessage } from '../../runtime/errors.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import type { MethodContext } from '../call/context.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { duplex, type Method } from '../method.js';
+import { shortResponseBytes } from './copy-memory.js';
+import { HeldResponses } from './held-responses.js';
+import { LocalResponse, responseLost } from './long-response.js';
 import { Elsewhere, NotHere } from './placement.js';
 
 /** A frame is sent when it reaches this size. Only a single request makes it much larger. */
@@ -106,18 +111,86 @@ class ResultSender {
   }
 }
 
+interface OpenCall {
+  readonly ended: Cancellation;
+  response?: LocalResponse;
+}
+
+/** The calls of one stream, from their start until their responses are sent. */
+class OpenCalls {
+  readonly #calls = new Map<number, OpenCall>();
+
+  constructor(
+    private readonly sender: ResultSender,
+    private readonly held: HeldResponses,
+    private readonly local: LocalGroup,
+  ) {}
+
+  async run(
+    { tag, hold }: GroupCall,
+    execute: (signal: Cancellation) => ReturnType<ExecuteCall>,
+  ): Promise<void> {
+    const call: OpenCall = { ended: new Cancellation() };
+    this.#calls.set(tag, call);
+    try {
+      const response = await execute(call.ended);
+      if (call.ended.aborted) return;
+      const { length } = response;
+      if (hold === undefined || length <= shortResponseBytes) {
+        await this.sender.respond(tag, response);
+        return;
+      }
+      const hasMore = this.held.admit(call.ended, hold, response);
+      if (hasMore) call.response = new LocalResponse(response, call.ended, this.local.clock);
+      call.ended.addEventListener('abort', () => this.drop(tag));
+      this.sender.add({ tag, length, hasMore, response: noBytes, error: undefined });
+    } catch (error) {
+      this.sender.add(errorToWire(tag, error, this.local.number));
+    } finally {
+      if (call.response === undefined) this.drop(tag);
+    }
+  }
+
+  async pull(tag: number): Promise<void> {
+    const call = this.#calls.get(tag);
+    try {
+      if (call?.response === undefined) throw responseLost('the response has waited too long for its client');
+      this.held.onPull(call.ended);
+      this.sender.add({ tag, response: await call.response.read(), error: undefined });
+    } catch (error) {
+      this.drop(tag);
+      this.sender.add(errorToWire(tag, responseLost(errorMessage(error)), this.local.number));
+    }
+  }
+
+  drop(tag: number): void {
+    const call = this.#calls.get(tag);
+    this.#calls.delete(tag);
+    call?.response?.close();
+    call?.ended.abort();
+  }
+
+  dropAll(): void {
+    for (const tag of this.#calls.keys()) this.drop(tag);
+  }
+}
+
 /** The method of `GroupService`. */
-export const exchangeMethod = (local: LocalGroup, execute: ExecuteCall): Method =>
-  duplex(service.exchange, { permission: 'none' }, (send, context) => {
+export function exchangeMethod(local: LocalGroup, execute: ExecuteCall): Method {
+  const held = new HeldResponses();
+  return duplex(service.exchange, { permission: 'none' }, (send, { metadata, connection, signal: ended }) => {
     const sender = new ResultSender(send, local);
+    const calls = new OpenCalls(sender, held, local);
+    ended.addEventListener('abort', () => calls.dropAll());
     return {
       onMessage: (frame) => {
-        if (frame.calls.length === 0) sender.flush();
+        if (frame.calls.length === 0 && frame.pulledTags.length === 0) sender.flush();
         for (const call of frame.calls)
-          execute(call, frame, context)
-            .then((response) => sender.respond(call.tag, response))
-            .catch((error: unknown) => sender.add(errorToWire(call.tag, error, local.number)));
+          void calls.run(call, (signal) => execute(call, frame, { metadata, connection, signal }));
+        for (const tag of frame.pulledTags) void calls.pull(tag);
+        for (const tag of frame.droppedTags) calls.drop(tag);
       },
       onHalfClose: () => Promise.resolve(),
     };
   });
+}

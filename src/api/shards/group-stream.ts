@@ -3,13 +3,14 @@ import type { Duplex, OpenDuplex } from '../../rpc/call.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { errorFromWire, frameBytes } from './exchange-service.js';
+import { responseLost, type LongResponse } from './long-response.js';
 
 export type Outgoing = Omit<GroupCall, 'tag'>;
 
 export interface GroupStreamOptions {
   readonly address: string;
   readonly open: OpenDuplex<ExchangeRequest, ExchangeResponse>;
-  readonly header: Omit<ExchangeRequest, 'calls'>;
+  readonly header: Pick<ExchangeRequest, 'root' | 'sender' | 'receiver'>;
   readonly clock: Clock;
   readonly onLeader: (address: string) => void;
   /** The replica cannot execute calls. */
@@ -21,7 +22,7 @@ interface Pending {
   readonly tick: number;
   readonly bytes: number;
   readonly parts: Buffer[];
-  readonly resolve: (response: Buffer) => void;
+  readonly resolve: (response: Buffer | LongResponse) => void;
   readonly reject: (error: CallError) => void;
 }
 
@@ -38,6 +39,13 @@ export const notSent = (message: string): CallError =>
 export const isOutage = (error: unknown): boolean =>
   error instanceof CallError && ['NOT_PROPOSED', 'OUTCOME_UNKNOWN', 'QUEUE_FULL'].includes(error.reason);
 
+/** For the response to a call without `hold`. @throws CallError */
+export function whole(response: Buffer | LongResponse): Buffer {
+  if (Buffer.isBuffer(response)) return response;
+  response.close();
+  throw responseLost('the other group has held a response without being asked to');
+}
+
 const tooManyCalls = (): CallError =>
   new CallError({
     code: 'RESOURCE_EXHAUSTED',
@@ -52,7 +60,12 @@ export class GroupStream {
   isOpen = true;
   readonly #stream: Duplex<ExchangeRequest>;
   readonly #pending = new Map<number, Pending>();
+  /** The calls whose responses the other replica holds. */
+  readonly #held = new Set<number>();
   #unsent: GroupCall[] = [];
+  readonly #pulledTags: number[] = [];
+  readonly #droppedTags: number[] = [];
+  #isFlushDue = false;
   #pendingBytes = 0;
   #lastTag = 0;
   #tick = 0;
@@ -69,16 +82,13 @@ export class GroupStream {
     this.#timer = options.clock.timer(tickMs, this.#onTick);
   }
 
-  /** Rejects with `CallError`. */
-  call({ path, request, requestId, isAnonymous }: Outgoing): Promise<Buffer> {
+  /** Only a call with `hold` can return a `LongResponse`. Rejects with `CallError`. */
+  call({ path, request, requestId, isAnonymous, hold }: Outgoing): Promise<Buffer | LongResponse> {
     return new Promise((resolve, reject) => {
       const [tag, bytes] = [(this.#lastTag += 1), request.length + callOverheadBytes];
       if (this.#pendingBytes + bytes > pendingLimitBytes) throw tooManyCalls();
-      if (this.#pending.size === 0) this.#silentTicks = 0;
-      this.#pendingBytes += bytes;
-      this.#pending.set(tag, { tick: this.#tick, bytes, parts: [], resolve, reject });
-      if (this.#unsent.push({ tag, path, request, requestId, isAnonymous }) === 1 && this.#isConnected)
-        this.options.clock.timer(0, () => this.#flush());
+      this.#unsent.push({ tag, path, request, requestId, isAnonymous, hold });
+      this.#expect(tag, { tick: this.#tick, bytes, parts: [], resolve, reject });
     });
   }
 
@@ -89,12 +99,8 @@ export class GroupStream {
     this.isOpen = false;
     const message = `${this.options.address}: ${problem}`;
     for (const { tag } of this.#unsent.splice(0)) this.#take(tag)?.reject(notSent(message));
-    // Retry policies of gRPC would repeat UNAVAILABLE.
-    const unknown = new CallError({
-      code: 'DEADLINE_EXCEEDED',
-      reason: 'OUTCOME_UNKNOWN',
-      message: `outcome unknown: ${message}`,
-    });
+    const unknown = responseLost(message);
+    this.#held.clear();
     for (const tag of this.#pending.keys()) this.#take(tag)?.reject(unknown);
     this.#stream.end(unknown);
     this.options.onClosed();
@@ -106,10 +112,73 @@ export class GroupStream {
   }
 
   #send(calls: GroupCall[]): void {
-    this.#stream.send({ ...this.options.header, calls });
+    this.#stream.send({
+      ...this.options.header,
+      calls,
+      pulledTags: this.#pulledTags.splice(0),
+      droppedTags: this.#droppedTags.splice(0),
+    });
+  }
+
+  #expect(tag: number, pending: Pending): void {
+    if (this.#pending.size === 0) this.#silentTicks = 0;
+    this.#pendingBytes += pending.bytes;
+    this.#pending.set(tag, pending);
+    this.#flushSoon();
+  }
+
+  #longResponse(tag: number, length: number, isHeld: boolean): LongResponse {
+    if (isHeld) this.#held.add(tag);
+    let restBytes = length;
+    return {
+      length,
+      isHeld,
+      read: async () => {
+        const chunk = whole(await this.#pull(tag));
+        restBytes -= chunk.length;
+        if (chunk.length === 0 || restBytes < 0) throw responseLost('a response differs from its length');
+        if (restBytes === 0) this.#held.delete(tag);
+        return chunk;
+      },
+      close: () => {
+        if (this.#held.has(tag)) this.#drop(tag, 'the response was dropped');
+      },
+    };
+  }
+
+  #pull(tag: number): Promise<Buffer | LongResponse> {
+    return new Promise((resolve, reject) => {
+      if (!this.#held.has(tag)) throw responseLost(`${this.options.address}: the stream was closed`);
+      this.#pulledTags.push(tag);
+      this.#expect(tag, { tick: this.#tick, bytes: 0, parts: [], resolve, reject });
+    });
+  }
+
+  #drop(tag: number, problem: string): void {
+    this.#held.delete(tag);
+    this.#take(tag)?.reject(responseLost(`${this.options.address}: ${problem}`));
+    this.#droppedTags.push(tag);
+    this.#flushSoon();
+  }
+
+  /** A call can be late because it waits for memory, so the other calls of the stream continue. */
+  #dropLateCalls(): void {
+    for (const [tag, { tick }] of this.#pending) {
+      if (this.#tick - tick < limitTicks.call) return;
+      this.options.onFailure();
+      this.#drop(tag, 'no response');
+    }
+  }
+
+  #flushSoon(): void {
+    if (this.#isFlushDue || !this.#isConnected) return;
+    this.#isFlushDue = true;
+    this.options.clock.timer(0, () => this.#flush());
   }
 
   #flush(): void {
+    this.#isFlushDue = false;
+    if (this.#timer === undefined) return;
     while (this.#unsent.length > 0) {
       let bytes = 0;
       const count = this.#unsent.findIndex(
@@ -117,6 +186,7 @@ export class GroupStream {
       );
       this.#send(this.#unsent.splice(0, count < 0 ? Infinity : Math.max(1, count)));
     }
+    if (this.#pulledTags.length + this.#droppedTags.length > 0) this.#send([]);
   }
 
   #receive({ results, leader }: ExchangeResponse): void {
@@ -124,7 +194,11 @@ export class GroupStream {
     if (!this.#isConnected) this.#flush();
     this.#isConnected = true;
     for (const result of results) {
-      const { tag, response, hasMore } = result;
+      const { tag, response, hasMore = false, length } = result;
+      if (length !== undefined) {
+        this.#take(tag)?.resolve(this.#longResponse(tag, length, hasMore));
+        continue;
+      }
       this.#pending.get(tag)?.parts.push(response);
       if (hasMore) continue;
       const [pending, error] = [this.#take(tag), errorFromWire(result)];
@@ -146,12 +220,12 @@ export class GroupStream {
     this.#timer = this.options.clock.timer(tickMs, this.#onTick);
     this.#tick += 1;
     this.#silentTicks += 1;
-    const [oldest] = this.#pending.values();
+    this.#dropLateCalls();
     const silentLimit = this.#isConnected ? limitTicks.silent : limitTicks.connecting;
-    if (oldest === undefined) {
+    if (this.#pending.size === 0) {
+      if (this.#held.size > 0) return;
       if (!this.isOpen || this.#silentTicks >= limitTicks.idle) this.close('the stream is idle');
-    } else if (this.#silentTicks >= silentLimit || this.#tick - oldest.tick >= limitTicks.call)
-      this.#fail('no response');
+    } else if (this.#silentTicks >= silentLimit) this.#fail('no response');
     else if (this.#silentTicks > 1) this.#send([]);
   };
 }

@@ -10,7 +10,8 @@ import { CallError } from '../../rpc/call-error.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { groupOf } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import { GroupStream, notSent, type Outgoing } from './group-stream.js';
+import { GroupStream, notSent, whole, type Outgoing } from './group-stream.js';
+import type { LongResponse } from './long-response.js';
 
 /** Opens streams of `GroupService.Exchange` to a peer address. */
 export type ConnectToGroup = (address: string) => OpenDuplex<ExchangeRequest, ExchangeResponse>;
@@ -27,7 +28,7 @@ interface Link {
   readonly failedMs: Map<string, number>;
 }
 
-const outgoing = (kind: GroupRequest['kind']): Outgoing => ({
+export const outgoing = (kind: GroupRequest['kind']): Outgoing => ({
   path: '',
   request: bufferOf(GroupRequest.encode({ kind }).finish()),
 });
@@ -52,8 +53,13 @@ export class GroupLinks {
     return this.local.options.state.administration.auth.isEnabled;
   }
 
+  /** As `begin`, for a call without `hold`. */
+  call(to: number | Destination, call: Outgoing): Promise<Buffer> {
+    return this.begin(to, call).then(whole);
+  }
+
   /** Tries one replica after the other, as long as none can have executed the call. */
-  async call(to: number | Destination, call: Outgoing): Promise<Buffer> {
+  async begin(to: number | Destination, call: Outgoing): Promise<Buffer | LongResponse> {
     const group = typeof to === 'number' ? groupOf(mapOf(this.local.sharding), to) : to;
     if (group === undefined) throw notSent('this replica has no current map');
     // A cluster that is being added is known by its address.
@@ -85,7 +91,7 @@ export class GroupLinks {
   async sendTo(clusterId: string, address: string, kind: GroupRequest['kind']): Promise<Buffer> {
     const stream = this.#open({ failedMs: new Map() }, { clusterId, peerAddresses: [address] });
     try {
-      return await stream.call(outgoing(kind));
+      return whole(await stream.call(outgoing(kind)));
     } finally {
       stream.close('the call has ended');
     }

@@ -1,4 +1,5 @@
 import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
+import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -13,6 +14,7 @@ import { encodeRange, type RangeReply } from '../etcd/range-encoding.js';
 import { rangeOf } from '../etcd/range.js';
 import { Elsewhere, NotHere } from './placement.js';
 import type { GroupQueries } from './queries.js';
+import { holdOfRead, relay } from './relay.js';
 import { RoutedOperations } from './routed-operations.js';
 import { SharedLeases } from './shared-leases.js';
 import { SpreadRange } from './spread-range.js';
@@ -69,9 +71,14 @@ export class LinkedGroups implements OtherGroups {
       if (call.requiresLeader) method.leader?.check();
       return retry();
     };
-    const there = (group: number): Promise<Reply> =>
-      router.links.call(group, { path: method.path, request, requestId });
-    return router.follow(refusal, { here, there }, call.signal);
+    const share = router.memory.forRelay(call.connection, call.signal);
+    const isRead = refusal instanceof NotHere && refusal.isRead;
+    const there = async (group: number): Promise<Reply> => {
+      const hold = isRead ? holdOfRead(share) : Hold.WRITE;
+      const response = await router.links.begin(group, { path: method.path, request, requestId, hold });
+      return Buffer.isBuffer(response) ? response : relay(response, share, isRead);
+    };
+    return router.followWithin(share, refusal, { here, there });
   };
 
   closeNamed(task: Task<unknown>, signal: CancelSignal): Promise<void> | undefined {
@@ -95,14 +102,19 @@ export class LinkedGroups implements OtherGroups {
   /** Reads the range of a call from all of its groups. */
   async #gather(call: Call): Promise<RangeReply> {
     const request = RangeRequest.decode(call.message);
-    const selected = await new SpreadRange(
-      this.queries,
-      request,
-      this.replica.view().copyMemory(),
-      call.signal,
-    ).read();
-    // Permissions can have changed while the other groups were asked.
-    rightsOf(call)?.checkRead([rangeOf(request)]);
-    return { ...selected, header: this.#headers.encodedAt(selected.revision) };
+    const share = this.queries.router.memory.forList(call.connection, call.signal);
+    try {
+      const selected = await new SpreadRange(this.queries, request, share).read();
+      // Permissions can have changed while the other groups were asked.
+      rightsOf(call)?.checkRead([rangeOf(request)]);
+      // The response of a stalled client still refers to this array after its share has ended.
+      const versions = [...selected.versions];
+      share.ended.addEventListener('abort', () => (versions.length = 0));
+      share.awaitClient();
+      return { ...selected, versions, header: this.#headers.encodedAt(selected.revision), memory: share };
+    } catch (error) {
+      share.end();
+      throw error;
+    }
   }
 }

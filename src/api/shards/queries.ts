@@ -1,10 +1,15 @@
-import { SpanResponse, type GroupRequest, type SpanRequest } from '../../../gen/synod/group/v1/group.js';
+import {
+  SpanResponse,
+  type GroupCall_Hold as Hold,
+  type GroupRequest,
+  type SpanRequest,
+} from '../../../gen/synod/group/v1/group.js';
 import type { MovedVersion, Place } from '../../../gen/synod/shard/v1/state.js';
 import type { MessageInParts } from '../../grpc-server/call.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import { bufferOf, toBinaryString } from '../../runtime/bytes.js';
-import type { CancelSignal } from '../../runtime/cancellation.js';
+import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { Version } from '../../state/mvcc/version.js';
 import { placesOf } from '../../state/shards/holdings.js';
@@ -13,6 +18,8 @@ import { pauseAfterMs } from '../../state/shards/search.js';
 import type { Span } from '../../state/shards/spans.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { isOutage } from './group-stream.js';
+import { outgoing } from './links.js';
+import { LocalResponse, type LongResponse } from './long-response.js';
 import { Elsewhere } from './placement.js';
 import { searchLimitMs, type Router } from './router.js';
 
@@ -79,6 +86,19 @@ export class GroupQueries {
       if (slices.isOver(part.length)) await slices.pause();
     }
     return bytes;
+  }
+
+  /** As `ask`, for a response of any length. */
+  async begin(group: number, query: Query, hold: Hold, signal: CancelSignal): Promise<Buffer | LongResponse> {
+    if (group !== this.local.number) return this.router.links.begin(group, { ...outgoing(query), hold });
+    const call = new Cancellation();
+    const cancel = (): void => call.abort();
+    signal.addEventListener('abort', cancel);
+    try {
+      return new LocalResponse(await this.execute(query, call), call, this.local.clock);
+    } finally {
+      signal.removeEventListener('abort', cancel);
+    }
   }
 
   async askAt(

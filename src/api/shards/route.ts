@@ -107,8 +107,11 @@ export function routeCall({ passOn }: Method, next: Handler<unknown>): Handler<u
   };
 }
 
-const divert = <Response>(attempt: Attempt<Response>, refusal: CallError): Promise<Response> =>
-  attempt.detour?.(refusal, attempt) ?? Promise.reject(refusal);
+function divert<Response>(attempt: Attempt<Response>, refusal: CallError): Promise<Response> {
+  // The detour can wait for calls that need this memory (S29).
+  attempt.memory?.release();
+  return attempt.detour?.(refusal, attempt) ?? Promise.reject(refusal);
+}
 
 function rangesOf(task: Task<unknown>): readonly KeyRange[] {
   switch (task.kind) {

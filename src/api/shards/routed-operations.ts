@@ -1,3 +1,4 @@
+import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
 import { KVServiceService as service, PutRequest } from '../../../gen/synod/kv/v1/kv.js';
 import { directKey } from '../../rpc/metadata.js';
 import { bufferOf, toBinaryString } from '../../runtime/bytes.js';
@@ -9,6 +10,7 @@ import { rootGroup } from '../../state/shards/map.js';
 import type { Call } from '../call/call.js';
 import { textTask, type TaskRunner, type TextRequest } from '../call/task.js';
 import { NotHere } from './placement.js';
+import { holdOfRead, relayResult } from './relay.js';
 import type { Router } from './router.js';
 
 const writePaths = {
@@ -34,15 +36,19 @@ export class RoutedOperations {
   }
 
   #get(failure: NotHere, operation: GetOperation): Promise<Result> {
-    const there = async (group: number): Promise<Result> => ({
-      kind: 'get',
-      ...(await this.router.call(group, service.get, operation)),
-    });
-    return this.router.follow(
-      failure,
-      { here: () => this.tasks.run(textTask(operation), this.call), there },
-      this.call.signal,
-    );
+    const { router, tasks, call } = this;
+    const share = router.memory.forRelay(call.connection, call.signal);
+    const request = service.get.requestSerialize(operation);
+    const there = async (group: number): Promise<Result> => {
+      const response = await router.links.begin(group, {
+        path: service.get.path,
+        request,
+        hold: holdOfRead(share),
+      });
+      if (!Buffer.isBuffer(response)) return relayResult('get', response, share);
+      return { kind: 'get', ...service.get.responseDeserialize(response) };
+    };
+    return router.followWithin(share, failure, { here: () => tasks.run(textTask(operation), call), there });
   }
 
   async #changeSession(request: SessionRequest): Promise<Result> {
@@ -90,7 +96,19 @@ export class RoutedOperations {
     const request = session
       ? Buffer.concat([fields, PutRequest.encode({ key: '', value: '', session }).finish()])
       : bufferOf(fields);
-    const response = await this.router.links.call(group, { path: writePaths[kind], request, requestId });
-    return kind === 'put-hash' ? { kind, ...service.putHash.responseDeserialize(response) } : { kind };
+    const { links, memory } = this.router;
+    const response = await links.begin(group, {
+      path: writePaths[kind],
+      request,
+      requestId,
+      hold: Hold.WRITE,
+    });
+    if (kind !== 'put-hash') return { kind };
+    if (Buffer.isBuffer(response)) return { kind, ...service.putHash.responseDeserialize(response) };
+    const share = memory.forRelay(this.call.connection, this.call.signal);
+    return relayResult(kind, response, share).catch((error: unknown) => {
+      share.end();
+      throw error;
+    });
   }
 }

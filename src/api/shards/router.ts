@@ -10,6 +10,7 @@ import { rootGroup } from '../../state/shards/map.js';
 import { pauseAfterMs } from '../../state/shards/search.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { Stub } from '../table.js';
+import { NoRoom, type CopyMemory, type CopyShare } from './copy-memory.js';
 import { GroupLinks, type ConnectToGroup } from './links.js';
 import { NotHere } from './placement.js';
 
@@ -29,6 +30,7 @@ export class Router {
   constructor(
     readonly local: LocalGroup,
     connect: ConnectToGroup,
+    readonly memory: CopyMemory,
   ) {
     this.links = new GroupLinks(local, connect);
     this.#duties = new ShardDuties(local, this.links.applyIn);
@@ -74,6 +76,28 @@ export class Router {
       }
     }
     throw new GroupUnavailable(problem);
+  }
+
+  /** As `follow`, for attempts that can throw `NoRoom`. It ends the share unless the response keeps it. */
+  async followWithin<Response>(
+    share: CopyShare,
+    failure: unknown,
+    attempts: Attempts<Response>,
+  ): Promise<Response> {
+    const { hasAuth } = this.links;
+    try {
+      // Permissions can change during a wait, so the next attempt begins here.
+      for (let refusal = failure; ; refusal = new NotHere(this.local.number, true)) {
+        try {
+          return await this.follow(refusal, attempts, share.signal, hasAuth);
+        } catch (error) {
+          if (!(error instanceof NoRoom)) throw error;
+          await share.waitFor(error.neededBytes);
+        }
+      }
+    } finally {
+      if (!share.isKept) share.end();
+    }
   }
 
   /** Calls a method for which this replica has checked the rights. @throws CallError */

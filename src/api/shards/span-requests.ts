@@ -14,12 +14,14 @@ import { TimeSlices } from '../../runtime/time-slices.js';
 import { contains } from '../../state/mvcc/key-range.js';
 import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
+import type { RequestMemory } from '../../state/request-memory.js';
 import { isWritable, servesSince } from '../../state/shards/holdings.js';
 import { movedChanges, type Changes } from '../../state/shards/moved-changes.js';
 import { movedVersion } from '../../state/shards/pieces.js';
 import { includes, keyRangeOf, partsIn, type Span } from '../../state/shards/spans.js';
 import { lengthenHistory } from '../call/availability.js';
 import { internalCall } from '../call/call.js';
+import { withinMemory } from '../call/memory.js';
 import type { TaskRunner } from '../call/task.js';
 import type { KeyValueApi } from '../etcd/kv.js';
 import { encodeRange } from '../etcd/range-encoding.js';
@@ -45,9 +47,16 @@ export class SpanRequests {
   ) {}
 
   /** @throws CallError, StoreRefused */
-  async execute(
+  execute(request: SpanRequest, signal: CancelSignal): Promise<Uint8Array | MessageInParts> {
+    const memory = request.kind?.$case === 'range' ? this.tasks.replica.view().sharedMemory() : undefined;
+    const run = (): Promise<Uint8Array | MessageInParts> => this.#execute(request, signal, memory);
+    return memory === undefined ? run() : withinMemory(memory, signal, run);
+  }
+
+  async #execute(
     { span, revision, kind }: SpanRequest,
     signal: CancelSignal,
+    memory: RequestMemory | undefined,
   ): Promise<Uint8Array | MessageInParts> {
     if (span === undefined || span.start >= span.end || kind === undefined)
       throw invalidArgument('BAD_REQUEST', 'the request has no keys');
@@ -71,10 +80,9 @@ export class SpanRequests {
         const { key, end } = rangeOf(request);
         // A range that ends before its start has the span of one key, but contains none.
         const range = contains({ key, end }, key) ? keyRangeOf(span) : { key, end };
-        return encodeRange(
-          await this.keyValues.select(request, range, view),
-          new TimeSlices(this.local.clock),
-        );
+        view.memory = memory;
+        const reply = await this.keyValues.select(request, range, view);
+        return encodeRange({ ...reply, memory: memory?.keep() }, new TimeSlices(this.local.clock));
       }
       case 'changes': {
         const { events, through, compactRevision } = await this.#changes(

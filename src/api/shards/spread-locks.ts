@@ -33,14 +33,17 @@ export class SpreadLockKeys extends LockKeys {
   override async list(range: KeyRange, signal: CancelSignal, revision?: number): Promise<Listed> {
     const { queries } = this;
     while (queries.local.hasLanes) {
+      const share = queries.router.memory.forList(this, signal);
       try {
         const request = {
           ...requestFor({ key: range.key, end: range.end ?? `${range.key}\0` }),
           revision: BigInt(revision ?? 0),
         };
-        return await new SpreadRange(queries, request, this.tasks.replica.view().copyMemory(), signal).read();
+        return await new SpreadRange(queries, request, share).read();
       } catch (error) {
         if (!(error instanceof GroupUnavailable) || signal.aborted) throw error;
+      } finally {
+        share.end();
       }
     }
     return super.list(range, signal, revision);

@@ -1,27 +1,25 @@
-import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { RangeRequest, RangeRequest_SortTarget as SortTarget } from '../../../gen/etcdserverpb/rpc.js';
-import { KeyValue } from '../../../gen/mvccpb/kv.js';
 import type { Place } from '../../../gen/synod/shard/v1/state.js';
 import { CallError } from '../../rpc/call-error.js';
 import { bufferOf } from '../../runtime/bytes.js';
-import type { CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
-import type { Version } from '../../state/mvcc/version.js';
 import { StoreRefused } from '../../state/read-view.js';
-import type { RequestMemory } from '../../state/request-memory.js';
 import { spanOf, type Span } from '../../state/shards/spans.js';
 import { GroupUnavailable } from '../call/errors.js';
-import { rangeTags } from '../etcd/range-encoding.js';
 import { isPlainPage, rangeOf, Selection, type Selected } from '../etcd/range.js';
 import { requestedRevision } from '../etcd/transaction-wire.js';
+import { NoRoom, type CopyShare } from './copy-memory.js';
 import { spanBelow } from './placement.js';
-import { highestRevision, versionFromWire, type GroupQueries } from './queries.js';
+import { highestRevision, type GroupQueries } from './queries.js';
+import { RangeCollector, type Collected } from './range-collector.js';
+import { holdOfRead } from './relay.js';
 
-interface Part {
-  readonly place: Place;
-  readonly versions: Version[];
-  count: number;
-  more: boolean;
+type Part = Collected & { readonly place: Place };
+
+/** The second round of one attempt. */
+interface Round {
+  readonly revision: number;
+  readonly collector: RangeCollector;
 }
 
 export type SpreadSelection = Selected & { readonly revision: number };
@@ -36,28 +34,32 @@ export class SpreadRange {
   constructor(
     private readonly queries: GroupQueries,
     private readonly request: RangeRequest,
-    private readonly memory: RequestMemory,
-    private readonly signal: CancelSignal,
+    private readonly share: CopyShare,
   ) {
     this.#span = spanOf(rangeOf(request));
     this.#slices = new TimeSlices(queries.local.clock);
   }
 
-  /** @throws CallError, StoreRefused */
+  /** The caller must end the share. @throws CallError, StoreRefused, TooManyKeys */
   async read(): Promise<SpreadSelection> {
-    for (let attempt = 0; attempt < attempts; attempt += 1) {
+    const { queries, share } = this;
+    for (let overtakenCount = 0; overtakenCount < attempts;) {
+      const collector = new RangeCollector(share, queries.router.memory.listLimitBytes, this.#slices);
       try {
-        return await this.#attempt();
+        return await this.#attempt(collector).finally(() => collector.close());
       } catch (error) {
         const isOvertaken = error instanceof CallError && error.reason === 'REVISION_COMPACTED';
-        if (!isOvertaken || requestedRevision(this.request) !== undefined) throw error;
+        if (error instanceof NoRoom) await share.waitFor(error.neededBytes);
+        else if (isOvertaken && requestedRevision(this.request) === undefined) overtakenCount += 1;
+        else throw error;
       }
     }
     throw new GroupUnavailable('compactions have overtaken the read');
   }
 
-  async #attempt(): Promise<SpreadSelection> {
-    const { queries, request, signal } = this;
+  async #attempt(collector: RangeCollector): Promise<SpreadSelection> {
+    const { queries, request } = this;
+    const { signal } = this.share;
     const covered =
       request.rangeEnd.length === 0 && requestedRevision(request) === undefined
         ? [spanBelow(this.#span.start)]
@@ -74,10 +76,9 @@ export class SpreadRange {
       revision: BigInt(named),
       keysOnly: request.keysOnly && request.sortTarget !== SortTarget.VALUE,
     };
+    const round = { revision, collector };
     const [parts] = await Promise.all([
-      isPlainPage(request)
-        ? this.#page(partial, revision)
-        : this.#parts([this.#span], () => partial, revision),
+      isPlainPage(request) ? this.#page(partial, round) : this.#parts([this.#span], () => partial, round),
       queries.askAll(covered, revision, { $case: 'probe', value: false }, signal),
     ]);
     const selection = new Selection(request);
@@ -92,18 +93,18 @@ export class SpreadRange {
   }
 
   /** The first place usually fills a page, so the others only count at first. */
-  async #page(request: RangeRequest, revision: number): Promise<Part[]> {
+  async #page(request: RangeRequest, round: Round): Promise<Part[]> {
     const counted = await this.#parts(
       [this.#span],
       ({ start }) => ({ ...request, countOnly: start > this.#span.start }),
-      revision,
+      round,
     );
     let rest = Number(request.limit);
     const filled = counted.map(async (part) => {
       const limit = BigInt(Math.min(rest, part.count));
       rest -= Number(limit);
       return part.versions.length < limit
-        ? this.#parts([part.place], () => ({ ...request, limit }), revision)
+        ? this.#parts([part.place], () => ({ ...request, limit }), round)
         : [part];
     });
     return (await Promise.all(filled)).flat();
@@ -112,44 +113,19 @@ export class SpreadRange {
   #parts(
     spans: readonly Span[],
     requestFor: (place: Place) => RangeRequest,
-    revision: number,
+    { revision, collector }: Round,
   ): Promise<Part[]> {
-    const { queries, signal } = this;
+    const { queries, share } = this;
     const read = async (span: Place): Promise<Part> => {
+      collector.checkOpen();
       const kind = {
         $case: 'range',
         value: bufferOf(RangeRequest.encode(requestFor(span)).finish()),
       } as const;
-      return this.#decode(
-        span,
-        await queries.ask(span.group, { $case: 'span', value: { span, revision, kind } }, signal),
-      );
+      const query = { $case: 'span', value: { span, revision, kind } } as const;
+      const response = await queries.begin(span.group, query, holdOfRead(share), collector.closed);
+      return { ...(await collector.collect(response)), place: span };
     };
-    return queries.visit(spans, read, signal);
-  }
-
-  /** The generated decoder would block the event loop for a long response. */
-  async #decode(place: Place, response: Buffer): Promise<Part> {
-    const part: Part = { place, versions: [], count: 0, more: false };
-    for (const reader = new BinaryReader(response); reader.pos < reader.len;) {
-      const [start, [tag, type]] = [reader.pos, reader.tag()];
-      if (tag === rangeTags.kvs)
-        part.versions.push(this.memory.count(versionOf(KeyValue.decode(reader, reader.uint32()))));
-      else if (tag === rangeTags.count) part.count = Number(reader.int64());
-      else if (tag === rangeTags.more) part.more = reader.bool();
-      else reader.skip(type);
-      if (this.#slices.isOver(reader.pos - start)) await this.#slices.pause();
-    }
-    return part;
+    return queries.visit(spans, read, collector.closed);
   }
 }
-
-const versionOf = ({ key, value, createRevision, modRevision, version, lease }: KeyValue): Version =>
-  versionFromWire({
-    key,
-    value,
-    createRevision: Number(createRevision),
-    modRevision: Number(modRevision),
-    version: Number(version),
-    lease: lease === 0n ? undefined : String(lease),
-  });

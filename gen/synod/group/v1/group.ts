@@ -32,6 +32,10 @@ export interface ExchangeRequest {
   sender: string;
   receiver: string;
   calls: GroupCall[];
+  /** Each of these calls gets a further result, with the next 1 MiB of its held response. */
+  pulledTags: number[];
+  /** These calls are cancelled, and their held responses dropped. */
+  droppedTags: number[];
 }
 
 export interface GroupCall {
@@ -46,7 +50,22 @@ export interface GroupCall {
     | string
     | undefined;
   /** The sender has not applied AuthEnable, so it has checked no client. A receiver that has applied it reveals and changes nothing. */
-  isAnonymous?: boolean | undefined;
+  isAnonymous?:
+    | boolean
+    | undefined;
+  /** The receiver holds a response of more than 16 KiB until it is pulled. Without this, and in earlier releases, it sends all of it. */
+  hold?: GroupCall_Hold | undefined;
+}
+
+export enum GroupCall_Hold {
+  UNSPECIFIED = 0,
+  /** READ - The sender can repeat the call, and pulls or drops the response at once. */
+  READ = 1,
+  /** WRITE - The sender cannot repeat the call, and may have to wait for memory. */
+  WRITE = 2,
+  /** RESERVED - The sender has memory for the response. */
+  RESERVED = 3,
+  UNRECOGNIZED = -1,
 }
 
 export interface ExchangeResponse {
@@ -68,7 +87,11 @@ export interface GroupResult {
     | number
     | undefined;
   /** The call was not executed, because its keys are in these places. */
-  elsewhere?: Places | undefined;
+  elsewhere?:
+    | Places
+    | undefined;
+  /** Announces a response of this length. It can be pulled if has_more is set; otherwise the receiver had no room to hold it. */
+  length?: number | undefined;
 }
 
 export interface Places {
@@ -242,7 +265,7 @@ export interface Sample {
 }
 
 function createBaseExchangeRequest(): ExchangeRequest {
-  return { root: "", sender: "", receiver: "", calls: [] };
+  return { root: "", sender: "", receiver: "", calls: [], pulledTags: [], droppedTags: [] };
 }
 
 export const ExchangeRequest: MessageFns<ExchangeRequest> = {
@@ -258,6 +281,20 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
     }
     for (const v of message.calls) {
       GroupCall.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.pulledTags.length !== 0) {
+      writer.uint32(42).fork();
+      for (const v of message.pulledTags) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    if (message.droppedTags.length !== 0) {
+      writer.uint32(50).fork();
+      for (const v of message.droppedTags) {
+        writer.uint64(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -307,6 +344,42 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
             message.calls.push(GroupCall.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag === 40) {
+              message.pulledTags.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 42) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.pulledTags.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 6: {
+            if (tag === 48) {
+              message.droppedTags.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 50) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.droppedTags.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -321,7 +394,7 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
 };
 
 function createBaseGroupCall(): GroupCall {
-  return { tag: 0, path: "", request: Buffer.alloc(0), requestId: undefined, isAnonymous: undefined };
+  return { tag: 0, path: "", request: Buffer.alloc(0), requestId: undefined, isAnonymous: undefined, hold: undefined };
 }
 
 export const GroupCall: MessageFns<GroupCall> = {
@@ -340,6 +413,9 @@ export const GroupCall: MessageFns<GroupCall> = {
     }
     if (message.isAnonymous !== undefined) {
       writer.uint32(40).bool(message.isAnonymous);
+    }
+    if (message.hold !== undefined) {
+      writer.uint32(48).int32(message.hold);
     }
     return writer;
   },
@@ -395,6 +471,14 @@ export const GroupCall: MessageFns<GroupCall> = {
             }
 
             message.isAnonymous = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.hold = reader.int32() as any;
             continue;
           }
         }
@@ -475,6 +559,7 @@ function createBaseGroupResult(): GroupResult {
     error: undefined,
     owner: undefined,
     elsewhere: undefined,
+    length: undefined,
   };
 }
 
@@ -497,6 +582,9 @@ export const GroupResult: MessageFns<GroupResult> = {
     }
     if (message.elsewhere !== undefined) {
       Places.encode(message.elsewhere, writer.uint32(50).fork()).join();
+    }
+    if (message.length !== undefined) {
+      writer.uint32(56).uint64(message.length);
     }
     return writer;
   },
@@ -560,6 +648,14 @@ export const GroupResult: MessageFns<GroupResult> = {
             }
 
             message.elsewhere = Places.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.length = longToNumber(reader.uint64());
             continue;
           }
         }
