@@ -23,6 +23,7 @@ const requiredBuckets = ['auth', 'authRoles', 'authUsers', 'key', 'lease', 'meta
 /** A step of an import is applied in one turn. */
 const stepBytes = 512 * 1024;
 const changeBytes = 128;
+const stepLeases = 4096;
 
 /** Divides changes into steps of an import. @param isComplete whether they end with a whole revision */
 export async function* inSteps(
@@ -41,6 +42,12 @@ export async function* inSteps(
     bytes += size;
   }
   yield { kind: 'changes', changes, isComplete };
+}
+
+/** Divides leases into steps of an import. */
+export function* leasesInSteps(leases: readonly ImportedLease[]): Generator<ImportAction> {
+  for (let start = 0; start < leases.length; start += stepLeases)
+    yield { kind: 'leases', leases: leases.slice(start, start + stepLeases) };
 }
 
 /** The content of a snapshot of etcd, or of the database of a member. All methods throw if it is damaged. */

@@ -8,6 +8,7 @@ import { tagsOf, Writer } from '../runtime/protobuf.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration } from '../state/administration.js';
 import { byName, type Auth } from '../state/auth/auth.js';
+import type { Lease } from '../state/mvcc/leases.js';
 import { emptyStore, type StoreView } from '../state/mvcc/store.js';
 import { isTombstone, type Version } from '../state/mvcc/version.js';
 import { Sessions } from '../state/sessions.js';
@@ -64,19 +65,18 @@ function* keyEntries(versions: Iterable<Version>): Generator<Entry> {
   }
 }
 
-async function leaseEntries({ leases }: StoreView, slices: TimeSlices): Promise<Entry[]> {
-  const entries = new sortedBTree.default<Buffer, Entry>(undefined, (one, other) => one.compare(other));
-  await slices.forEach(leases.entries(), ({ id, ttlSeconds }) => {
-    const value = new BinaryWriter()
-      .tag(1, WireType.Varint)
-      .int64(id)
-      .tag(2, WireType.Varint)
-      .int64(ttlSeconds)
-      .finish();
-    const key = bigEndian(id);
-    entries.set(key, { key, value });
-  });
-  return entries.valuesArray();
+/** Entries are encoded on demand, because their buffers would take several times the memory of the leases. */
+async function leaseEntries({ leases }: StoreView, slices: TimeSlices): Promise<Iterable<Entry>> {
+  const sorted = new sortedBTree.default<bigint, Lease>(undefined, (one, other) => Number(one - other));
+  await slices.forEach(leases.entries(), (lease) => sorted.set(BigInt.asUintN(64, BigInt(lease.id)), lease));
+  return {
+    *[Symbol.iterator](): Generator<Entry> {
+      for (const { id, ttlSeconds } of sorted.values()) {
+        const writer = new BinaryWriter().tag(1, WireType.Varint).int64(id);
+        yield { key: bigEndian(id), value: writer.tag(2, WireType.Varint).int64(ttlSeconds).finish() };
+      }
+    },
+  };
 }
 
 const named = (name: string, value: Uint8Array): Entry => ({ key: fromBinaryString(name), value });

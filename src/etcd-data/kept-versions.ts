@@ -21,13 +21,12 @@ export async function keptVersions(
 ): Promise<() => Iterable<Version>> {
   const groups = new Map<number, number[]>();
   const inMemory: Version[] = [];
-  // A watch can start at this revision, so its order matters.
-  const atCompaction: Version[] = [];
+  // A watch can start at this revision if the history has it, so its changes are read from there, in their order.
+  const firstRevision = Math.max(compactRevision, historyRevision);
+  const indexesAtCompaction: number[] = [];
   const steps = compactRevision === 0 ? [] : reader.steps(withPrefix(''), { revision: compactRevision });
   await slices.forEach(steps, (version) => {
-    // Replicas remove a tombstone at different times once it has left the history.
-    if (version !== undefined && isTombstone(version) && version.modRevision < historyRevision) return;
-    if (version?.modRevision === compactRevision) atCompaction.push(version);
+    if (version?.modRevision === firstRevision) indexesAtCompaction.push(version.index);
     else if (version !== undefined && !isTombstone(version)) {
       const offset = version.modRevision % groupRevisions;
       const entries = groups.get(version.modRevision - offset) ?? [];
@@ -38,7 +37,10 @@ export async function keptVersions(
       );
     }
   });
-  atCompaction.sort((one, other) => one.index - other.index);
+  const isKeptAtCompaction = new Uint8Array(
+    1 + indexesAtCompaction.reduce((last, index) => Math.max(last, index), 0),
+  );
+  for (const index of indexesAtCompaction.splice(0)) isKeptAtCompaction[index] = 1;
   return function* () {
     for (const [first, entries] of [...groups].sort(([one], [other]) => one - other)) {
       for (const entry of Float64Array.from(entries).sort()) {
@@ -51,10 +53,9 @@ export async function keptVersions(
         if (version !== undefined) yield version;
       }
     }
-    yield* atCompaction;
-    for (const { change } of reader.changes(compactRevision + 1, 0, Infinity)) {
+    for (const { change } of reader.changes(firstRevision, 0, Infinity)) {
       if (change.modRevision > revision) return;
-      yield change;
+      if (change.modRevision > compactRevision || isKeptAtCompaction[change.index] === 1) yield change;
     }
   };
 }

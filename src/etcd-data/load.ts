@@ -1,7 +1,7 @@
 import { encodeCommand } from '../state/codec/command.js';
 import { importStepProblem, type ImportAction, type ImportStep } from '../state/import-steps.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
-import { inSteps, type EtcdDatabase } from './database.js';
+import { inSteps, leasesInSteps, type EtcdDatabase } from './database.js';
 import { ownBucket } from './messages.js';
 
 type OnStep = (bytes: number) => Promise<void> | void;
@@ -48,6 +48,6 @@ export async function loadDatabase(
   const apply = importerInto(state, onStep);
   await apply({ kind: 'begin', compactRevision: await database.compactRevision() });
   for await (const action of inSteps(database.changes())) await apply(action);
-  await apply({ kind: 'leases', leases: await database.leases() });
+  for (const action of leasesInSteps(await database.leases())) await apply(action);
   await apply({ kind: 'finish', auth: await database.auth() });
 }

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ImportServiceService as importService } from '../../gen/synod/admin/v1/admin.js';
-import { inSteps } from '../etcd-data/database.js';
+import { inSteps, leasesInSteps } from '../etcd-data/database.js';
 import type { Auth } from '../state/auth/auth.js';
 import { importStepToWire } from '../state/codec/administration-wire.js';
 import type { ImportAction } from '../state/import-steps.js';
@@ -41,7 +41,6 @@ const pollMs = 50;
 /** etcd must have no new revision for this long before Synod opens. */
 const quietMs = 1000;
 const backlogLimitBytes = 32 * 1024 * 1024;
-const stepLeases = 4096;
 
 export const notEmpty =
   'Synod is not empty: it has been written to, or has leases or users. Start a new cluster';
@@ -137,7 +136,7 @@ export class Migration {
     const changed = [...new Set([...leases.keys(), ...this.#leases.keys()])]
       .filter((id) => leases.get(id) !== this.#leases.get(id))
       .map((id) => ({ id, ttlSeconds: leases.get(id) ?? 0 }));
-    while (changed.length > 0) await this.#send({ kind: 'leases', leases: changed.splice(0, stepLeases) });
+    for (const action of leasesInSteps(changed)) await this.#send(action);
     this.#leases = await leasesOf(synod);
     if (
       this.#leases.size !== leases.size ||

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import type { ShardMap } from '../../gen/synod/shard/v1/state.js';
-import { inSteps } from '../etcd-data/database.js';
+import { inSteps, leasesInSteps } from '../etcd-data/database.js';
 import { importerInto } from '../etcd-data/load.js';
 import type { StateFileOptions } from '../replica/state-file/incoming.js';
 import type { Member } from '../replicated-log/peer-registry.js';
@@ -128,13 +128,11 @@ export async function loadGroup(
   // An archive can miss a lease that has lasted for less than a second.
   for (const id of usedLeases)
     if (!leases.has(id) && state.versions?.leases.keys(id).next().done === false) leases.set(id, 1);
-  await apply({
-    kind: 'leases',
-    leases: [...leases]
-      .filter(([id]) => hasAllLeases || usedLeases.has(id))
-      .sort(([one], [other]) => Number(BigInt(one) - BigInt(other)))
-      .map(([id, ttlSeconds]) => ({ id, ttlSeconds })),
-  });
+  const restoredLeases = [...leases]
+    .filter(([id]) => hasAllLeases || usedLeases.has(id))
+    .sort(([one], [other]) => Number(BigInt(one) - BigInt(other)))
+    .map(([id, ttlSeconds]) => ({ id, ttlSeconds }));
+  for (const action of leasesInSteps(restoredLeases)) await apply(action);
   const { auth } = newestBy(files, (file) => file.auth.revision) ?? state.administration;
   await apply({ kind: 'finish', auth });
 

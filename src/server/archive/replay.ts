@@ -1,4 +1,6 @@
-import { Changes, Frame } from '../../../gen/synod/archive/v1/archive.js';
+import { BinaryReader } from '@bufbuild/protobuf/wire';
+import { Frame } from '../../../gen/synod/archive/v1/archive.js';
+import { MovedVersion } from '../../../gen/synod/shard/v1/state.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { decodeAdministration } from '../../state/codec/administration-wire.js';
 import type { ImportedChange } from '../../state/mvcc/import.js';
@@ -25,6 +27,15 @@ async function* recordsThrough(
   throw new SnapshotError('a file of the archive has changed while it was read');
 }
 
+/** Decodes a message `Changes` one change at a time, because a frame has whole revisions of any size. */
+function* changesIn(body: Buffer): Generator<MovedVersion> {
+  for (const reader = new BinaryReader(body); reader.pos < reader.len;) {
+    const [field, type] = reader.tag();
+    if (field === 1) yield MovedVersion.decode(reader.bytes());
+    else reader.skip(type);
+  }
+}
+
 /** Continues a backup with the archived changes through a revision, which is in the frame `last`. */
 export async function replayed(
   backup: SavedFile,
@@ -46,7 +57,7 @@ export async function replayed(
     yield* saved;
     let through = backup.revision;
     for await (const { frame, body } of recordsThrough(segments, last)) {
-      for (const { key, value, lease, ...numbers } of Changes.decode(body).changes)
+      for (const { key, value, lease, ...numbers } of changesIn(body))
         if (numbers.modRevision > through && numbers.modRevision <= revision)
           yield { ...numbers, lease, key: toBinaryString(key), value: toBinaryString(value) };
       through = Math.max(through, frame.through);
