@@ -36,11 +36,13 @@ export async function spaceOfGroup(
   query: UsageQuery,
   signal: CancelSignal,
 ): Promise<UsagePart> {
-  await replica.frontend.read(false, { signal });
+  const view = await replica.frontend.read(false, { signal });
   const [store, sums] = [local.options.state.versions, spaceSums()];
   if (store === undefined) throw new StoreRefused('not-available');
   const spans = query.spans.flatMap((span) => servedParts(local, span));
-  const next = await addSpace(sums, store, { ...query, spans }, query, local.clock);
+  const next = await view
+    .runningRead()
+    .through(addSpace(sums, store, { ...query, spans }, query, local.clock));
   return { space: toWire(sums), traffic: undefined, nextKey: next?.key, nextRevision: next?.revision };
 }
 
