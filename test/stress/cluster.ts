@@ -92,7 +92,7 @@ export class Cluster {
     const command = `synod ${words.join(' ')}`;
     this.verdict.note(command);
     const child = this.launch(name, words);
-    const exit = await this.verdict.until(command, () => child.exited);
+    const exit = await this.verdict.until(`${command} exits`, () => child.exited);
     if (exit !== 0) this.verdict.fail(`${command} has exited with ${exit}`, child.lastLines());
     this.verdict.signal.throwIfAborted();
   }

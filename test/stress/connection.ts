@@ -103,13 +103,15 @@ export class Call {
     }
   }
 
-  /** Reads all responses without keeping them. Resolves with whether the call has succeeded. */
-  async drain(): Promise<boolean> {
+  /** Reads all responses without keeping them, and resolves with the status. */
+  async drain(): Promise<status> {
     const chunks = this.#chunks();
-    for (;;) {
-      const next = await attempt(chunks.next());
-      if (next === undefined) return false;
-      if (next.done === true) return true;
+    try {
+      while ((await chunks.next()).done !== true);
+      return status.OK;
+    } catch (error) {
+      if (error instanceof Rejection) return error.code;
+      throw error;
     }
   }
 

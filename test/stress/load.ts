@@ -1,4 +1,4 @@
-import type { MethodDefinition } from '@grpc/grpc-js';
+import { status, type MethodDefinition } from '@grpc/grpc-js';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import type { Random } from '../../src/runtime/random.js';
 import { range } from '../api/etcd/etcd-client.js';
@@ -8,6 +8,9 @@ import { dataPrefix, type Data } from './data.js';
 import { endOf, pick, times } from './draws.js';
 import type { Replica } from './replica.js';
 import type { Verdict } from './verdict.js';
+
+const retryLimit = 4;
+const retryStepMs = 1000;
 
 /** What all features of a seed share. */
 export interface Stage {
@@ -58,12 +61,18 @@ export class Load {
     return (replicas[this.#turn % replicas.length] ?? this.anyReplica()).connection;
   }
 
-  /** Resolves with whether the request has succeeded. */
-  send<Request, Response>(
+  /** Resolves with whether the request has succeeded. It tries a few replicas, so that a kill does not spare the cluster the load. */
+  async send<Request, Response>(
     method: MethodDefinition<Request, Response>,
     request: NoInfer<Request>,
+    connection = this.nextConnection(),
   ): Promise<boolean> {
-    return this.nextConnection().send(method, request).drain();
+    let code = await connection.send(method, request).drain();
+    for (let retry = 0; retry < retryLimit && code === status.UNAVAILABLE; retry += 1) {
+      await this.verdict.sleep(retry * retryStepMs);
+      code = await this.nextConnection().send(method, request).drain();
+    }
+    return code === status.OK;
   }
 
   /** Retries until the request succeeds. */

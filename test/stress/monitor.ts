@@ -2,13 +2,14 @@
  * Watches one process of a replica from outside. A busy machine delays a response but adds no CPU time, so the tight limits are in
  * CPU time. The limit in real time catches a replica that is idle and waits for good.
  */
+import { status } from '@grpc/grpc-js';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { InspectServiceService } from '../../gen/synod/inspect/v1/inspect.js';
 import { remove } from '../api/etcd/etcd-client.js';
 import type { Call, Connection } from './connection.js';
 import { mebibyte } from './draws.js';
 import type { SynodProcess } from './process.js';
-import { waitLimitMs, type Verdict } from './verdict.js';
+import { machineSpeed, waitLimitMs, type Verdict } from './verdict.js';
 
 const memoryLimitBytes = 512 * mebibyte;
 /** Protects the machine, since a seed goes on beyond the limit. */
@@ -29,7 +30,7 @@ class Probe {
 
   async repeat(child: SynodProcess, verdict: Verdict, send: () => Call): Promise<void> {
     while (child.isRunning) {
-      if (await send().drain()) {
+      if ((await send().drain()) === status.OK) {
         this.cpuMs = 0;
         this.realMs = 0;
         this.hasSucceeded = true;
@@ -64,7 +65,7 @@ export async function monitor(
     const now = { cpuMs: child.cpuMs(), realMs: performance.now() };
     for (const probe of [response, write]) {
       probe.cpuMs += Math.min(sampleLimitMs, now.cpuMs - before.cpuMs);
-      probe.realMs += Math.min(sampleLimitMs, now.realMs - before.realMs);
+      probe.realMs += machineSpeed() * Math.min(sampleLimitMs, now.realMs - before.realMs);
     }
     before = now;
 

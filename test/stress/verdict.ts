@@ -1,11 +1,17 @@
 import { status } from '@grpc/grpc-js';
 import { setMaxListeners } from 'node:events';
+import { availableParallelism, loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hangLimitMs } from '../support/run-settings.js';
 import { Rejection } from './connection.js';
 
 /** Only guards against a hang. Requests are much larger here than in other tests. */
 export const waitLimitMs = 2 * hangLimitMs;
+
+const guardIntervalMs = 1000;
+
+/** The share of a core that a thread gets at present. Time counts towards `waitLimitMs` at this rate. */
+export const machineSpeed = (): number => Math.min(1, availableParallelism() / (loadavg()[0] ?? 0));
 
 const faultCodes = [status.INTERNAL, status.DATA_LOSS];
 
@@ -71,10 +77,11 @@ export class Verdict {
     look: () => Promise<Value | undefined | false> | Value | undefined | false,
   ): Promise<Value> {
     let lastError = 'none';
-    const guard = setTimeout(
-      () => this.fail(`not within ${waitLimitMs / 1000} s: ${what}; last error: ${lastError}`),
-      waitLimitMs,
-    );
+    let waitedMs = 0;
+    const guard = setInterval(() => {
+      waitedMs += guardIntervalMs * machineSpeed();
+      if (waitedMs > waitLimitMs) this.fail(`timed out waiting until ${what}; last error: ${lastError}`);
+    }, guardIntervalMs);
     try {
       for (;;) {
         this.signal.throwIfAborted();
@@ -88,7 +95,7 @@ export class Verdict {
         await this.sleep(200);
       }
     } finally {
-      clearTimeout(guard);
+      clearInterval(guard);
     }
   }
 }

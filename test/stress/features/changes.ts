@@ -26,17 +26,10 @@ const rewrites: Feature = async (load) => {
       `rewriting with ${batches.length} transactions; ignore_value ${ignoreValue}, prev_kv ${options.prevKv}`,
     );
     const { connection } = load.anyReplica();
-    await load.each(batches, pick(random, [16, 128, 1024]), (span) =>
-      connection
-        .send(
-          KVService.txn,
-          txn(
-            [],
-            data.keysOf(span).map((key) => puts(key, '', options)),
-          ),
-        )
-        .drain(),
-    );
+    await load.each(batches, pick(random, [16, 128, 1024]), (span) => {
+      const operations = data.keysOf(span).map((key) => puts(key, '', options));
+      return load.send(KVService.txn, txn([], operations), connection);
+    });
   }
 };
 
