@@ -265,8 +265,9 @@ bench: build-tests build/go/.built ## compare the speed of Synod and etcd; ARGS=
 typecheck: $(INSTALLED) ## check the types
 	for project in . src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project; done
 
-lint: typecheck ## check types, style, layers and the compatibility of proto/
+lint: typecheck ## check types, style, regular expressions, layers and the compatibility of proto/
 	$(BIN)/oxlint src test bench
+	node check-patterns.js
 	$(BIN)/buf lint
 	$(BIN)/buf format --diff --exit-code --path proto/synod
 	@rm -rf build/gen-fresh && $(BIN)/buf generate -o build/gen-fresh && \
