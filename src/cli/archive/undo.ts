@@ -17,6 +17,7 @@ import { printResult, type Terminal } from '../terminal.js';
 import { findMoment, momentText, openArchive } from './moment.js';
 import { statesOf, undoSteps, type KeyState, type States, type UndoStep } from './undo-plan.js';
 import { hasReason, perform, type Outcome } from './undo-write.js';
+import { TextMap } from '../../runtime/text-map.js';
 
 interface UndoFlags extends ClientFlags {
   readonly to: Target;
@@ -60,7 +61,7 @@ async function presentOf(
 
 /** Holds the keys of the prefix in memory, because the files are not in their order. */
 async function archivedKeys({ file }: Moment, prefix: string): Promise<KeyState[]> {
-  const [start, found] = [toBinaryString(Buffer.from(prefix)), new Map<string, KeyState>()];
+  const [start, found] = [toBinaryString(Buffer.from(prefix)), new TextMap<KeyState>()];
   const read = file.readChanges(async (changes) => {
     for await (const { key, value, version, lease, modRevision } of changes)
       if (key.startsWith(start) && version > 0)
