@@ -1,4 +1,4 @@
-import { fromJsonString, toBinary, type DescMessage } from '@bufbuild/protobuf';
+import { fromJsonString, ScalarType, toBinary, type DescMessage, type Message } from '@bufbuild/protobuf';
 
 const [quote, backslash, openBrace, closeBrace] = Buffer.from('"\\{}');
 const whiteSpace = new Set(Buffer.from(' \t\r\n'));
@@ -49,17 +49,61 @@ export class ObjectSplitter {
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
-const stringsAndNumbers = /"[^"\\]*(?:\\[^][^"\\]*)*"?|-?\d[\d.eE+-]*/g;
+/** Strings, numbers, and the punctuation that precedes a value. */
+const tokens = /"[^"\\]*(?:\\[^][^"\\]*)*"?|-?\d[\d.eE+-]*|[{[,]/g;
 
-/** `JSON.parse` would round these integers, and protobuf accepts them as strings too. */
-const quoteLongIntegers = (json: string): string =>
-  /\d{16}/.test(json)
-    ? json.replace(stringsAndNumbers, (token) => (/^-?[1-9]\d{15,}$/.test(token) ? `"${token}"` : token))
-    : json;
+/** A parsed value takes up to a hundred times the memory of its text. */
+const valuesLimit = 500_000;
+/** The conversion of millions of digits takes seconds. */
+const numberLimitLength = 4096;
+
+/** Quotes the integers that `JSON.parse` would round, since protobuf accepts strings too. @throws RangeError for too many values */
+function prepared(json: string): string {
+  let valueCount = 0;
+  let result = '';
+  let copiedLength = 0;
+  for (const { 0: token, index } of json.matchAll(tokens)) {
+    if ('{[,'.includes(token)) valueCount += 1;
+    if (valueCount > valuesLimit)
+      throw new RangeError(`the request has more than ${valuesLimit} JSON values`);
+    if (!/^-?[1-9]\d{15}\d*$/.test(token)) continue;
+    result += `${json.slice(copiedLength, index)}"${token}"`;
+    copiedLength = index + token.length;
+  }
+  return result + json.slice(copiedLength);
+}
+
+/** Only the type of its field distinguishes a number from base64. @throws RangeError */
+function checkNumbers(type: DescMessage, object: unknown): void {
+  if (typeof object !== 'object' || object === null) return;
+  for (const name of Object.keys(object)) {
+    const field = type.fields.find((each) => each.name === name || each.jsonName === name);
+    if (field === undefined || field.scalar === ScalarType.BYTES || field.scalar === ScalarType.STRING)
+      continue;
+    const content: unknown = Reflect.get(object, name);
+    for (const value of [content].flat()) {
+      if (field.message !== undefined) checkNumbers(field.message, value);
+      else if (typeof value === 'string' && value.length > numberLimitLength)
+        throw new RangeError(`${name} is too long for a number`);
+    }
+  }
+}
+
+function parse(type: DescMessage, json: string): Message {
+  try {
+    if (json.length > numberLimitLength) checkNumbers(type, JSON.parse(json));
+    return fromJsonString(type, json, { ignoreUnknownFields: true });
+  } catch (error) {
+    // The parsers quote the text around a mistake.
+    throw 'password' in type.field
+      ? new SyntaxError(`cannot decode message ${type.typeName} from JSON`)
+      : error;
+  }
+}
 
 /** Converts a request from JSON to protobuf. @throws Error with the message of the parser */
 export function requestFromJson(type: DescMessage, json: Uint8Array): Buffer {
-  const message = fromJsonString(type, quoteLongIntegers(utf8.decode(json)), { ignoreUnknownFields: true });
+  const message = parse(type, prepared(utf8.decode(json)));
   const { buffer, byteOffset, length } = toBinary(type, message);
   return Buffer.from(buffer, byteOffset, length);
 }

@@ -5,6 +5,32 @@ import { CallError } from './call-error.js';
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
+const decodeStrictly = (text: Uint8Array): string => strictUtf8.decode(text);
+
+/** Counts the messages that are decoded. Each decoder of ts-proto raises a depth in its reader when it begins. */
+class CountingReader extends BinaryReader {
+  #depth = 0;
+  #messageCount = 0;
+
+  constructor(
+    bytes: Buffer,
+    private readonly messagesLimit: number,
+  ) {
+    super(bytes, decodeStrictly);
+  }
+
+  get __tsProtoDecodeDepth(): number {
+    return this.#depth;
+  }
+
+  set __tsProtoDecodeDepth(depth: number) {
+    if (depth > this.#depth) this.#messageCount += 1;
+    if (this.#messageCount > this.messagesLimit)
+      throw new RangeError(`it has more than ${this.messagesLimit} messages`);
+    this.#depth = depth;
+  }
+}
+
 /**
  * Returns a strict decoder for the requests of a method: text must be valid UTF-8, and the message must end with the bytes.
  * The decoder throws an `Error` if they are invalid.
@@ -12,10 +38,11 @@ const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 export const requestDecoder =
   <Request>(
     method: Pick<MethodDefinition<Request, unknown>, 'requestDeserialize'>,
+    messagesLimit = Infinity,
   ): ((bytes: Buffer) => Request) =>
   (bytes) => {
     // Decoders of ts-proto also accept a reader, which accepts a text decoder.
-    const reader = new BinaryReader(bytes, (text) => strictUtf8.decode(text));
+    const reader = new CountingReader(bytes, messagesLimit);
     const message = method.requestDeserialize(reader as unknown as Buffer);
     if (reader.pos < reader.len) throw new Error('trailing bytes after the message');
     return message;
@@ -35,8 +62,9 @@ export class MalformedRequest extends CallError {
 /** As `requestDecoder`, but the decoder throws `MalformedRequest`. */
 export function checkedDecoder<Request>(
   method: Pick<MethodDefinition<Request, unknown>, 'requestDeserialize'>,
+  messagesLimit = Infinity,
 ): (bytes: Buffer) => Request {
-  const decode = requestDecoder(method);
+  const decode = requestDecoder(method, messagesLimit);
   return (bytes) => {
     try {
       return decode(bytes);

@@ -57,6 +57,31 @@ describe('the JSON gateway', () => {
     expect(read(long)).to.have.property('lease', '9007199254740993');
   });
 
+  const converting = (path: string, json: string) => () =>
+    requestFromJson(routes.get(path)!.input, Buffer.from(json));
+
+  it('refuses too many values before it parses them, but not a string that resembles them', () => {
+    const values = '{},'.repeat(300_000);
+    expect(converting('/v3/kv/txn', `{"x":[${values}{}]}`)).to.throw('more than 500000 JSON values');
+    expect(converting('/v3/kv/txn', `{"x":"${values}"}`)).not.to.throw();
+  });
+
+  it('refuses a long integer before it converts it, but not a value of digits', () => {
+    const digits = '9'.repeat(100_000);
+    const putting = (field: string) => converting('/v3/kv/txn', `{"success":[{"request_put":{${field}}}]}`);
+    expect(putting(`"lease":${digits}`)).to.throw(/^lease is too long/);
+    expect(putting(`"lease":"${digits}"`)).to.throw(/^lease is too long/);
+    expect(putting(`"value":"${digits}"`)).not.to.throw();
+  });
+
+  it('does not repeat a malformed password', () => {
+    for (const password of ['x271828', '271828'])
+      expect(converting('/v3/auth/authenticate', `{"password":${password}}`))
+        .to.throw()
+        .with.property('message')
+        .not.include(password);
+  });
+
   it('converts a long response in bounded parts, to the same JSON as at once', () => {
     const { output } = routes.get('/v3/kv/txn')!;
     const kv = (bytes: number) => ({ key: 'YQ==', value: 'A'.repeat(bytes), lease: '-1' });

@@ -1,10 +1,13 @@
 import { checkedDecoder } from '../../rpc/decoding.js';
 import type { Handler, Method } from '../method.js';
 
+/** A message of 2 bytes takes up to 450 bytes of heap, so the length of a request does not bound its memory. */
+const messagesLimit = 250_000;
+
 /** The stage that decodes the requests of a call. It fails with `MalformedRequest`. */
 export function decode({ codec }: Method, next: Handler<unknown>): Handler<Buffer> {
   const { readKnown } = codec;
-  const readAny = checkedDecoder(codec);
+  const readAny = checkedDecoder(codec, messagesLimit);
   const read = (bytes: Buffer): unknown => readKnown?.(bytes) ?? readAny(bytes);
   switch (next.kind) {
     case 'unary':
