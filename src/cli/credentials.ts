@@ -5,7 +5,7 @@ import { checkLogin, clientFiles, type ClientCredentials, type ClientTls } from 
 import { errorMessage } from '../runtime/errors.js';
 import { decodeText } from '../runtime/text.js';
 import { wrongUsage } from './errors.js';
-import { describeSystemError } from './format.js';
+import { readProblem } from '../runtime/secrets.js';
 
 /** A token on the command line would be visible to other users of the machine. */
 export const tokenVariable = 'SYNOD_TOKEN';
@@ -86,6 +86,6 @@ function readSecret(file: string, flag: string): string {
   try {
     return decodeText(readFileSync(file));
   } catch (error) {
-    throw wrongUsage(`${flag} ${file}: ${describeSystemError(error)}`);
+    throw wrongUsage(`${flag}: ${readProblem(error)}`);
   }
 }

@@ -3,6 +3,7 @@ import type { EndpointFailure } from '../client/errors.js';
 import { errorMessage } from '../runtime/errors.js';
 import { isSystemError } from './format.js';
 import { oneLine } from '../runtime/printable.js';
+import { withoutSecrets } from '../runtime/secrets.js';
 
 /** Exit codes of the command, documented in docs/reference/output.md. */
 export const exitCodes = {
@@ -71,9 +72,10 @@ export class CommandFailure extends Error {
   readonly details: FailureDetails;
 
   constructor(details: FailureDetails) {
-    super(details.message);
+    // Only the messages about wrong usage quote arguments and settings.
+    super(details.kind === 'usage' ? withoutSecrets(details.message) : details.message);
     this.name = 'CommandFailure';
-    this.details = details;
+    this.details = { ...details, message: this.message };
   }
 
   get exitCode(): ExitCode {
@@ -102,7 +104,9 @@ export function toCommandFailure(error: unknown): CommandFailure {
   if (error instanceof CommandFailure) return error;
   if (isNoSpace(error)) return storageFailure(`${oneLine(errorMessage(error))}. ${diskFullRemedy}`);
   if (error instanceof CommanderError) {
-    return new CommandFailure({ kind: 'usage', message: oneLine(error.message).replace(/^error: /, '') });
+    const message = oneLine(error.message).replace(/^error: /, '');
+    // The value can be a secret, as with etcdctl's --password.
+    return wrongUsage(message.replace(/^(unknown option '[^=]*)=.*'/, "$1'"));
   }
   return new CommandFailure({ kind: 'internal', message: `internal error: ${messageWithLocation(error)}` });
 }

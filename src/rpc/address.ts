@@ -1,3 +1,5 @@
+import { withoutPassword } from '../runtime/secrets.js';
+
 /** An address to listen on or to connect to. */
 export type Address =
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
@@ -23,7 +25,7 @@ export function parseAddress(text: string): Address {
 
 const notAnAddress = (text: string): RangeError =>
   new RangeError(
-    `${JSON.stringify(text)} is not an address: expected HOST:PORT, [V6]:PORT or unix:/PATH, with a port up to 65535`,
+    `${JSON.stringify(withoutPassword(text))} is not an address: expected HOST:PORT, [V6]:PORT or unix:/PATH, with a port up to 65535`,
   );
 
 /** Longest path of a Unix socket. The operating system silently truncates longer ones. */

@@ -30,7 +30,7 @@ async function openTokens(setting: string, ttlMs: number): Promise<TokensFor> {
   const [type, ...options] = setting.split(',');
   if (type === 'simple')
     return ({ loggedIn }) => loggedIn && new SimpleTokens(loggedIn, ttlMs, realClock, realRandom);
-  if (type !== 'jwt') throw new OptionsError(`the type of auth tokens is "${type}"; expected simple or jwt`);
+  if (type !== 'jwt') throw new OptionsError('the type of auth tokens must be simple or jwt');
   const jwt = await (await import('./jwt.js')).openJwt(options).catch((error: unknown) => {
     throw new OptionsError(`cannot use JWT for auth tokens: ${errorMessage(error)}`);
   });

@@ -6,6 +6,7 @@ import { shownName, storedName } from '../api/access/stored-users.js';
 import type { Claim, Tokens } from '../api/access/tokens.js';
 import { notOffered } from '../api/etcd/errors.js';
 import { parseGoDuration } from '../runtime/go-duration.js';
+import { readProblem } from '../runtime/secrets.js';
 
 const algorithms = [
   'HS256',
@@ -36,10 +37,15 @@ async function readKeys(
   options: ReadonlyMap<string, string>,
   isSymmetric: boolean,
 ): Promise<[Buffer | string | undefined, Buffer | string]> {
-  const read = async (path: string | undefined): Promise<Buffer | undefined> =>
-    path === undefined ? undefined : readFile(path);
-  const secret = await read(options.get('priv-key'));
-  const open = isSymmetric ? secret : ((await read(options.get('pub-key'))) ?? secret);
+  const read = async (name: string): Promise<Buffer | undefined> => {
+    const path = options.get(name);
+    if (path === undefined) return undefined;
+    return readFile(path).catch((error: unknown) => {
+      throw new RangeError(`${name} cannot be read: ${readProblem(error)}`);
+    });
+  };
+  const secret = await read('priv-key');
+  const open = isSymmetric ? secret : ((await read('pub-key')) ?? secret);
   if (open === undefined || open.length === 0) throw new RangeError('priv-key is missing or empty');
   if (isSymmetric) return [secret, open];
   return [
@@ -51,10 +57,12 @@ async function readKeys(
 /** JSON Web Tokens with the claims of etcd. @param list etcd's options, such as `sign-method=RS256` @throws Error */
 export async function openJwt(list: readonly string[]): Promise<JsonWebTokens> {
   const options = new Map(
-    list.map((option) => {
+    list.map((option, index) => {
       const [, name, value] = /^(sign-method|pub-key|priv-key|ttl)=(.+)$/.exec(option) ?? [];
       if (name === undefined || value === undefined)
-        throw new RangeError(`"${option}" is not an option of jwt`);
+        throw new RangeError(
+          `option ${index + 1} is not sign-method=NAME, pub-key=FILE, priv-key=FILE or ttl=DURATION`,
+        );
       return [name, value];
     }),
   );

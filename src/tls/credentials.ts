@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { errorMessage } from '../runtime/errors.js';
 import { decodeText } from '../runtime/text.js';
+import { readProblem } from '../runtime/secrets.js';
 
 /** PEM files of one side of TLS connections. */
 export interface CredentialPaths {
@@ -38,8 +39,11 @@ export class CredentialsError extends Error {
 
 /** @throws CredentialsError */
 export async function readPem({ identity, ca }: CredentialPaths): Promise<Pem> {
-  const texts = await Promise.all([readText(identity?.cert), readText(identity?.key), readText(ca)]);
-  return { cert: texts[0], key: texts[1], ca: texts[2] };
+  return {
+    cert: identity && (await readText(identity.cert, nameOfFile(identity.cert, 'the certificate'))),
+    key: identity && (await readText(identity.key, `the private key for ${identity.cert}`)),
+    ca: ca === undefined ? undefined : await readText(ca, nameOfFile(ca, 'the CA')),
+  };
 }
 
 /**
@@ -80,12 +84,15 @@ export function expiriesOf({
   };
 }
 
-async function readText(path: string | undefined): Promise<string | undefined> {
-  if (path === undefined) return undefined;
+/** PEM that was given instead of a path, also in base64, can include the private key. */
+const nameOfFile = (path: string, content: string): string => (/-----|LS0tLS|\n/.test(path) ? content : path);
+
+async function readText(path: string, name: string): Promise<string> {
   try {
     return decodeText(await readFile(path));
   } catch (error) {
-    throw new CredentialsError(`${path}: cannot be read: ${errorMessage(error)}`, error);
+    // The error is not kept as the cause, because it contains the path.
+    throw new CredentialsError(`${name}: cannot be read: ${readProblem(error)}`);
   }
 }
 
