@@ -147,7 +147,8 @@ export interface StoreView {
   /** Undefined unless other groups can have keys too. */
   readonly group?: number | undefined;
   readonly revision: number;
-  readonly keyCount: number;
+  /** Undefined unless the user may read all keys. */
+  readonly keyCount: number | undefined;
   /** Why this user cannot write now; empty if writes are possible. */
   readonly writeObstacle: string;
   readonly rows: readonly KeyRow[];

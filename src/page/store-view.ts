@@ -53,7 +53,7 @@ export class StoreReader {
     const leases = take(this.#leases(remainingMs), limits.leases + 1);
     return {
       revision: store.revision,
-      keyCount: store.keyCount,
+      keyCount: this.#readsAll ? store.keyCount : undefined,
       rows: rows.slice(0, limits.rows),
       hasMoreRows: rows.length > limits.rows,
       detail: query.key === undefined ? undefined : this.#detail(query.key),
@@ -61,6 +61,11 @@ export class StoreReader {
       leases: leases.slice(0, limits.leases),
       hasMoreLeases: leases.length > limits.leases || store.leases.size > limits.scannedLeases,
     };
+  }
+
+  get #readsAll(): boolean {
+    // No key is empty, and a role of etcd for all keys begins at the zero byte.
+    return this.rights.read.covers({ key: '\0', end: unlimited });
   }
 
   #mayRead(key: string): boolean {
@@ -164,10 +169,9 @@ export class StoreReader {
 
   *#leases(remainingMs: (id: LeaseId) => number | undefined): Generator<LeaseView> {
     const { leases } = this.store;
-    const readsAll = this.rights.read.covers(withPrefix(''));
     for (const { id, ttlSeconds } of take(leases.view().entries(), limits.scannedLeases).filter(isTimed)) {
       const keys = take(leases.keys(id), limits.keysOfLease + 1);
-      if (!readsAll && (keys.length === 0 || !keys.every((key) => this.#mayRead(key)))) continue;
+      if (!this.#readsAll && (keys.length === 0 || !keys.every((key) => this.#mayRead(key)))) continue;
       const lockKey = keys.find((key) => key.endsWith(`/${hexadecimal(id)}`));
       const lock = lockKey === undefined ? undefined : this.#lock(lockKey);
       yield {

@@ -57,7 +57,7 @@ function KeyList({ store, selection, select }: Selecting & { store: LoadedStore 
     store.keyCount === 0
       ? `No keys ${store.group === undefined ? 'yet' : 'in this group'}. Click “New key” to create one.`
       : prefix === ''
-        ? 'You do not have permission to read any of the keys.'
+        ? 'There are no keys that you have permission to read.'
         : `No keys have the prefix “${toText(prefix)}”.`;
   return (
     <div class="browser">
@@ -131,7 +131,8 @@ export function Keys({
         <h2 id="keys-title">Keys</h2>
         {store && (
           <p class="aside">
-            {counted(store.keyCount, 'key')} at revision {number(store.revision)}, on replica {store.replica}
+            {store.keyCount === undefined ? 'Your keys' : counted(store.keyCount, 'key')} at revision{' '}
+            {number(store.revision)}, on replica {store.replica}
             {store.group !== undefined && `; only those of group ${store.group} are shown`}
           </p>
         )}

@@ -92,6 +92,8 @@ describe('the calls of the live page', () => {
     expect(
       view.rows.map((row) => (row.kind === 'folder' ? `${row.key} ${row.count}` : row.key)),
     ).to.deep.equal(['config/ 1', 'config/public/ 1', 'shop/ 3', 'shop/', 'shop/a', 'shop/b/ 1']);
+    expect(view).not.to.have.property('keyCount');
+    expect((await read({})).keyCount).to.be.above(0);
     expect(JSON.stringify([view, await read({ prefix: 's' }, 'shop')])).not.to.include('secret');
     expect(await statusOf('write', { ...write, key: 'config/public/a' }, as('shop'))).to.equal(403);
     expect(await statusOf('write', write, as('shop'))).to.equal(200);
