@@ -25,7 +25,7 @@ export async function secureSocket(
 ): Promise<TLSSocket> {
   // The server can reset the connection while the files are read, and an error without a listener ends the process.
   socket.on('error', () => undefined);
-  const { context, certificate } = await files.refresh();
+  const { context, certificate, authorities } = await files.refresh();
   // A handshake on a closed socket would neither succeed nor fail.
   if (!socket.writable) throw new Error('TLS: the server closed the connection before the handshake');
   const secured = await handshake(
@@ -44,6 +44,7 @@ export async function secureSocket(
     expects === 'host'
       ? { kind: 'host', host }
       : { kind: 'peer', role: certificate && peerRoleOf(certificate) },
+    { side: 'server', authorities },
   );
   if (problem === undefined) return secured;
   secured.destroy();

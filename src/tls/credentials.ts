@@ -25,6 +25,8 @@ export interface Credentials {
   readonly context: SecureContext;
   /** What this side presents. */
   readonly certificate: X509Certificate | undefined;
+  /** The certificates of the CA file. */
+  readonly authorities: readonly X509Certificate[];
 }
 
 /** A file with a certificate or a key cannot be used. The message has the path and the reason. */
@@ -60,12 +62,15 @@ export function checkCredentials(pem: Pem, paths: CredentialPaths, now = new Dat
     checkValidity([certificate], identity.cert, now);
     checkKey(certificate, key, identity);
   }
-  if (paths.ca !== undefined && ca !== undefined)
-    checkValidity(parseCertificates(ca, paths.ca), paths.ca, now);
+  let authorities: X509Certificate[] = [];
+  if (paths.ca !== undefined && ca !== undefined) {
+    authorities = parseCertificates(ca, paths.ca);
+    checkValidity(authorities, paths.ca, now);
+  }
   try {
     // Each certificate of the CA file is a trust anchor, also an intermediate one.
     const context = createSecureContext({ ...pem, allowPartialTrustChain: ca !== undefined });
-    return { pem, context, certificate };
+    return { pem, context, certificate, authorities };
   } catch (error) {
     const files = [identity?.cert, identity?.key, paths.ca].filter((path) => path !== undefined);
     throw new CredentialsError(`${files.join(', ')}: unusable for TLS: ${errorMessage(error)}`, error);
@@ -75,12 +80,12 @@ export function checkCredentials(pem: Pem, paths: CredentialPaths, now = new Dat
 /** When the own certificate and the last of the authorities expire, in milliseconds of Unix time. */
 export function expiriesOf({
   certificate,
-  pem,
+  authorities,
 }: Credentials): Record<'own' | 'authority', number | undefined> {
   const endOf = ({ validTo }: X509Certificate) => Date.parse(validTo);
   return {
     own: certificate && endOf(certificate),
-    authority: pem.ca === undefined ? undefined : Math.max(...parseCertificates(pem.ca, 'the CA').map(endOf)),
+    authority: authorities.length === 0 ? undefined : Math.max(...authorities.map(endOf)),
   };
 }
 

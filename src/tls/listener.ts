@@ -53,7 +53,10 @@ export async function createTlsListener(
   if (requestCert) trustIntermediates(server);
   server.on('secureConnection', (socket) => {
     const expected: Expectation = allowed ? { kind: 'named', ...allowed } : expectation(accepts, credentials);
-    const problem = requestCert ? certificateProblem(socket, expected) : undefined;
+    const { authorities } = credentials;
+    const problem = requestCert
+      ? certificateProblem(socket, expected, { side: 'client', authorities })
+      : undefined;
     if (problem !== undefined) log.failed('certificate', problem, remoteOf(socket));
     onConnection(socket, problem);
   });

@@ -2,8 +2,8 @@ import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { checkServerIdentity, type TLSSocket } from 'node:tls';
 import { errorMessage } from '../runtime/errors.js';
-import { validityProblem } from './credentials.js';
 import { alternativeNames, peerRoleOf } from './peer-role.js';
+import { explainRejection, quotedName, shortened, type Verification } from './rejection.js';
 
 /** If a list is not empty, a certificate must have one of its names. */
 export interface AllowedNames {
@@ -18,19 +18,6 @@ export type Expectation =
   | { readonly kind: 'host'; readonly host: string }
   | { readonly kind: 'peer'; readonly role: string | undefined };
 
-/** Names in certificates come from outside. */
-const textLimit = 200;
-const shortened = (text: string): string => (text.length > textLimit ? `${text.slice(0, textLimit)}…` : text);
-
-const untrustedIssuer = new Set([
-  'DEPTH_ZERO_SELF_SIGNED_CERT',
-  'SELF_SIGNED_CERT_IN_CHAIN',
-  'UNABLE_TO_GET_ISSUER_CERT',
-  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
-  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
-  'CERT_SIGNATURE_FAILURE',
-]);
-
 /**
  * Returns why the certificate of the other side is refused, with the names that it has and the expected ones; undefined if it
  * is accepted. Connections are opened with `rejectUnauthorized: false`, because the errors of Node.js lack these details. No
@@ -39,22 +26,28 @@ const untrustedIssuer = new Set([
 export function certificateProblem(
   socket: TLSSocket,
   expected: Expectation,
+  verification: Verification,
   now = new Date(),
 ): string | undefined {
   try {
-    return problemOf(socket, expected, now);
+    return problemOf(socket, expected, verification, now);
   } catch (error) {
     // Strangers can present anything, and an exception here would end the process.
     return `the certificate cannot be read: ${errorMessage(error)}`;
   }
 }
 
-function problemOf(socket: TLSSocket, expected: Expectation, now: Date): string | undefined {
+function problemOf(
+  socket: TLSSocket,
+  expected: Expectation,
+  verification: Verification,
+  now: Date,
+): string | undefined {
   const certificate = certificateOf(socket);
   if (certificate === undefined) return 'no certificate was presented, and one is required';
   const subject = shortened(describe(certificate));
   if (!socket.authorized)
-    return `${subject} ${issuerProblem(certificate, String(socket.authorizationError), now)}`;
+    return `${subject} ${explainRejection(certificate, String(socket.authorizationError), verification, now)}`;
   const problem = nameProblem(certificate, expected);
   return problem && `${subject} ${problem}`;
 }
@@ -70,19 +63,7 @@ const rawOf = ({ raw }: { readonly raw?: Buffer }): Buffer | undefined => raw;
 
 /** The subject can be empty. */
 const describe = ({ subject, serialNumber }: X509Certificate): string =>
-  `the certificate ${subject ? `of ${oneLine(subject)}` : `with serial number ${serialNumber}`}`;
-
-const oneLine = (name: string): string => `"${name.replaceAll('\n', ', ')}"`;
-
-function issuerProblem(certificate: X509Certificate, code: string, now: Date): string {
-  const invalid = validityProblem(certificate, now);
-  if (invalid !== undefined) return invalid;
-  if (untrustedIssuer.has(code))
-    return `was issued by ${shortened(oneLine(certificate.issuer))}, which is not a trusted CA`;
-  if (code === 'CERT_HAS_EXPIRED') return `was issued by a CA that has expired`;
-  if (code === 'INVALID_PURPOSE') return 'has the wrong extended key usage for this side of the connection';
-  return `was rejected: ${code}`;
-}
+  `the certificate ${subject ? `of ${quotedName(subject)}` : `with serial number ${serialNumber}`}`;
 
 function nameProblem(certificate: X509Certificate, expected: Expectation): string | undefined {
   const names = () => shortened(alternativeNames(certificate).join(', ') || 'none');

@@ -1,5 +1,7 @@
-import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { AsnConvert } from '@peculiar/asn1-schema';
+import { Certificate, Extensions, type Extension } from '@peculiar/asn1-x509';
+import { createPrivateKey, sign, X509Certificate } from 'node:crypto';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -52,6 +54,25 @@ export class TestAuthority {
     writeFileSync(cert, certificate + this.chain);
     writeFileSync(keyFile, key);
     return { identity: { cert, key: keyFile }, ca: this.ca };
+  }
+
+  /** As `issue`, with extensions that Synod itself never writes. */
+  issueAltered(
+    name: string,
+    content: Content,
+    alter: (extensions: Extension[]) => Extension[],
+  ): Required<CredentialPaths> {
+    const paths = this.issue(name, content);
+    const { raw } = new X509Certificate(readFileSync(paths.identity.cert));
+    const { tbsCertificate, signatureAlgorithm } = AsnConvert.parse(raw, Certificate);
+    tbsCertificate.extensions = new Extensions(alter([...tbsCertificate.extensions!]));
+    const signature = sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), this.issuer.key);
+    const signatureValue = Uint8Array.from(signature).buffer;
+    const altered = AsnConvert.serialize(
+      new Certificate({ tbsCertificate, signatureAlgorithm, signatureValue }),
+    );
+    writeFileSync(paths.identity.cert, new X509Certificate(Buffer.from(altered)).toString() + this.chain);
+    return paths;
   }
 
   remove(): Promise<void> {
