@@ -70,6 +70,7 @@ export type LogEvent =
   | 'access-file-invalid'
   | 'certificate-expires'
   | 'certificates-renewed'
+  | 'certificate-not-yet-valid'
   | 'certificates-unusable'
   | 'tls-handshake-failed';
 

@@ -3,10 +3,11 @@ import type { MethodHandler } from '../grpc-server/call.js';
 import { realClock } from '../nodejs/clock.js';
 import { CallError } from '../rpc/call-error.js';
 import { toCallStatus } from '../rpc/status.js';
+import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import type { ConnectionTls } from '../tls/connect.js';
 import { CredentialFiles } from '../tls/credential-files.js';
-import { CredentialsError, type CredentialPaths } from '../tls/credentials.js';
+import { CredentialsError, NotYetValid, type CredentialPaths } from '../tls/credentials.js';
 import { HandshakeLog } from '../tls/handshake-log.js';
 import type { ListenerTls } from '../tls/listener.js';
 import { peerRole, peerRoleOf } from '../tls/peer-role.js';
@@ -129,4 +130,34 @@ export async function openTls(
     toPeerWith: (scheme) => (scheme === 'http' && trust !== undefined ? undefined : toPeers),
     toViewService: { files, expects: 'host', onRefused },
   };
+}
+
+const validityPollMs = 1000;
+
+/**
+ * Waits while a certificate is not valid yet, as when the clock of its issuer is ahead. A service manager would not restart a server
+ * that exits for its configuration. Other problems are left to the start.
+ */
+export async function waitForCertificates(
+  { tls, peerTls }: Given<TlsOptions>,
+  logger: Logger,
+): Promise<void> {
+  const files = [tls, peerTls].flatMap((paths) => (paths ? credentialFiles(paths, logger) : []));
+  let reported: string | undefined;
+  for (;;) {
+    try {
+      for (const each of files) await each.refresh();
+      return;
+    } catch (error) {
+      // Once the wait has begun, it also outlasts files that are replaced one after the other.
+      if (reported === undefined && !(error instanceof NotYetValid)) return;
+      const problem = errorMessage(error);
+      if (problem !== reported)
+        logger.warn('certificate-not-yet-valid', 'waiting for a valid certificate before starting', {
+          error: problem,
+        });
+      reported = problem;
+    }
+    await realClock.sleep(validityPollMs);
+  }
 }

@@ -39,6 +39,9 @@ export class CredentialsError extends Error {
   }
 }
 
+/** A certificate will become valid without any change to its file. */
+export class NotYetValid extends CredentialsError {}
+
 /** @throws CredentialsError */
 export async function readPem({ identity, ca }: CredentialPaths): Promise<Pem> {
   return {
@@ -123,9 +126,10 @@ function parseCertificates(pem: string, path: string): [X509Certificate, ...X509
 /** One valid certificate is enough: a list of authorities can contain former ones. @throws CredentialsError */
 function checkValidity(certificates: readonly X509Certificate[], path: string, now: Date): void {
   const problems = certificates.map((certificate) => validityProblem(certificate, now));
-  const [problem] = problems;
-  if (problem !== undefined && !problems.includes(undefined))
-    throw new CredentialsError(`${path}: ${problem}`);
+  if (problems.includes(undefined)) return;
+  const early = certificates.findIndex(({ validTo }) => now <= new Date(validTo));
+  if (early >= 0) throw new NotYetValid(`${path}: ${problems[early]}`);
+  throw new CredentialsError(`${path}: ${problems[0]}`);
 }
 
 /** Why a certificate is not valid now; undefined if it is. */

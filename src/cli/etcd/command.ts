@@ -16,6 +16,7 @@ import { configOf, oneOf } from './config.js';
 import { dataDirectoryOf, nameOf } from './members.js';
 import { readSettings, type Settings } from './settings.js';
 import { restrictTls, trustOf } from './tls.js';
+import { waitForCertificates } from '../../server/tls.js';
 
 const pollMs = 100;
 
@@ -112,6 +113,7 @@ export async function etcdCommand(
   const logger = pinoLogger(logLevels.find((known) => known === level) ?? 'error', { replica: name });
   logDifferences(settings, config, logger);
   const start: ServerDefinition['start'] = async (onFailure) => {
+    await waitForCertificates(config, logger);
     const server = await runReplica({ ...(await afterForce(settings, config, logger)), logger, onFailure });
     if (process.env['NOTIFY_SOCKET']) notifyWhenServing(server, logger);
     const notice = `member ${name} is replica ${server.id}, and stores its state in ${config.dataDirectory}`;

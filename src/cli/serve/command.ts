@@ -29,6 +29,7 @@ import {
   type ServerTlsFlags,
 } from './security.js';
 import { replicaLine, serverLine } from './startup-lines.js';
+import { waitForCertificates } from '../../server/tls.js';
 
 export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
   readonly config?: string;
@@ -220,6 +221,7 @@ function replicaServer(
     config,
     start: async (onFailure) => {
       const logger = pinoLogger(logLevel, { replica: id ?? peerAddress });
+      await waitForCertificates(config, logger);
       const server = await runReplica({ ...config, logger, onFailure, onPeerSocket });
       return {
         server,
@@ -263,6 +265,7 @@ function primaryBackupServer(flags: ServeFlags): ConfiguredServer {
       // Imported on demand: the modules of an engine take a while to load.
       const { runPrimaryBackup } = await import('../../server/start-primary-backup.js');
       const logger = pinoLogger(logLevel, id === undefined ? { server: address } : { replica: id });
+      await waitForCertificates(config, logger);
       const server = await runPrimaryBackup({ ...config, logger, onFailure });
       return {
         server,

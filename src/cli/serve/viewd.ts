@@ -5,6 +5,7 @@ import type { Terminal } from '../terminal.js';
 import { runServer } from './run-server.js';
 import { checkExposure, clientTlsRemedy, serverTls, type ServerTlsFlags } from './security.js';
 import { viewServiceLine } from './startup-lines.js';
+import { waitForCertificates } from '../../server/tls.js';
 
 export interface ViewdFlags extends ServerTlsFlags {
   readonly insecure?: boolean;
@@ -24,12 +25,14 @@ export const viewdCommand = (flags: ViewdFlags, terminal: Terminal): Promise<Exi
         const tls = serverTls(flags);
         const plain = tls === undefined ? [{ address: flags.listen, remedy: clientTlsRemedy }] : [];
         checkExposure(plain, flags, terminal);
+        const logger = pinoLogger(flags.logLevel, { viewService: flags.listen });
+        await waitForCertificates({ tls }, logger);
         const server = await startViewService({
           address: flags.listen,
           ...(tls && { tls }),
           pingIntervalMs: flags.pingInterval,
           deadPings: flags.deadPings,
-          logger: pinoLogger(flags.logLevel, { viewService: flags.listen }),
+          logger,
         });
         return {
           server,
