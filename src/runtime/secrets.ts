@@ -18,5 +18,7 @@ export function withoutPassword(url: string): string {
 /** Masks the secrets that can be recognized in a message that quotes its input: private keys in PEM, and passwords in URLs. */
 export const withoutSecrets = (message: string): string =>
   message
-    .replaceAll(/(BEGIN [A-Z ]{0,20}PRIVATE KEY-----)[^-]*/g, '$1***')
-    .replaceAll(/\S+/g, (word) => (/@.{1,255}:\d|:\/\//.test(word) ? withoutPassword(word) : word));
+    .replaceAll(/KEY-----[\w\s+/=\\]+/g, 'KEY-----***')
+    .replaceAll(/\S+/g, (word) =>
+      word.includes('://') || /:\d/.test(word.slice(word.lastIndexOf('@'))) ? withoutPassword(word) : word,
+    );
