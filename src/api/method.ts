@@ -1,6 +1,6 @@
-import type { SendReply, StreamHandler } from '../rpc/handlers.js';
+import type { SendReply, Streamed, StreamHandler } from '../rpc/handlers.js';
 import type { Call } from './call/call.js';
-import type { Encode, Reply, StreamContext, Traits } from './call/context.js';
+import type { EncodeStreamed, Reply, StreamContext, Traits } from './call/context.js';
 import type { Task, TaskRunner } from './call/task.js';
 
 export type DuplexCall = Call & StreamContext;
@@ -14,7 +14,7 @@ export type Handler<Request> =
     }
   | {
       readonly kind: 'duplex';
-      open(send: SendReply<Encode>, call: DuplexCall): Receiver<Request>;
+      open(send: SendReply<EncodeStreamed>, call: DuplexCall): Receiver<Request>;
     };
 
 interface Receiver<Request> extends Omit<StreamHandler<Request>, 'onMessage'> {
@@ -38,8 +38,8 @@ interface Decoders<Request, Known> {
   readonly readKnown?: (bytes: Buffer) => Known | undefined;
 }
 
-interface Codec<Request, Known, Response> extends Decoders<Request, Known> {
-  readonly responseSerialize: (response: Response) => Uint8Array;
+interface Codec<Request, Known, Response, Encoded = Uint8Array> extends Decoders<Request, Known> {
+  readonly responseSerialize: (response: Response) => Encoded;
 }
 
 const methodOf = <Request, Known>(
@@ -91,7 +91,7 @@ export function responseStream<Request, Response>(
 
 /** `open` is called once for each stream. An error that it throws ends the stream. */
 export function duplex<Request, Response, Known = never>(
-  codec: Codec<Request, Known, Response>,
+  codec: Codec<Request, Known, Response, Streamed>,
   traits: Traits,
   open: (send: SendReply<Response>, call: DuplexCall) => StreamHandler<Request | Known>,
 ): Method {

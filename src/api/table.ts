@@ -1,3 +1,4 @@
+import { PartJoiner } from '../grpc-server/message-parts.js';
 import { wholeMessage } from '../grpc-server/whole-message.js';
 import { CallError } from '../rpc/call-error.js';
 import type { StreamHandler } from '../rpc/handlers.js';
@@ -56,10 +57,12 @@ export class MethodTable {
   ): StreamHandler<Request> {
     const method = this.#methods.get(path);
     if (method?.kind !== 'duplex') throw unknownMethod(path);
-    const handler = method.open(
-      (encode, onSent) => send(responseDeserialize(Buffer.from(encode())), onSent),
-      context,
-    );
+    const joiner = new PartJoiner();
+    const handler = method.open((encode, onSent) => {
+      const message = joiner.add(encode());
+      if (message === undefined) void Promise.resolve().then(onSent);
+      else send(responseDeserialize(Buffer.from(message)), onSent);
+    }, context);
     return { ...handler, onMessage: (request) => handler.onMessage(requestSerialize(request)) };
   }
 }

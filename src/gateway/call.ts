@@ -10,10 +10,11 @@ import type {
   ServerCall,
 } from '../grpc-server/call.js';
 import type { HttpExchange } from '../grpc-server/http-exchange.js';
+import { isLastPart, type MessagePart } from '../grpc-server/message-parts.js';
 import { statusCode } from '../grpc-server/status-code.js';
 import { endWithError, jsonType } from './errors.js';
 import type { HeldBytes } from './held-bytes.js';
-import { responseToJson } from './json-responses.js';
+import { FieldConverter, responseToJson } from './json-responses.js';
 
 export interface GatewayCallOptions {
   readonly method: DescMethod;
@@ -25,6 +26,17 @@ export interface GatewayCallOptions {
 }
 
 const noBytes: Buffer = Buffer.alloc(0);
+
+/** While all unread responses exceed this, a line that arrives in parts is written in several chunks. */
+const gatheredLimitBytes = 32 * 1024 * 1024;
+
+/** A line whose message arrives in parts. */
+interface OpenLine {
+  readonly converter: FieldConverter;
+  readonly gathered: Buffer[];
+  gatheredBytes: number;
+  isPartlyWritten: boolean;
+}
 
 /** Presents an HTTP exchange to the handler of a method as a gRPC call, and sends its responses as JSON. */
 export class GatewayCall implements ServerCall, FlowControl {
@@ -41,6 +53,7 @@ export class GatewayCall implements ServerCall, FlowControl {
   readonly #postponed: (() => void)[] = [];
   /** The last part of a unary response waits for the status, so that a short response needs only one write. */
   #lastPart = noBytes;
+  #line: OpenLine | undefined;
   #isPaused = false;
   #onResume: (() => void) | undefined;
 
@@ -93,17 +106,25 @@ export class GatewayCall implements ServerCall, FlowControl {
 
   send(message: Uint8Array | MessageInParts, onSent?: () => void): boolean {
     if (this.#isEnded) return true;
+    const parts = responseToJson(this.options.method.output, message);
+    this.#enqueue(() => (this.#isUnary ? this.#sendBody(parts, message) : this.#sendLine(parts)), onSent);
+    return false;
+  }
+
+  sendMessagePart(part: MessagePart, onSent?: () => void): void {
+    this.#enqueue(() => this.#continueLine(part), onSent);
+  }
+
+  #enqueue(send: () => Promise<void>, onSent: (() => void) | undefined): void {
     this.#unsentCount += 1;
     this.#sending = this.#sending
       .then(async () => {
-        const parts = responseToJson(this.options.method.output, message);
-        await (this.#isUnary ? this.#sendBody(parts, message) : this.#sendLine(parts));
+        await send();
         this.#unsentCount -= 1;
         while (!this.isBackedUp && this.#postponed.length > 0) this.#postponed.shift()?.();
         if (!this.#isEnded) onSent?.();
       })
       .catch((error: unknown) => this.fail(error));
-    return false;
   }
 
   reply(message: Uint8Array | MessageInParts): void {
@@ -123,7 +144,8 @@ export class GatewayCall implements ServerCall, FlowControl {
   cancel(status: CallStatus, isOfRequest = false): void {
     if (!this.#settle(status.code)) return;
     const { exchange } = this;
-    if (status.code === statusCode.ok) {
+    if (this.#line?.isPartlyWritten === true) exchange.abort();
+    else if (status.code === statusCode.ok) {
       this.#begin(this.#lastPart);
       exchange.end(this.#lastPart);
     } else if (!this.#hasBegun)
@@ -172,6 +194,31 @@ export class GatewayCall implements ServerCall, FlowControl {
     }
     line.push(Buffer.from('}\n'));
     await this.#write(Buffer.concat(line.splice(0)));
+  }
+
+  /** As `#sendLine`, as far as the memory allows. */
+  async #continueLine(part: MessagePart): Promise<void> {
+    if (this.#isEnded) return;
+    const { method, unreadResponses } = this.options;
+    this.#line ??= {
+      converter: new FieldConverter(method.output),
+      gathered: [Buffer.from('{"result":')],
+      gatheredBytes: 0,
+      isPartlyWritten: false,
+    };
+    const line = this.#line;
+    const json = Buffer.from(line.converter.convert(part.bytes));
+    line.gathered.push(json);
+    if (isLastPart(part)) {
+      line.gathered.push(Buffer.from(`${line.converter.finish()}}\n`));
+      this.#line = undefined;
+    } else if (!line.isPartlyWritten && unreadResponses.totalBytes < gatheredLimitBytes) {
+      line.gatheredBytes += json.length;
+      unreadResponses.set(this.exchange, line.gatheredBytes);
+      return;
+    }
+    line.isPartlyWritten = true;
+    await this.#write(Buffer.concat(line.gathered.splice(0)));
   }
 
   async #write(bytes: Buffer): Promise<void> {

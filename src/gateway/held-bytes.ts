@@ -11,6 +11,10 @@ export class HeldBytes {
 
   constructor(private readonly limitBytes: number) {}
 
+  get totalBytes(): number {
+    return this.#totalBytes;
+  }
+
   /** Replaces what was counted for `holder`. */
   set(holder: Holder, bytes: number): void {
     this.#totalBytes += bytes - (this.#holders.get(holder) ?? 0);

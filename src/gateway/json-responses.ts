@@ -66,33 +66,55 @@ const jsonOf = (type: DescMessage, bytes: Uint8Array): string =>
 const closing = (field: DescField | undefined): string => (field?.fieldKind === 'list' ? ']' : '');
 
 /** The messages of the etcd API have no maps and no numbers of fixed size, and the elements of a list follow each other. */
+export class FieldConverter {
+  readonly #scalars = new BinaryWriter();
+  #last: DescField | undefined;
+
+  constructor(private readonly type: DescMessage) {}
+
+  /** Converts the next fields of a message. */
+  convert(fields: Uint8Array): string {
+    return [...this.read(new PartReader([fields].values()), fields.length)].join('');
+  }
+
+  *read(reader: PartReader, length: number): Generator<string> {
+    for (const end = reader.position + length; reader.position < end;) {
+      yield* reader.load(fieldHeadBytes);
+      const tag = Number(reader.varint());
+      const value = reader.varint();
+      const field = this.type.fields.find(({ number }) => number === tag >>> 3);
+      if (field?.message !== undefined) {
+        const last = this.#last;
+        if (field === last) yield ',';
+        else
+          yield `${closing(last)}${last ? ',' : '{'}"${field.name}":${field.fieldKind === 'list' ? '[' : ''}`;
+        this.#last = field;
+        yield* piecesOf(field.message, reader, Number(value));
+      } else if ((tag & 7) === varintType) this.#scalars.uint32(tag).uint64(value);
+      else {
+        yield* reader.load(Number(value));
+        this.#scalars.uint32(tag).bytes(reader.bytes(Number(value)));
+      }
+    }
+  }
+
+  /** Returns the end of the JSON, after the last field. */
+  finish(): string {
+    const rest = jsonOf(this.type, this.#scalars.finish());
+    if (this.#last === undefined) return rest;
+    return `${closing(this.#last)}${rest === '{}' ? '' : ','}${rest.slice(1)}`;
+  }
+}
+
 function* piecesOf(type: DescMessage, reader: PartReader, length: number): Generator<string> {
   if (length <= partBytes) {
     yield* reader.load(length);
     yield jsonOf(type, reader.bytes(length));
     return;
   }
-  const scalars = new BinaryWriter();
-  let last: DescField | undefined;
-  for (const end = reader.position + length; reader.position < end;) {
-    yield* reader.load(fieldHeadBytes);
-    const tag = Number(reader.varint());
-    const value = reader.varint();
-    const field = type.fields.find(({ number }) => number === tag >>> 3);
-    if (field?.message !== undefined) {
-      if (field === last) yield ',';
-      else
-        yield `${closing(last)}${last ? ',' : '{'}"${field.name}":${field.fieldKind === 'list' ? '[' : ''}`;
-      last = field;
-      yield* piecesOf(field.message, reader, Number(value));
-    } else if ((tag & 7) === varintType) scalars.uint32(tag).uint64(value);
-    else {
-      yield* reader.load(Number(value));
-      scalars.uint32(tag).bytes(reader.bytes(Number(value)));
-    }
-  }
-  const rest = jsonOf(type, scalars.finish());
-  yield last === undefined ? rest : `${closing(last)}${rest === '{}' ? '' : ','}${rest.slice(1)}`;
+  const converter = new FieldConverter(type);
+  yield* converter.read(reader, length);
+  yield converter.finish();
 }
 
 /**

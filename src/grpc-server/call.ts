@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream';
+import type { MessagePart } from './message-parts.js';
 
 /** One entry of metadata to send. Names are in lower case; those of binary values end in `-bin`. */
 export type MetadataEntry = readonly [name: string, value: string | Uint8Array];
@@ -64,6 +65,8 @@ export interface ServerCall {
    * @param onSent called when the connection has taken all bytes of the message
    */
   send(message: Uint8Array, onSent?: () => void): boolean;
+  /** As `send`. A call that ends before the last part is aborted without a status. */
+  sendMessagePart(part: MessagePart, onSent?: () => void): void;
   /** Ends the call after all messages that were sent. Only the first status counts. */
   end(status: CallStatus): void;
   /**

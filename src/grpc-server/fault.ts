@@ -6,6 +6,7 @@ import type {
   ServerCall,
   StreamReceiver,
 } from './call.js';
+import type { MessagePart } from './message-parts.js';
 import { statusCode } from './status-code.js';
 
 const lost: CallStatus = {
@@ -100,6 +101,10 @@ class ReplylessCall implements ServerCall {
     // The handler has not ended the call. It expects no callback while it sends.
     if (onCancel !== undefined) queueMicrotask(onCancel);
     return true;
+  }
+
+  sendMessagePart({ bytes }: MessagePart): void {
+    this.send(bytes);
   }
 
   end(_status: CallStatus): void {

@@ -22,6 +22,7 @@ import {
 } from './frames.js';
 import { HeldData } from './held-data.js';
 import { encodeFields } from './hpack.js';
+import { isLastPart, type MessagePart } from './message-parts.js';
 import { CallError, MessageReader, messagePrefixBytes, type Encoding } from './message-reader.js';
 import { MessageStream, smallMessageBytes } from './message-stream.js';
 import { statusFields, toFields } from './metadata.js';
@@ -309,8 +310,10 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     const { onCancel } = this;
     this.onCancel = undefined;
     this.code = status.code;
+    // The clients of etcd give up a watch that is reset as cancelled, although another server could continue it.
+    const resetCode = status.code === statusCode.unavailable ? errorCode.internalError : errorCode.cancel;
     // A client that does not take what is queued would not receive the status either.
-    if (this.isHeldBack || this.isWithinMessage) this.reset(errorCode.cancel);
+    if (this.isHeldBack || this.isWithinMessage) this.reset(resetCode);
     else this.sendStatus(status);
     if (onCancel !== undefined) this.guard(onCancel);
   }
@@ -342,6 +345,13 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     if (this.isFinished) return true;
     if (!this.areHeadersSent) this.sendMetadata([]);
     return this.sendMessage(message, onSent);
+  }
+
+  sendMessagePart(part: MessagePart, onSent?: () => void): void {
+    if (this.isFinished) return;
+    if (part.offset === 0) this.beginMessage(part.messageBytes);
+    this.isWithinMessage = !isLastPart(part);
+    this.queueData(part.bytes, onSent);
   }
 
   end(status: CallStatus): void {
@@ -422,11 +432,15 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
         this.options.onHandlerError(error, this.path);
       }
     };
+    this.beginMessage(length, sendNext);
+  }
+
+  private beginMessage(length: number, onSent?: () => void): void {
     const prefix = Buffer.alloc(messagePrefixBytes);
     writeUint32(prefix, 1, length);
     this.sendMetadata([]);
     this.isWithinMessage = true;
-    this.queueData(prefix, sendNext);
+    this.queueData(prefix, onSent);
   }
 
   private writeBlock(buffer: Buffer, offset: number, block: Buffer, flags: number): number {

@@ -6,6 +6,7 @@ import {
   type MethodHandler,
   type ServerCall,
 } from '../grpc-server/call.js';
+import type { MessagePart } from '../grpc-server/message-parts.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
 import { CallError, toCallError } from './call-error.js';
 import { checkedDecoder, MalformedRequest } from './decoding.js';
@@ -186,11 +187,20 @@ export const clientCancelled = (): CallError =>
     message: 'the client cancelled the stream or disconnected',
   });
 
+/** What a stream sends next. Undefined withdraws a reply that has become obsolete while it waited for a slow client. */
+export type Streamed = Uint8Array | MessagePart | undefined;
+
+function sendStreamed(call: ServerCall, streamed: Streamed, onSent: (() => void) | undefined): void {
+  if (streamed instanceof Uint8Array) call.send(streamed, onSent);
+  else if (streamed !== undefined) call.sendMessagePart(streamed, onSent);
+  else if (onSent !== undefined) queueMicrotask(onSent);
+}
+
 /** Serves a bidirectional method. `open` is called once for each stream. An error that it throws ends the stream. */
 export function mountStream<Reply>(
   server: Server,
   path: string,
-  serialize: (reply: Reply) => Uint8Array,
+  serialize: (reply: Reply) => Streamed,
   open: (send: SendReply<Reply>, context: StreamContext) => StreamHandler<Buffer>,
   hooks: HandlerHooks,
 ): void {
@@ -206,7 +216,7 @@ export function mountStream<Reply>(
         return true;
       };
       const send: SendReply<Reply> = (reply, onSent) => {
-        if (!signal.aborted) call.whenTaken(() => call.send(serialize(reply), onSent));
+        if (!signal.aborted) call.whenTaken(() => sendStreamed(call, serialize(reply), onSent));
       };
       const endByHandler = (error?: unknown) =>
         end(error === undefined ? undefined : handlerError(error, hooks));

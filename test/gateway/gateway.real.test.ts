@@ -60,6 +60,24 @@ describe('the JSON gateway of a replica', () => {
         await untilMetric(/^synod_watches 0$/m);
       });
 
+      it('sends a large revision of a watch in one line', async () => {
+        const range = { key: base64('k'), range_end: base64('l') };
+        for (const name of ['k1', 'k2', 'k3'])
+          await client.call('/v3/kv/put', { key: base64(name), value: long });
+        const stream = await client.stream('/v3/watch', {
+          create_request: { ...range, prev_kv: true, watch_id: 7 },
+        });
+        await stream.next();
+        await client.call('/v3/kv/deleterange', range);
+        const result = (await stream.next())!['result'] as {
+          watch_id: string;
+          events: { prev_kv: { value: string } }[];
+        };
+        expect(result.watch_id).to.equal('7');
+        expect(result.events.map((event) => event.prev_kv.value === long)).to.deep.equal([true, true, true]);
+        stream.close();
+      });
+
       it('responds to each of many requests in one body', async () => {
         const stream = await client.stream('/v3/lease/keepalive', '{"ID":0}'.repeat(5000));
         let count = 0;

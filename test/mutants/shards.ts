@@ -302,8 +302,8 @@ export const shardMutants: readonly Mutant[] = [
   ),
   ofReads('moved-changes-unsorted', 'S17: moved changes are paged by their original revisions', [
     'state/shards/moved-changes',
-    'revisionOf(change) <= through',
-    'modRevision <= through',
+    'revisionOf(change) <= lastKept()',
+    'modRevision <= lastKept()',
   ]),
   ofReads('key-does-not-cover-folder', 'S18: the revision of a key covers the keys below it', [
     'api/shards/placement',

@@ -1,5 +1,6 @@
 import type { FlowControl, MessageInParts, RequestMetadata } from '../../grpc-server/call.js';
 import type { Frontend } from '../../replica/service-backend.js';
+import type { Streamed } from '../../rpc/handlers.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { LeaderMonitor } from './leader-monitor.js';
 
@@ -27,6 +28,9 @@ export interface StreamContext extends MethodContext {
 
 /** Encodes a response. The transport calls it when the client can receive the bytes, so a slow client holds no copy of its values. */
 export type Encode = () => Uint8Array;
+
+/** The same for a bidirectional stream. */
+export type EncodeStreamed = () => Streamed;
 
 /** The response of a unary method. */
 export type Reply = Uint8Array | MessageInParts | Encode;

@@ -10,7 +10,7 @@ import { noState, type AccessControl } from '../access/access-control.js';
 import type { User } from '../access/policy.js';
 import type { DuplexCall, Handler, Method } from '../method.js';
 import { rightsOf, type Call } from './call.js';
-import type { Encode, Recheck, Reply, StreamContext } from './context.js';
+import type { EncodeStreamed, Recheck, Reply, StreamContext } from './context.js';
 import { FinalError } from './errors.js';
 
 type Next<Kind> = Extract<Handler<Buffer>, { readonly kind: Kind }>;
@@ -139,12 +139,12 @@ function checkedResponses(
 function openChecked(
   access: AccessControl,
   next: Next<'duplex'>,
-  send: SendReply<Encode>,
+  send: SendReply<EncodeStreamed>,
   call: DuplexCall,
 ): StreamHandler<Buffer> {
   // Auth can also be disabled while the stream is open, and enabled again.
   let wasUnchecked = !access.isOn;
-  const sendUnlessEnabled: SendReply<Encode> = (response, onSent) => {
+  const sendUnlessEnabled: SendReply<EncodeStreamed> = (response, onSent) => {
     const { isOn } = access;
     wasUnchecked ||= !isOn;
     if (!(isOn && wasUnchecked)) send(response, onSent);

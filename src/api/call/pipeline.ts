@@ -10,7 +10,7 @@ import { checkAvailability } from './availability.js';
 import { callOf, noMessage, type CalledReplica } from './call.js';
 import {
   encodeReply,
-  type Encode,
+  type EncodeStreamed,
   type MethodContext,
   type Reply,
   type StreamContext,
@@ -82,7 +82,7 @@ export type Endpoint = Traits & { readonly path: string } & (
       }
     | {
         readonly kind: 'duplex';
-        readonly open: (send: SendReply<Encode>, context: StreamContext) => StreamHandler<Buffer>;
+        readonly open: (send: SendReply<EncodeStreamed>, context: StreamContext) => StreamHandler<Buffer>;
       }
   );
 

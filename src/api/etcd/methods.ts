@@ -14,7 +14,7 @@ import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import { lengthenHistory } from '../call/availability.js';
 import { rightsOf, type Call } from '../call/call.js';
-import type { Traits } from '../call/context.js';
+import type { EncodeStreamed, Traits } from '../call/context.js';
 import { closedForImport } from '../call/errors.js';
 import { LeaderMonitor } from '../call/leader-monitor.js';
 import { isClosedTo } from '../call/permissions.js';
@@ -33,7 +33,6 @@ import { operatorMethods } from './operator-methods.js';
 import { readCancelRequest, readKeyRequest, readRenewalRequest } from './short-requests.js';
 import { readPutTransaction, readTransactionRequest } from './transaction-request.js';
 import type { WatchSettings } from './watch-settings.js';
-import { encodeWatchReply } from './watch-wire.js';
 import type { WatchApi } from './watch.js';
 
 export interface EtcdSettings extends MemberSettings {
@@ -105,12 +104,16 @@ function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Met
 
 const watchMethod = ({ tasks, watches }: EtcdServices, traits: Traits): Method =>
   duplex(
-    { ...watchService.watch, readKnown: readCancelRequest, responseSerialize: encodeWatchReply },
+    {
+      ...watchService.watch,
+      readKnown: readCancelRequest,
+      responseSerialize: (encode: EncodeStreamed) => encode(),
+    },
     traits,
     (send, call) => {
       if (isClosedTo(call, tasks.replica.administration)) throw closedForImport();
       lengthenHistory(tasks, call)?.catch(() => undefined);
-      const stream = watches.open(send, () => rightsOf(call), call.flow);
+      const stream = watches.open(send, () => rightsOf(call), call);
       call.signal.addEventListener('abort', () => stream.close());
       return {
         onMessage: (request) => stream.receive(request),

@@ -19,7 +19,7 @@ const tags = tagsOf('mvccpb.KeyValue', {
 
 /** A part ends with the key that reaches this length. */
 const partBytes = 64 * 1024;
-const messageLimitBytes = 2 ** 31 - 1;
+export const messageLimitBytes = 2 ** 31 - 1;
 
 /** Versions that are read when they are sent. */
 export interface Tail {

@@ -1,18 +1,28 @@
+import type { RevisionCursor } from '../../../gen/synod/group/v1/group.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import { ReadExpired, TableDamage } from '../../runtime/table.js';
+import { ReadExpired } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { memoryBytesOf } from '../../state/mvcc/chunk.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
-import type { KeyRange } from '../../state/mvcc/key-range.js';
+import { contains, type KeyRange } from '../../state/mvcc/key-range.js';
 import { isTombstone } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
-import { StorageFailure } from '../../storage/errors.js';
+import {
+  ChangesCompacted,
+  cursorAt,
+  isUnreadable,
+  PageReader,
+  pagesFrom,
+  type LargeRevision,
+  type Page,
+} from './large-revision.js';
 import { RangeIndex } from './range-index.js';
+import { RevisionHolds } from './revision-holds.js';
 import { WatchHistory } from './watch-history.js';
 import type { WatchSettings } from './watch-settings.js';
-import { eventBytes } from './watch-wire.js';
+import { eventBytes, versionBytes } from './watch-wire.js';
 
 /** Receives the changes of a range of keys, in order and each once. */
 export interface Watcher {
@@ -25,15 +35,26 @@ export interface Watcher {
    * then pauses the watcher until it is added again or deleted.
    */
   receive(events: readonly StoreEvent[], through: number): boolean;
+  /** Without it, the watcher receives each revision from memory, and none that deletes more keys than a request may hold. */
+  readonly large?: LargeReceiver | undefined;
   /** The history has lost changes that the watcher has not received. The feed has forgotten the watcher. */
   onCompacted(compactRevision: number): void;
   /** Called if this group lacks the changes from `next` on, after the feed has forgotten the watcher. Default: their owners feed it. */
   onMoved?(): void;
   /** The watcher has received everything, and waits for new changes. */
   onCaughtUp?(revision: number): void;
-  /** Whether other groups must send the version before each change. */
+  /** Whether the watcher needs the version before each change. */
   readonly hasPrevious?: boolean;
 }
+
+interface LargeReceiver {
+  /** A revision is large if it has several events for the watcher, and they exceed this size. */
+  readonly limitBytes: number;
+  /** As `Watcher.receive`, but the feed pauses the watcher in either case. */
+  receive(large: LargeRevision): boolean;
+}
+
+type Selection = Pick<Watcher, 'range' | 'accepts' | 'hasPrevious'>;
 
 /** Changes that a watcher will receive at once. Ends between two revisions. */
 interface Batch {
@@ -43,8 +64,26 @@ interface Batch {
   bytes: number;
   /** Approximate memory of the deletions in the last revision. */
   deletedBytes: number;
+  /** What the watcher needs of the last revision. */
+  revisionBytes: number;
+  /** Set if the batch is one large revision, of which `events` has only the first. */
+  lastIndex: number | undefined;
 }
 
+const neededBytes = ({ hasPrevious }: Watcher, event: StoreEvent): number =>
+  hasPrevious === true ? eventBytes(event) : versionBytes(event.change);
+
+const batchOf = (watcher: Watcher, event: StoreEvent): Batch => ({
+  events: [event],
+  lastRevision: event.change.modRevision,
+  revisions: 1,
+  bytes: eventBytes(event),
+  deletedBytes: 0,
+  revisionBytes: neededBytes(watcher, event),
+  lastIndex: undefined,
+});
+
+const longRevisionChanges = 2048;
 const batchLimitRevisions = 1000;
 export const batchLimitBytes = 1024 * 1024;
 
@@ -63,8 +102,7 @@ function unlessStopping(read: () => boolean): boolean | undefined {
   try {
     return read();
   } catch (error) {
-    if (error instanceof ReadExpired || error instanceof TableDamage || error instanceof StorageFailure)
-      return undefined;
+    if (isUnreadable(error)) return undefined;
     throw error;
   }
 }
@@ -83,6 +121,7 @@ class HistoryReader {
   constructor(
     private readonly limitRevisions: number,
     private readonly paused: Set<Watcher>,
+    private readonly largeAt: (watcher: Watcher, cursor: RevisionCursor) => LargeRevision,
   ) {}
 
   /** The first revision that a watcher may still need. Batches are in the order of their first events. */
@@ -90,6 +129,10 @@ class HistoryReader {
     if (this.watchers.size === 0) return Infinity;
     const [oldest] = this.#batches.values();
     return oldest?.events[0]?.change.modRevision ?? this.#revision;
+  }
+
+  get isInLongRevision(): boolean {
+    return this.watchers.size > 0 && this.#skipped > longRevisionChanges;
   }
 
   positionOf(watcher: Watcher): number | undefined {
@@ -131,6 +174,7 @@ class HistoryReader {
         this.#collect(watcher, event, limitBytes);
         isOver ||= slices.isOver();
       });
+      if (this.watchers.size === 0) break;
       if (isOver) return false;
     }
     this.begin(store.revision + 1);
@@ -150,43 +194,79 @@ class HistoryReader {
     this.begin(historyRevision);
   }
 
-  /** A watcher receives a revision at once, and a deferred deletion can exceed the memory. The watcher must then begin after it. */
   #collect(watcher: Watcher, event: StoreEvent, limitBytes: number): void {
     const { modRevision } = event.change;
     if (modRevision < watcher.next || !watcher.accepts(event)) return;
     const batch = this.#batches.get(watcher);
     if (batch !== undefined) {
       const isNewRevision = modRevision > batch.lastRevision;
-      const isFull = batch.revisions >= this.limitRevisions || batch.bytes >= batchLimitBytes;
+      const isFull =
+        batch.revisions >= this.limitRevisions ||
+        batch.bytes >= batchLimitBytes ||
+        batch.lastIndex !== undefined;
       if (!isNewRevision || !isFull) {
-        batch.events.push(event);
-        batch.lastRevision = modRevision;
-        batch.revisions += isNewRevision ? 1 : 0;
-        batch.bytes += eventBytes(event);
-        if (isNewRevision) batch.deletedBytes = 0;
-        else if (isTombstone(event.change)) batch.deletedBytes += memoryBytesOf(event.change);
-        if (batch.deletedBytes <= limitBytes) return;
-        this.delete(watcher);
-        watcher.onCompacted(modRevision + 1);
+        if (batch.lastIndex === undefined) this.#extend(watcher, batch, event, limitBytes);
+        else batch.lastIndex = event.change.index;
         return;
       }
       this.#deliver(watcher, batch, batch.lastRevision);
       if (!this.watchers.has(watcher)) return;
     }
-    const bytes = eventBytes(event);
-    this.#batches.set(watcher, {
-      events: [event],
-      lastRevision: modRevision,
-      revisions: 1,
-      bytes,
-      deletedBytes: 0,
-    });
+    this.#batches.set(watcher, batchOf(watcher, event));
   }
 
-  #deliver(watcher: Watcher, { events }: Batch, through: number): void {
+  #extend(watcher: Watcher, batch: Batch, event: StoreEvent, limitBytes: number): void {
+    const { change } = event;
+    batch.events.push(event);
+    batch.bytes += eventBytes(event);
+    if (change.modRevision > batch.lastRevision) {
+      batch.lastRevision = change.modRevision;
+      batch.revisions += 1;
+      batch.deletedBytes = 0;
+      batch.revisionBytes = neededBytes(watcher, event);
+    } else if (watcher.large !== undefined) {
+      batch.revisionBytes += neededBytes(watcher, event);
+      if (batch.revisionBytes > watcher.large.limitBytes) this.#beginLarge(watcher, batch, event);
+    } else if (isTombstone(change)) {
+      batch.deletedBytes += memoryBytesOf(change);
+      if (batch.deletedBytes <= limitBytes) return;
+      this.delete(watcher);
+      watcher.onCompacted(change.modRevision + 1);
+    }
+  }
+
+  /** Delivers the revisions before that of `last`, and keeps only the bounds of this one. */
+  #beginLarge(watcher: Watcher, batch: Batch, last: StoreEvent): void {
+    const { events } = batch;
+    const start = events.findIndex(({ change }) => change.modRevision === batch.lastRevision);
+    const [first = last] = events.splice(start);
+    const earlier = events.at(-1);
+    if (earlier !== undefined) this.#deliver(watcher, batch, earlier.change.modRevision);
+    if (this.watchers.has(watcher))
+      this.#batches.set(watcher, { ...batchOf(watcher, first), lastIndex: last.change.index });
+  }
+
+  #deliver(watcher: Watcher, { events, lastRevision, lastIndex }: Batch, through: number): void {
     this.#batches.delete(watcher);
-    if (watcher.receive(events, through)) return;
-    watcher.next = events[0]?.change.modRevision ?? through + 1;
+    if (lastIndex !== undefined) {
+      const cursor = { ...cursorAt(lastRevision), index: events[0]?.change.index ?? 0, lastIndex };
+      this.#pause(watcher, lastRevision);
+      if (watcher.large?.receive(this.largeAt(watcher, cursor)) === true) watcher.next += 1;
+      return;
+    }
+    try {
+      if (!watcher.receive(events, through))
+        this.#pause(watcher, events[0]?.change.modRevision ?? through + 1);
+    } catch (error) {
+      if (!(error instanceof ReadExpired)) throw error;
+      // The values were deleted while the batch was collected.
+      this.delete(watcher);
+      watcher.onCompacted(through + 1);
+    }
+  }
+
+  #pause(watcher: Watcher, next: number): void {
+    watcher.next = next;
     this.delete(watcher);
     this.paused.add(watcher);
   }
@@ -197,12 +277,14 @@ class HistoryReader {
  * history later. What the store drops meanwhile is retained within limits.
  */
 export class WatchFeed {
+  readonly pages: PageReader;
+  readonly holds: RevisionHolds;
   /** Watchers whose clients take no changes now. */
   readonly #paused = new Set<Watcher>();
   /** For watchers that have received everything. They receive each revision by itself. */
-  readonly #live = new HistoryReader(1, this.#paused);
+  readonly #live = new HistoryReader(1, this.#paused, this.#largeAt.bind(this));
   /** For watchers that catch up. */
-  readonly #past = new HistoryReader(batchLimitRevisions, this.#paused);
+  readonly #past = new HistoryReader(batchLimitRevisions, this.#paused, this.#largeAt.bind(this));
   /** Watchers for the next reading of the past. */
   readonly #waiting = new Set<Watcher>();
   #history: WatchHistory | undefined;
@@ -213,8 +295,10 @@ export class WatchFeed {
   constructor(
     private readonly backend: Pick<ServiceBackend, 'view' | 'stateChanged'>,
     private readonly clock: Clock,
-    private readonly settings: Pick<WatchSettings, 'retainedLimitBytes' | 'retainedMs'>,
+    readonly settings: Pick<WatchSettings, 'retainedLimitBytes' | 'retainedMs' | 'pageBytes'>,
   ) {
+    this.pages = new PageReader(clock, settings.pageBytes);
+    this.holds = new RevisionHolds(clock, settings.retainedMs);
     backend.stateChanged.add(() => {
       if (this.#history === undefined) return;
       this.#follow(backend.view());
@@ -226,6 +310,11 @@ export class WatchFeed {
   /** See `WatchHistory.retainedBytes`. */
   get retainedBytes(): number {
     return this.#history?.retainedBytes ?? 0;
+  }
+
+  /** Whether watchers wait for the search through a revision with many changes. */
+  get isInLongRevision(): boolean {
+    return this.#live.isInLongRevision || this.#past.isInLongRevision;
   }
 
   /** Feeds a watcher from its revision `next` on, which can be in the future. */
@@ -284,11 +373,37 @@ export class WatchFeed {
         next: revision + 1,
         accepts: () => true,
         receive: wake,
+        large: { limitBytes: this.settings.pageBytes, receive: wake },
         onCompacted: wake,
       }));
       for (const watcher of watchers) this.add(watcher);
       signal.addEventListener('abort', wake);
     });
+  }
+
+  /** Reads a page of a large revision. @throws ChangesCompacted, or see `isUnreadable` */
+  page(selection: Selection, cursor: RevisionCursor): Promise<Page> {
+    const history = this.#follow(this.backend.view());
+    const changes = (): Iterable<StoreEvent> => {
+      const view = this.backend.view();
+      const { firstRevision } = this.#follow(view);
+      if (this.serves?.(selection.range, cursor.revision) === false) throw new ReadExpired();
+      if (cursor.revision < firstRevision)
+        throw new ChangesCompacted(Math.max(view.compactRevision, firstRevision));
+      this.holds.renew(cursor.revision);
+      return history.changes(cursor.revision, cursor.index);
+    };
+    return this.pages.read(cursor, changes, (event) => {
+      const { change } = event;
+      if (!contains(selection.range, change.key) || !selection.accepts(event)) return undefined;
+      return selection.hasPrevious === true ? watchedEvent(history, event) : { change, before: undefined };
+    });
+  }
+
+  #largeAt(watcher: Watcher, cursor: RevisionCursor): LargeRevision {
+    const { revision } = cursor;
+    this.holds.renew(revision);
+    return { revision, cursor, pages: () => pagesFrom(cursor, (next) => this.page(watcher, next)) };
   }
 
   #schedule(): void {
@@ -300,6 +415,9 @@ export class WatchFeed {
   }
 
   protected beforeRead?(): void;
+
+  /** Whether this group has the changes of a range from a revision on. Default: it has. */
+  protected serves?(range: KeyRange, revision: number): boolean;
 
   protected *watchers(): Generator<Watcher> {
     for (const watchers of [this.#live.watchers, this.#past.watchers, this.#waiting, this.#paused])
@@ -319,9 +437,12 @@ export class WatchFeed {
     if (history?.oldestMs === undefined) return;
     const { retainedLimitBytes, retainedMs } = this.settings;
     const nowMs = this.clock.now();
-    const isAnyBehind = this.#paused.size + this.#waiting.size + this.#past.watchers.size > 0;
+    const isAnyBehind =
+      this.#paused.size + this.#waiting.size + this.#past.watchers.size > 0 || this.holds.isAnyPolled;
+    // A client can need longer for a large revision than the limits allow, although it reads as fast as it can.
+    const mayHold = isAnyBehind && (history.isOnDisk || history.retainedBytes <= retainedLimitBytes);
     history.release(
-      this.#live.neededRevision,
+      Math.min(this.#live.neededRevision, mayHold ? this.holds.firstRevision : Infinity),
       (droppedMs) =>
         !isAnyBehind || history.retainedBytes > retainedLimitBytes || nowMs >= droppedMs + retainedMs,
     );
@@ -336,7 +457,8 @@ export class WatchFeed {
       this.#releaseTimer = undefined;
       return;
     }
-    const delayMs = Math.max(1, oldestMs + this.settings.retainedMs - this.clock.now());
+    const dueMs = Math.max(oldestMs + this.settings.retainedMs, this.holds.nextExpiryMs ?? -Infinity);
+    const delayMs = Math.max(1, dueMs - this.clock.now());
     this.#releaseTimer ??= this.clock.timer(delayMs, () => {
       this.#releaseTimer = undefined;
       this.#release();

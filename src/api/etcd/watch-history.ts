@@ -33,6 +33,11 @@ export class WatchHistory {
     return this.#retainedBytes;
   }
 
+  /** Whether the retained changes take space in the state file instead of memory. */
+  get isOnDisk(): boolean {
+    return this.#history.hasStateFile;
+  }
+
   /** When the oldest retained chunk was dropped. */
   get oldestMs(): number | undefined {
     return this.#droppedMs[0];
@@ -107,7 +112,9 @@ export class WatchHistory {
   #retain(chunks: readonly Chunk[]): void {
     const nowMs = this.clock.now();
     for (const chunk of chunks) {
-      this.#retained.push(chunk);
+      // The changes of a chunk that the history can still read would keep their values in memory for nothing.
+      const isReadable = this.isOnDisk && chunk.firstRevision >= this.#history.readableRevision;
+      this.#retained.push(isReadable ? chunk.after(Infinity) : chunk);
       this.#droppedMs.push(nowMs);
       this.#retainedBytes += chunk.writtenBytes;
     }

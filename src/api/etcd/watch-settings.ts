@@ -3,6 +3,10 @@ export interface WatchSettings {
   readonly progressIntervalMs: number;
   /** A stream whose client has not taken this much receives no more events for the present. */
   readonly unsentLimitBytes: number;
+  /** A revision whose events for a watch exceed this is not held in memory, but read again as it is sent. */
+  readonly largeRevisionBytes: number;
+  /** Such a revision is read in pages of this size. */
+  readonly pageBytes: number;
   /** Changes that have left the history stay available to watches that are behind, up to this many bytes of puts. */
   readonly retainedLimitBytes: number;
   /** They stay for at most this long. */
@@ -13,6 +17,8 @@ export interface WatchSettings {
 export const defaultWatchSettings: WatchSettings = {
   progressIntervalMs: 5000,
   unsentLimitBytes: 1024 * 1024,
+  largeRevisionBytes: 1024 * 1024,
+  pageBytes: 128 * 1024,
   retainedLimitBytes: 32 * 1024 * 1024,
   retainedMs: 30_000,
 };

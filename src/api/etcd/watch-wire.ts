@@ -36,6 +36,17 @@ function writeEvent(writer: Writer, { change, before }: StoreEvent, hasPrevious:
   writer.end();
 }
 
+function writeEvents(writer: Writer, events: readonly StoreEvent[], hasPrevious: boolean): void {
+  for (const event of events) writeEvent(writer, event, hasPrevious);
+}
+
+type OfEvents<Result> = (events: readonly StoreEvent[], hasPrevious: boolean) => Result;
+
+/** Encodes events that continue a response. */
+export const encodeEvents: OfEvents<Buffer> = Writer.encoder(writeEvents);
+/** Reads no values. */
+export const encodedEventsBytes: OfEvents<number> = Writer.sizer(writeEvents);
+
 /** Where the events begin in the response that was encoded last. */
 let eventsOffset = 0;
 
@@ -49,7 +60,7 @@ const encodeResponse = Writer.encoder((writer, reply: WatchReply, encodedEvents:
   if (reply.fragment) writer.number(tags.fragment, 1);
   eventsOffset = writer.position;
   if (encodedEvents !== undefined) writer.fields(encodedEvents);
-  else for (const event of reply.events ?? []) writeEvent(writer, event, reply.hasPrevious === true);
+  else writeEvents(writer, reply.events ?? [], reply.hasPrevious === true);
 });
 
 /** The watchers of a key receive the same event one after the other, so they copy it from the response of the first. */
@@ -68,13 +79,14 @@ export function encodeWatchReply(reply: WatchReply): Buffer {
 /** Everything in an encoded version but its key and value, at most. Also covers the other fields of a response. */
 const overheadBytes = 100;
 
-const versionBytes = (version: Version): number => version.key.length + valueBytesOf(version) + overheadBytes;
+export const versionBytes = (version: Version): number =>
+  version.key.length + valueBytesOf(version) + overheadBytes;
 
 /** An upper bound for an encoded event, with the version before. */
 export const eventBytes = ({ change, before }: StoreEvent): number =>
   versionBytes(change) + (before === undefined ? 0 : versionBytes(before));
 
-const fragmentLimitBytes = 2 * 1024 * 1024;
+export const fragmentLimitBytes = 2 * 1024 * 1024;
 
 /** Divides events into pieces that fit into one message each. An event that does not is alone. */
 export function fragmentsOf(events: readonly StoreEvent[]): StoreEvent[][] {

@@ -3,27 +3,33 @@ import {
   type WatchCreateRequest,
   type WatchRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { FlowControl } from '../../grpc-server/call.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import type { SendReply } from '../../rpc/handlers.js';
+import { CallError } from '../../rpc/call-error.js';
+import { clientCancelled, type SendReply } from '../../rpc/handlers.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { isTombstone } from '../../state/mvcc/version.js';
+import type { EncodeStreamed, StreamContext } from '../call/context.js';
 import { RequestThrottle } from '../request-throttle.js';
 import { refusalError, toCancelReason } from './errors.js';
 import { Headers } from './header.js';
+import { responseInFragments, responseInParts } from './large-revision-wire.js';
+import { ChangesCompacted, isUnreadable, type LargeRevision } from './large-revision.js';
 import { rangeOf } from './range.js';
 import { nearestExact } from './transaction-wire.js';
 import { WatchFeed, type Watcher, type WatchSource, type WatchStart } from './watch-feed.js';
+import { WatchOutbox, type Transmit } from './watch-outbox.js';
 import { defaultWatchSettings } from './watch-settings.js';
-import { eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
+import { encodeWatchReply, eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
 
 /** Returns the present rights of a stream's client; undefined while every client may do everything. */
 type RightsToWatch = () =>
   | { checkRead(ranges: readonly KeyRange[]): unknown; checkWatching(range: KeyRange): void }
   | undefined;
+
+type WatchCall = Pick<StreamContext, 'end' | 'flow'>;
 
 /** The service `etcdserverpb.Watch`, without its transport. */
 export class WatchApi {
@@ -31,6 +37,8 @@ export class WatchApi {
 
   /** Number of watches in all streams. */
   count = 0;
+  /** Number of streams that are sending a large revision. */
+  largeCount = 0;
 
   constructor(
     readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'stateChanged'>,
@@ -42,8 +50,8 @@ export class WatchApi {
   }
 
   /** Opens a stream, which can have any number of watches. */
-  open(send: SendReply<WatchReply>, rights: RightsToWatch, flow?: FlowControl): WatchStream {
-    return new WatchStream(this, send, rights, flow);
+  open(send: SendReply<EncodeStreamed>, rights: RightsToWatch, call: WatchCall): WatchStream {
+    return new WatchStream(this, send, rights, call);
   }
 }
 
@@ -56,6 +64,22 @@ const replyOverheadBytes = 100;
 
 /** Responses without events that the client has not taken. Further requests wait. Events do not count, so they cannot delay a cancellation. */
 const streamLimitRequests = 1024;
+
+/** While more streams than this send a large revision, fragments are small. */
+const crowdLimitStreams = 4;
+
+const retryMs = 100;
+
+const isInterruption = (error: unknown): boolean =>
+  error instanceof ChangesCompacted || error instanceof CallError || isUnreadable(error);
+
+/** The clients of etcd open a new stream after this error, and resume each watch after its last complete response. */
+const interrupted = (): CallError =>
+  new CallError({
+    code: 'UNAVAILABLE',
+    reason: 'NOT_PROPOSED',
+    message: 'the events of a response are no longer available here; watch again',
+  });
 
 /** A watch that starts at the revision of a compaction must not see the versions that this compaction removed. */
 function visibleAfter(compactRevision: number, events: readonly StoreEvent[]): readonly StoreEvent[] {
@@ -70,6 +94,12 @@ interface Watch extends Watcher {
   readonly options: Omit<WatchCreateRequest, 'key' | 'rangeEnd'>;
   /** Since the last report of progress. */
   hasReceived: boolean;
+  /** That of the store when the watch was created. */
+  readonly compactRevision: number;
+  /** A large revision of the watch is queued or being sent. */
+  isBusy: boolean;
+  /** A cancellation has replaced one of its responses, so those behind that one are withdrawn. */
+  hasGap: boolean;
 }
 
 interface Queued {
@@ -85,6 +115,9 @@ export class WatchStream {
   /** As in etcd, the id of a watch that ended by a compaction stays in use until the client cancels it. */
   readonly #compactedIds = new Set<bigint>();
   readonly #throttle: RequestThrottle;
+  readonly #outbox: WatchOutbox;
+  /** A response is missing, so nothing more may be sent. */
+  #hasFailed = false;
   readonly #closed = new Cancellation();
   /** Defined while a new watch waits for other groups. */
   #queued: Queued[] | undefined;
@@ -94,11 +127,12 @@ export class WatchStream {
 
   constructor(
     private readonly api: WatchApi,
-    private readonly send: SendReply<WatchReply>,
+    send: SendReply<EncodeStreamed>,
     private readonly rights: RightsToWatch,
-    private readonly flow: FlowControl | undefined,
+    private readonly call: WatchCall,
   ) {
-    this.#throttle = new RequestThrottle(flow, streamLimitRequests);
+    this.#throttle = new RequestThrottle(call.flow, streamLimitRequests);
+    this.#outbox = new WatchOutbox(send, (error) => this.#fail(error));
   }
 
   receive(request: WatchRequest): void {
@@ -130,6 +164,7 @@ export class WatchStream {
 
   close(): void {
     this.#closed.abort();
+    this.#outbox.close();
     for (const watch of this.#watches.values()) this.api.feed.delete(watch);
     this.api.count -= this.#watches.size;
     this.#watches.clear();
@@ -143,7 +178,7 @@ export class WatchStream {
 
   /** While its connection is backed up, a stream has one response in transit, so that many streams together stay within its limit. */
   #isBackedUp(): boolean {
-    return this.#unsentBytes > 0 && this.flow?.isBackedUp === true;
+    return this.#unsentBytes > 0 && this.call.flow?.isBackedUp === true;
   }
 
   #create(request: WatchCreateRequest): void {
@@ -183,11 +218,17 @@ export class WatchStream {
       range,
       next: nearestExact(options.startRevision) || revision + 1,
       hasPrevious: options.prevKv,
-
       hasReceived: false,
+      compactRevision,
+      isBusy: false,
+      hasGap: false,
       accepts: ({ change }) =>
         !filters.includes(isTombstone(change) ? FilterType.NODELETE : FilterType.NOPUT),
       receive: (events, through) => this.#sendEvents(watch, visibleAfter(compactRevision, events), through),
+      large: {
+        limitBytes: this.api.settings.largeRevisionBytes,
+        receive: (large) => this.#queueLarge(watch, large),
+      },
       onCompacted: (compacted) => this.#cancel(watch, BigInt(compacted)),
     };
     this.#watches.set(watch.id, watch);
@@ -231,27 +272,123 @@ export class WatchStream {
     return this.#nextId - 1n;
   }
 
+  #isRunning(watch: Watch): boolean {
+    return this.#watches.get(watch.id) === watch;
+  }
+
   #cancel(watch: Watch, compactRevision = 0n, cancelReason = ''): void {
-    this.api.feed.delete(watch);
-    this.#held.delete(watch);
-    if (this.#watches.delete(watch.id)) this.api.count -= 1;
-    if (compactRevision > 0n) this.#compactedIds.add(watch.id);
+    if (!this.#isRunning(watch)) return;
+    this.#sendReply(
+      this.#remove(watch, compactRevision, cancelReason),
+      compactRevision > 0n ? watch : undefined,
+    );
+  }
+
+  /** Returns the response that tells the client. */
+  #remove(watch: Watch, compactRevision: bigint, cancelReason = ''): WatchReply {
+    if (this.#isRunning(watch)) {
+      // A response that has begun must be completed, so the feed must retain its events.
+      if (!watch.isBusy) this.api.feed.delete(watch);
+      this.#held.delete(watch);
+      this.#watches.delete(watch.id);
+      this.api.count -= 1;
+      if (compactRevision > 0n) this.#compactedIds.add(watch.id);
+    }
     const revision = compactRevision === 0n ? this.api.backend.view().revision : 0;
     const header = this.api.headers.encodedAt(revision);
-    this.#sendReply({ header, watchId: watch.id, canceled: true, compactRevision, cancelReason });
+    return { header, watchId: watch.id, canceled: true, compactRevision, cancelReason };
+  }
+
+  /** Returns the cancellation that replaces unreadable events of a revision, or undefined if they are not compacted. */
+  #removeIfCompacted(watch: Watch, revision: number, error: unknown): Uint8Array | undefined {
+    const view = this.api.backend.view();
+    let compactRevision = Math.max(view.compactRevision, view.historyRevision);
+    if (error instanceof ChangesCompacted) compactRevision = error.compactRevision;
+    else if (!isUnreadable(error) || revision >= compactRevision) return undefined;
+    watch.hasGap = true;
+    return encodeWatchReply(this.#remove(watch, BigInt(compactRevision)));
+  }
+
+  #fail(error: unknown): void {
+    this.#hasFailed = true;
+    this.#outbox.close();
+    // The feed can be in the middle of a delivery, and the end removes the watches.
+    void Promise.resolve().then(() => this.call.end(isInterruption(error) ? interrupted() : error));
+  }
+
+  /** The rights of the client can have changed. */
+  #cancelIfDenied(watch: Watch): boolean {
+    const cancelReason = this.#denialOf(watch.range, true);
+    if (cancelReason !== undefined) this.#cancel(watch, 0n, cancelReason);
+    return cancelReason !== undefined;
+  }
+
+  #queueLarge(watch: Watch, large: LargeRevision): boolean {
+    if (watch.isBusy) return false;
+    if (this.#cancelIfDenied(watch)) return true;
+    const { api } = this;
+    watch.isBusy = true;
+    watch.hasReceived = true;
+    this.#held.delete(watch);
+    this.#outbox.sendSeries(async (transmit) => {
+      api.largeCount += 1;
+      try {
+        // One of the earlier responses can still cancel the watch, so they must be encoded first.
+        await transmit(() => undefined);
+        if (this.#isRunning(watch)) await this.#sendLarge(watch, large, transmit);
+      } finally {
+        api.largeCount -= 1;
+        watch.isBusy = false;
+        if (this.#isRunning(watch)) api.feed.add(watch);
+        else api.feed.delete(watch);
+      }
+    });
+    return true;
+  }
+
+  async #sendLarge(watch: Watch, large: LargeRevision, transmit: Transmit): Promise<void> {
+    const { api } = this;
+    const { revision } = large;
+    const { fragment, prevKv } = watch.options;
+    const hasPrevious = prevKv && revision > watch.compactRevision;
+    const head = { header: api.headers.encodedAt(revision), watchId: watch.id, hasPrevious };
+    const source = { revision, pages: () => this.#whileOpen(large.pages()) };
+    const pieces = fragment
+      ? responseInFragments(head, source, () => api.largeCount > crowdLimitStreams)
+      : responseInParts(head, source);
+    let hasBegun = false;
+    try {
+      for await (const encode of pieces) {
+        await transmit(encode);
+        hasBegun = true;
+      }
+    } catch (error) {
+      const isWithinMessage = hasBegun && !fragment;
+      if (isWithinMessage || !isInterruption(error)) throw error;
+      const cancellation = this.#removeIfCompacted(watch, revision, error);
+      if (cancellation !== undefined) return transmit(() => cancellation);
+      if (hasBegun) throw error;
+      // The keys have moved, or their group is unavailable. The feed looks for the revision again.
+      api.feed.delete(watch);
+      watch.next = revision;
+      await api.clock.sleep(retryMs, this.#closed);
+    }
+  }
+
+  async *#whileOpen(pages: AsyncIterable<StoreEvent[]>): AsyncGenerator<StoreEvent[]> {
+    for await (const page of pages) {
+      if (this.#closed.aborted) throw clientCancelled();
+      yield page;
+    }
   }
 
   #sendEvents(watch: Watch, events: readonly StoreEvent[], through: number): boolean {
+    if (watch.isBusy) return false;
     if (this.#isFull()) {
       this.#held.add(watch);
       return false;
     }
-    // The rights of the client can have changed.
-    const cancelReason = this.#denialOf(watch.range, true);
-    if (cancelReason !== undefined) {
-      this.#cancel(watch, 0n, cancelReason);
-      return true;
-    }
+    if (this.#cancelIfDenied(watch)) return true;
     const { id: watchId, options } = watch;
     watch.hasReceived = true;
     const header = this.api.headers.encodedAt(through);
@@ -259,7 +396,10 @@ export class WatchStream {
     let left = fragments.length;
     for (const fragment of fragments) {
       left -= 1;
-      this.#sendReply({ header, watchId, events: fragment, hasPrevious: options.prevKv, fragment: left > 0 });
+      this.#sendReply(
+        { header, watchId, events: fragment, hasPrevious: options.prevKv, fragment: left > 0 },
+        watch,
+      );
     }
     return true;
   }
@@ -269,17 +409,31 @@ export class WatchStream {
   }
 
   /** All responses leave in this order. */
-  #sendReply(reply: WatchReply): void {
+  #sendReply(reply: WatchReply, watch?: Watch): void {
     const bytes =
       replyOverheadBytes + (reply.events?.reduce((sum, event) => sum + eventBytes(event), 0) ?? 0);
     this.#unsentBytes += bytes;
     const onSent = reply.events === undefined ? this.#throttle.begin() : undefined;
-    this.send(reply, () => {
+    const encode = (): Uint8Array | undefined => this.#encode(reply, watch);
+    this.#outbox.send(encode, () => {
       this.#unsentBytes -= bytes;
       onSent?.();
       if (this.#held.size === 0 || this.#isBackedUp()) return;
       if (this.#unsentBytes <= this.api.settings.unsentLimitBytes / 2) this.#resume();
     });
+  }
+
+  /** Runs when the client can take the response. By then, its values can have been deleted from the state file. */
+  #encode(reply: WatchReply, watch: Watch | undefined): Uint8Array | undefined {
+    if (this.#hasFailed || watch?.hasGap === true) return undefined;
+    try {
+      return encodeWatchReply(reply);
+    } catch (error) {
+      const revision = reply.events?.[0]?.change.modRevision ?? Infinity;
+      const cancellation = watch && this.#removeIfCompacted(watch, revision, error);
+      if (cancellation === undefined) this.#fail(error);
+      return cancellation;
+    }
   }
 
   #resume(): void {
@@ -312,8 +466,8 @@ export class WatchStream {
 
   #sendProgress(watchId: bigint, watches: readonly Watch[], revision: number | undefined): void {
     if (revision === undefined || this.#isFull()) return;
-    if (watches.some(({ options }) => options.startRevision > revision)) return;
-    this.#send(revision, { watchId });
+    if (watches.some(({ options, isBusy }) => isBusy || options.startRevision > revision)) return;
+    this.#sendReply({ header: this.api.headers.encodedAt(revision), watchId }, this.#watches.get(watchId));
   }
 
   /** Reports the progress of each watch that asked for it and has received nothing since the last report. */

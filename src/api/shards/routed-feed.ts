@@ -55,6 +55,10 @@ export class RoutedFeed extends WatchFeed implements WatchSource {
     }
   }
 
+  protected override serves(range: KeyRange, revision: number): boolean {
+    return servesSince(this.queries.local.sharding, range, revision);
+  }
+
   #giveUp(watcher: Watcher): void {
     super.delete(watcher);
     if (watcher.onMoved !== undefined) watcher.onMoved();

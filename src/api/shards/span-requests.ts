@@ -1,9 +1,5 @@
 import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
-import {
-  SpanResponse,
-  type SpanRequest,
-  type SpanRequest_Changes as ChangesRequest,
-} from '../../../gen/synod/group/v1/group.js';
+import { SpanResponse, type SpanRequest } from '../../../gen/synod/group/v1/group.js';
 import type { LeaseName } from '../../../gen/synod/shard/v1/state.js';
 import type { MessageInParts } from '../../grpc-server/call.js';
 import { invalidArgument } from '../../replica/call-errors.js';
@@ -15,10 +11,9 @@ import { contains } from '../../state/mvcc/key-range.js';
 import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import type { RequestMemory } from '../../state/request-memory.js';
-import { isWritable, servesSince } from '../../state/shards/holdings.js';
-import { movedChanges, type Changes } from '../../state/shards/moved-changes.js';
+import { isWritable } from '../../state/shards/holdings.js';
 import { movedVersion } from '../../state/shards/pieces.js';
-import { includes, keyRangeOf, partsIn, type Span } from '../../state/shards/spans.js';
+import { includes, keyRangeOf, type Span } from '../../state/shards/spans.js';
 import { lengthenHistory } from '../call/availability.js';
 import { internalCall } from '../call/call.js';
 import { withinMemory } from '../call/memory.js';
@@ -26,25 +21,26 @@ import type { TaskRunner } from '../call/task.js';
 import type { KeyValueApi } from '../etcd/kv.js';
 import { encodeRange } from '../etcd/range-encoding.js';
 import { rangeOf } from '../etcd/range.js';
-import type { Watcher, WatchFeed } from '../etcd/watch-feed.js';
+import type { WatchFeed } from '../etcd/watch-feed.js';
 import { checkServed } from './placement.js';
 import { noResponse } from './queries.js';
+import { SpanChanges } from './span-changes.js';
 
-/** Half of the time after which a stream between groups gives up a call. */
-const pollLimitMs = 5000;
 const pageBytes = 1024 * 1024;
 const versionOverheadBytes = 512;
 
-type Polled = Changes & { readonly compactRevision?: number };
-
 /** Executes this group's part of a request over several groups. */
 export class SpanRequests {
+  readonly #changes: SpanChanges;
+
   constructor(
     private readonly tasks: TaskRunner,
     private readonly local: LocalGroup,
     private readonly keyValues: KeyValueApi,
-    private readonly feed: WatchFeed,
-  ) {}
+    feed: WatchFeed,
+  ) {
+    this.#changes = new SpanChanges(local, feed);
+  }
 
   /** @throws CallError, StoreRefused */
   execute(request: SpanRequest, signal: CancelSignal): Promise<Uint8Array | MessageInParts> {
@@ -84,23 +80,12 @@ export class SpanRequests {
         const reply = await this.keyValues.select(request, range, view);
         return encodeRange({ ...reply, memory: memory?.keep() }, new TimeSlices(this.local.clock));
       }
-      case 'changes': {
-        const { events, through, compactRevision } = await this.#changes(
-          view,
-          span,
-          oldest,
-          kind.value,
-          signal,
-        );
-        const { hasPrevious } = kind.value;
-        return respond({
-          revision: through,
-          compactRevision,
-          events: events.map(({ change, before }) => ({
-            change: movedVersion(change),
-            before: hasPrevious ? before && movedVersion(before) : undefined,
-          })),
-        });
+      case 'changes':
+        return respond(await this.#changes.poll({ view, span, oldest }, kind.value, signal));
+      case 'events': {
+        const { cursor, hasPrevious } = kind.value;
+        if (cursor === undefined) throw invalidArgument('BAD_REQUEST', 'the request has no cursor');
+        return respond(await this.#changes.page({ view, span, oldest }, cursor, hasPrevious));
       }
       case 'page':
         return respond(await pageOf(view, span, revision, kind.value));
@@ -121,56 +106,6 @@ export class SpanRequests {
       ).hasMore
     );
     return this.local.revision;
-  }
-
-  async #changes(
-    view: ReadView,
-    span: Span,
-    oldest: number,
-    request: ChangesRequest,
-    signal: CancelSignal,
-  ): Promise<Polled> {
-    const [{ sharding, clock }, { fromRevision }] = [this.local, request];
-    if (sharding === undefined || servesSince(sharding, keyRangeOf(span), fromRevision))
-      return this.#poll(span, request, signal);
-    if (fromRevision < Math.max(oldest, view.historyRevision))
-      return { events: [], through: 0, compactRevision: view.compactRevision };
-    return movedChanges(
-      view.frozen(),
-      partsIn(sharding.holdings, span),
-      span,
-      fromRevision,
-      new TimeSlices(clock),
-    );
-  }
-
-  #poll(span: Span, { fromRevision, waits }: ChangesRequest, signal: CancelSignal): Promise<Polled> {
-    const { feed, local } = this;
-    return new Promise((resolve) => {
-      const settle = (polled: Polled): true => {
-        feed.delete(watcher);
-        timer.cancel();
-        signal.removeEventListener('abort', stop);
-        resolve(polled);
-        return true;
-      };
-      const stop = (): void => {
-        const next = feed.positionOf(watcher);
-        settle({ events: [], through: next > fromRevision ? next - 1 : 0 });
-      };
-      const watcher: Watcher = {
-        range: span.end === `${span.start}\0` ? { key: span.start, end: undefined } : keyRangeOf(span),
-        next: fromRevision,
-        accepts: () => true,
-        receive: (events, through) => settle({ events, through }),
-        onCompacted: (compactRevision) => settle({ events: [], through: 0, compactRevision }),
-        onMoved: stop,
-        onCaughtUp: (through) => waits || settle({ events: [], through }),
-      };
-      const timer = local.clock.timer(pollLimitMs, stop);
-      signal.addEventListener('abort', stop);
-      feed.add(watcher);
-    });
   }
 }
 

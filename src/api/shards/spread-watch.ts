@@ -7,7 +7,8 @@ import { pauseAfterMs } from '../../state/shards/search.js';
 import { spanOf } from '../../state/shards/spans.js';
 import { batchLimitBytes, type Watcher } from '../etcd/watch-feed.js';
 import { eventBytes } from '../etcd/watch-wire.js';
-import { versionFromWire, type GroupQueries } from './queries.js';
+import type { GroupQueries } from './queries.js';
+import { eventsFor, SpreadRevisions, type Announced } from './spread-revision.js';
 
 /** The part of a watch that one group serves. */
 interface Source {
@@ -36,6 +37,8 @@ export class SpreadWatch {
   /** In the order of their revisions. */
   #held: StoreEvent[] = [];
   #heldBytes = 0;
+  /** Large revisions, in order. Each counts as a full batch. */
+  readonly #announced: Announced[] = [];
   #isPaused = false;
   #onProgress: ((revision: number) => void) | undefined;
   /** Since when events have waited for a group without any being passed on. */
@@ -72,7 +75,10 @@ export class SpreadWatch {
     const sources = [...this.#sources];
     const through = Math.min(...sources.map((source) => source.through));
     this.#deliver(through);
-    const wanted = this.#held.at(-1)?.change.modRevision ?? 0;
+    const wanted = Math.max(
+      this.#held.at(-1)?.change.modRevision ?? 0,
+      this.#announced.at(-1)?.cursor.revision ?? 0,
+    );
     this.heldSinceMs = wanted > through && !this.#isPaused ? (this.heldSinceMs ?? clock.now()) : undefined;
     if (this.#isPaused || this.#sources.size === 0) return;
     if (!sources.some(({ isAsked }) => isAsked)) {
@@ -88,6 +94,25 @@ export class SpreadWatch {
   }
 
   #deliver(through: number): void {
+    const largeRevision = this.#announced[0]?.cursor.revision ?? Infinity;
+    this.#deliverHeld(Math.min(through, largeRevision - 1));
+    if (largeRevision <= through && !this.#isPaused && !this.#closed.aborted)
+      this.#deliverLarge(largeRevision);
+  }
+
+  #deliverLarge(revision: number): void {
+    const received = this.#held.filter((event) => revisionOf(event) === revision);
+    const announced = this.#announced.filter(({ cursor }) => cursor.revision === revision);
+    const revisions = new SpreadRevisions(this.queries, this.watcher, this.#closed);
+    this.#isPaused = true;
+    if (this.watcher.large?.receive(revisions.of(revision, received, announced)) !== true) return;
+    this.#held.splice(0, received.length);
+    this.#announced.splice(0, announced.length);
+    this.#heldBytes -= announced.length * batchLimitBytes;
+    for (const event of received) this.#heldBytes -= eventBytes(event);
+  }
+
+  #deliverHeld(through: number): void {
     const held = this.#held;
     while (!this.#isPaused && !this.#closed.aborted && (held[0]?.change.modRevision ?? Infinity) <= through) {
       let bytes = 0;
@@ -114,6 +139,7 @@ export class SpreadWatch {
       fromRevision: Math.max(watcher.next, source.through + 1),
       hasPrevious: watcher.hasPrevious === true,
       waits: kind === 'waiting',
+      takesCursor: watcher.large !== undefined,
     };
     const response = await queries
       .askAt(source.place, closed, { $case: 'changes', value }, this.#closed)
@@ -130,17 +156,21 @@ export class SpreadWatch {
     this.#proceed();
   }
 
-  #take(source: Source, { events, revision, compactRevision }: SpanResponse, fromRevision: number): void {
+  #take(source: Source, response: SpanResponse, fromRevision: number): void {
+    const { events, revision, compactRevision, cursor } = response;
     if (compactRevision !== undefined && fromRevision > source.through) {
       this.close();
       this.watcher.onCompacted(compactRevision);
       return;
     }
-    for (const { change, before } of events) {
+    if (cursor !== undefined && cursor.revision > source.through) {
+      this.#announced.push({ place: source.place, cursor });
+      this.#announced.sort((one, other) => one.cursor.revision - other.cursor.revision);
+      this.#heldBytes += batchLimitBytes;
+    }
+    for (const event of eventsFor(this.watcher, response)) {
       // The two polls of a source overlap.
-      if (change === undefined || change.modRevision <= source.through) continue;
-      const event = { change: versionFromWire(change), before: before && versionFromWire(before) };
-      if (!this.watcher.accepts(event)) continue;
+      if (revisionOf(event) <= source.through) continue;
       this.#held.push(event);
       this.#heldBytes += eventBytes(event);
     }

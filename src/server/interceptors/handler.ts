@@ -1,5 +1,6 @@
 import { Metadata, status, type ServerInterceptor } from '@grpc/grpc-js';
 import type { MetadataEntry, MethodHandler, ServerCall, StreamReceiver } from '../../grpc-server/call.js';
+import { PartJoiner } from '../../grpc-server/message-parts.js';
 import { ReceivedMetadata, toFields } from '../../grpc-server/metadata.js';
 import { statusCode } from '../../grpc-server/status-code.js';
 import { wholeMessage } from '../../grpc-server/whole-message.js';
@@ -71,6 +72,7 @@ function callThrough(chain: Chain, method: Method, outer: ServerCall, metadata: 
       .then(() => new Promise<void>(send))
       .catch(() => chain.sendStatus({ code: status.UNKNOWN, details: 'an interceptor failed' }));
   };
+  const joiner = new PartJoiner();
   const call: ServerCall = {
     path: outer.path,
     socket: outer.socket,
@@ -83,6 +85,11 @@ function callThrough(chain: Chain, method: Method, outer: ServerCall, metadata: 
       inOrder((done) => chain.sendMessage(method.responseDeserialize(Buffer.from(message)), done));
       if (onSent !== undefined) sent = sent.then(onSent);
       return false;
+    },
+    sendMessagePart: (part, onSent) => {
+      const message = joiner.add(part);
+      if (message === undefined) onSent?.();
+      else call.send(message, onSent);
     },
     end: ({ code, message: details = '', metadata: trailers }) => {
       call.onCancel = undefined;

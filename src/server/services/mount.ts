@@ -1,5 +1,5 @@
 import type { AccessControl } from '../../api/access/access-control.js';
-import { encodeReply, type Encode, type MethodContext } from '../../api/call/context.js';
+import { encodeReply, type EncodeStreamed, type MethodContext } from '../../api/call/context.js';
 import type { Method } from '../../api/method.js';
 import { MethodTable } from '../../api/table.js';
 import {
@@ -8,6 +8,7 @@ import {
   mountUnary,
   type CallContext,
   type HandlerHooks,
+  type Streamed,
 } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
 
@@ -18,7 +19,7 @@ export interface MountOptions extends Omit<HandlerHooks, 'receiveLimitBytes' | '
   readonly interceptFor?: ((call: CallContext['call']) => MethodContext['intercept']) | undefined;
 }
 
-const encoded = (encode: Encode): Uint8Array => encode();
+const encoded = (encode: EncodeStreamed): Streamed => encode();
 
 /** Serves methods over gRPC, and returns their table. */
 export function mount(server: Server, methods: readonly Method[], options: MountOptions): MethodTable {
@@ -55,7 +56,7 @@ export function mount(server: Server, methods: readonly Method[], options: Mount
         hooks,
       );
     else
-      mountStream<Encode>(
+      mountStream<EncodeStreamed>(
         server,
         path,
         encoded,

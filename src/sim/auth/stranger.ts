@@ -5,7 +5,7 @@
  *
  * Its calls begin in the process of the replica, so they also reach one that has just started or is cut off.
  */
-import type { MethodContext } from '../../api/call/context.js';
+import type { EncodeStreamed, MethodContext } from '../../api/call/context.js';
 import { callUnary, type Endpoint } from '../../api/call/pipeline.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { toCallError } from '../../rpc/call-error.js';
@@ -172,8 +172,9 @@ async function exchange(
       return;
     case 'duplex':
       await new Promise<never>((_, end) => {
-        const send = (encode: () => Uint8Array, onSent?: () => void): void => {
-          if (!context.signal.aborted) onResponse(encode());
+        const send = (encode: EncodeStreamed, onSent?: () => void): void => {
+          const sent = context.signal.aborted ? undefined : encode();
+          if (sent !== undefined) onResponse(sent instanceof Uint8Array ? sent : sent.bytes);
           void Promise.resolve().then(onSent);
         };
         method.open(send, { ...context, end }).onMessage(request);

@@ -185,15 +185,12 @@ describe('a watch', () => {
     expect(batches.map(({ revision }) => revision)).to.deep.equal([1001, 2001, 2501]);
   });
 
-  it('receives one revision in pieces of 2 MiB if it asked for fragments', () => {
+  it('receives one revision in pieces of 2 MiB if it asked for fragments', async () => {
     client.create(everything, { fragment: true });
     client.create(everything);
     const value = 'x'.repeat(700_000);
     store.put(...['a', 'b', 'c', 'd', 'e'].map((key) => [key, value] as const));
-    store.settle();
-    const pieces = client.take().slice(2);
-    store.settle();
-    pieces.push(...client.take());
+    const pieces = (await store.read(client)).slice(2);
     expect(pieces.map(({ watchId, events }) => [Number(watchId), events.length])).to.deep.equal([
       [0, 2],
       [0, 2],

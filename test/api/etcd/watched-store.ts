@@ -1,8 +1,9 @@
 import { WatchResponse, type WatchCreateRequest, type WatchRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { Event_EventType as EventType, type Event } from '../../../gen/mvccpb/kv.js';
+import type { EncodeStreamed } from '../../../src/api/call/context.js';
 import { defaultWatchSettings, type WatchSettings } from '../../../src/api/etcd/watch-settings.js';
-import { encodeWatchReply, type WatchReply } from '../../../src/api/etcd/watch-wire.js';
 import { WatchApi, type WatchStream } from '../../../src/api/etcd/watch.js';
+import { PartJoiner } from '../../../src/grpc-server/message-parts.js';
 import { fromBinaryString, toBinaryString } from '../../../src/runtime/bytes.js';
 import { Listeners } from '../../../src/runtime/events.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
@@ -79,6 +80,18 @@ export class WatchedStore {
     this.clock.advance(0);
   }
 
+  /** Lets a client read until nothing more comes, or for some turns. A large revision takes a turn for each page. */
+  async read(client: WatchingClient, turns = 10_000): Promise<WatchResponse[]> {
+    const responses: WatchResponse[] = [];
+    for (let turn = 0, idleTurns = 0; turn < turns && idleTurns < 3; turn += 1) {
+      this.settle();
+      await new Promise(setImmediate);
+      idleTurns = client.waiting === 0 ? idleTurns + 1 : 0;
+      responses.push(...client.take());
+    }
+    return responses;
+  }
+
   #commit(): number {
     this.versions.commit();
     this.#emit();
@@ -93,13 +106,18 @@ export class WatchedStore {
 /** The client of one stream. It takes responses only when the test says so. */
 export class WatchingClient {
   readonly #stream: WatchStream;
-  readonly #untaken: { readonly reply: WatchReply; readonly onSent: (() => void) | undefined }[] = [];
+  readonly #untaken: { readonly encode: EncodeStreamed; readonly onSent: (() => void) | undefined }[] = [];
+  readonly #joiner = new PartJoiner();
+  /** The most bytes that the stream has encoded at once. */
+  largestBytes = 0;
+  /** The error with which the server has ended the stream. */
+  failure: unknown;
   /** Why the client may not read. */
   denial: ((range: KeyRange) => Error | undefined) | undefined;
 
   constructor(api: WatchApi) {
     this.#stream = api.open(
-      (reply, onSent) => this.#untaken.push({ reply, onSent }),
+      (encode, onSent) => this.#untaken.push({ encode, onSent }),
       () => ({
         checkWatching(range) {
           this.checkRead([range]);
@@ -109,6 +127,12 @@ export class WatchingClient {
           if (error !== undefined) throw error;
         },
       }),
+      {
+        end: (error) => {
+          this.failure ??= error;
+          this.close();
+        },
+      },
     );
   }
 
@@ -145,7 +169,11 @@ export class WatchingClient {
     while (taken.length < count) {
       const next = this.#untaken.shift();
       if (next === undefined) break;
-      taken.push(WatchResponse.decode(encodeWatchReply(next.reply)));
+      const sent = next.encode();
+      const bytes = sent instanceof Uint8Array ? sent : sent?.bytes;
+      this.largestBytes = Math.max(this.largestBytes, bytes?.length ?? 0);
+      const message = this.#joiner.add(sent);
+      if (message !== undefined) taken.push(WatchResponse.decode(message));
       next.onSent?.();
     }
     return taken;

@@ -113,13 +113,21 @@ describe('a deletion of many stored keys', () => {
     await pair.expectNoLeak();
   });
 
-  it('reaches a watch at once, or cancels it if its keys do not fit into memory', async () => {
+  it('reaches a watch at once, and ends a follower of whole revisions if its keys do not fit into memory', async () => {
     const [pair, watched] = [await filled(), new WatchedStore()];
     watched.versions = pair.store;
     watched.view = () => new ReadView(pair.state, watched.clock, new MemoryBudget(200_000, watched.clock));
     const [narrow, wide] = [watched.open(), watched.open()];
     narrow.create({ key: keyOf(2000), end: keyOf(3000) }, { prevKv: true });
     wide.create(everything);
+    const compactions: number[] = [];
+    watched.feed.add({
+      range: everything,
+      next: pair.store.revision + 1,
+      accepts: () => true,
+      receive: () => true,
+      onCompacted: (compacted) => compactions.push(compacted),
+    });
     watched.settle();
     pair.run(deletions['a range']);
     const { revision } = pair.store;
@@ -128,7 +136,8 @@ describe('a deletion of many stored keys', () => {
     expect(summary(narrow.take().at(-1)!)['events']).to.deep.equal(
       Array.from({ length: 500 }, (_, at) => `${revision} ${keyOf(2000 + at)} was value ${2000 + at}`),
     );
-    expect(summary(wide.take().at(-1)!)).to.include({ canceled: true, compactRevision: revision + 1 });
+    expect(wide.take().at(-1)!.events).to.have.lengthOf(2400);
+    expect(compactions).to.deep.equal([revision + 1]);
   });
 
   it('leaves the counters of its history in the file if it is applied during a commit', async () => {

@@ -184,6 +184,9 @@ export interface SpanRequest {
     { $case: "page"; value: boolean }
     | { $case: "keysOfLease"; value: string }
     | { $case: "endLease"; value: LeaseName }
+    | //
+    /** Asks for the next events of a large revision. */
+    { $case: "events"; value: SpanRequest_Events }
     | undefined;
 }
 
@@ -192,6 +195,13 @@ export interface SpanRequest_Changes {
   hasPrevious: boolean;
   /** Without changes, the response comes after some seconds. */
   waits: boolean;
+  /** The response may have a cursor in place of the events of its last revision. */
+  takesCursor?: boolean | undefined;
+}
+
+export interface SpanRequest_Events {
+  cursor: RevisionCursor | undefined;
+  hasPrevious: boolean;
 }
 
 export interface SpanResponse {
@@ -204,11 +214,24 @@ export interface SpanResponse {
   keys: string[];
   /** For a page without values: the size of each. */
   valueBytes: number[];
+  /** For changes and events: present if a large revision has events that this response lacks. */
+  cursor?: RevisionCursor | undefined;
 }
 
 export interface SpanResponse_Event {
   change: MovedVersion | undefined;
   before: MovedVersion | undefined;
+}
+
+/** RevisionCursor is the part of a group's history that has the remaining events of a revision. */
+export interface RevisionCursor {
+  revision: number;
+  /** The revision at which the next change is stored, which is a later one if its key has moved. */
+  position: number;
+  index: number;
+  lastIndex: number;
+  /** If the keys have moved since the revision: the position at which the last of them had arrived. */
+  activatedAt: number;
 }
 
 /** Level is what group 1 sends to each group once a second. */
@@ -1176,6 +1199,9 @@ export const SpanRequest: MessageFns<SpanRequest> = {
       case "endLease":
         LeaseName.encode(message.kind.value, writer.uint32(66).fork()).join();
         break;
+      case "events":
+        SpanRequest_Events.encode(message.kind.value, writer.uint32(98).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1257,6 +1283,14 @@ export const SpanRequest: MessageFns<SpanRequest> = {
             message.kind = { $case: "endLease", value: LeaseName.decode(reader, reader.uint32()) };
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.kind = { $case: "events", value: SpanRequest_Events.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1271,7 +1305,7 @@ export const SpanRequest: MessageFns<SpanRequest> = {
 };
 
 function createBaseSpanRequest_Changes(): SpanRequest_Changes {
-  return { fromRevision: 0, hasPrevious: false, waits: false };
+  return { fromRevision: 0, hasPrevious: false, waits: false, takesCursor: undefined };
 }
 
 export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
@@ -1284,6 +1318,9 @@ export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
     }
     if (message.waits !== false) {
       writer.uint32(24).bool(message.waits);
+    }
+    if (message.takesCursor !== undefined) {
+      writer.uint32(32).bool(message.takesCursor);
     }
     return writer;
   },
@@ -1325,6 +1362,71 @@ export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
             message.waits = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.takesCursor = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpanRequest_Events(): SpanRequest_Events {
+  return { cursor: undefined, hasPrevious: false };
+}
+
+export const SpanRequest_Events: MessageFns<SpanRequest_Events> = {
+  encode(message: SpanRequest_Events, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.cursor !== undefined) {
+      RevisionCursor.encode(message.cursor, writer.uint32(10).fork()).join();
+    }
+    if (message.hasPrevious !== false) {
+      writer.uint32(16).bool(message.hasPrevious);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpanRequest_Events {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpanRequest_Events();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.cursor = RevisionCursor.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.hasPrevious = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1339,7 +1441,7 @@ export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
 };
 
 function createBaseSpanResponse(): SpanResponse {
-  return { revision: 0, compactRevision: undefined, events: [], keys: [], valueBytes: [] };
+  return { revision: 0, compactRevision: undefined, events: [], keys: [], valueBytes: [], cursor: undefined };
 }
 
 export const SpanResponse: MessageFns<SpanResponse> = {
@@ -1362,6 +1464,9 @@ export const SpanResponse: MessageFns<SpanResponse> = {
         writer.uint64(v);
       }
       writer.join();
+    }
+    if (message.cursor !== undefined) {
+      RevisionCursor.encode(message.cursor, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -1429,6 +1534,14 @@ export const SpanResponse: MessageFns<SpanResponse> = {
 
             break;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.cursor = RevisionCursor.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1484,6 +1597,96 @@ export const SpanResponse_Event: MessageFns<SpanResponse_Event> = {
             }
 
             message.before = MovedVersion.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRevisionCursor(): RevisionCursor {
+  return { revision: 0, position: 0, index: 0, lastIndex: 0, activatedAt: 0 };
+}
+
+export const RevisionCursor: MessageFns<RevisionCursor> = {
+  encode(message: RevisionCursor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    if (message.position !== 0) {
+      writer.uint32(16).uint64(message.position);
+    }
+    if (message.index !== 0) {
+      writer.uint32(24).uint32(message.index);
+    }
+    if (message.lastIndex !== 0) {
+      writer.uint32(32).uint32(message.lastIndex);
+    }
+    if (message.activatedAt !== 0) {
+      writer.uint32(40).uint64(message.activatedAt);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevisionCursor {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevisionCursor();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.position = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.index = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lastIndex = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.activatedAt = longToNumber(reader.uint64());
             continue;
           }
         }
