@@ -13,6 +13,7 @@ import { toCallError } from '../../rpc/call-error.js';
 import { isAborted } from '../../runtime/abort.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import { ReadExpired } from '../../runtime/table.js';
 import { oneKey } from '../../state/mvcc/key-range.js';
 import { revisionOf, type Version } from '../../state/mvcc/version.js';
 import { rightsOf, type Call } from '../call/call.js';
@@ -100,7 +101,13 @@ export class ElectionApi {
       for (const version of versions) {
         // The rights of the client can have changed.
         rightsOf(call)?.checkWatching(range);
-        yield this.#responseOf(version, revisionOf(version));
+        try {
+          yield this.#responseOf(version, revisionOf(version));
+        } catch (error) {
+          if (!(error instanceof ReadExpired) || version === versions[0]) throw error;
+          // The value was deleted while the client took the earlier ones, so the remaining versions are listed again.
+          break;
+        }
         last = version;
       }
     }
