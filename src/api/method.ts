@@ -77,6 +77,13 @@ export function unary<Request, Response, Known = never>(
   });
 }
 
+/** As `unary`, for a handler that encodes its response. */
+export const encodedUnary = <Request>(
+  codec: Decoders<Request, never>,
+  traits: Traits,
+  handle: (request: Request, call: Call) => Promise<Reply>,
+): Method => methodOf(codec, traits, { kind: 'unary', handle });
+
 /** The transport asks for the next response when the client has received the previous one. */
 export function responseStream<Request, Response>(
   codec: Codec<Request, never, Response>,

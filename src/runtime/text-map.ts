@@ -69,6 +69,10 @@ export class TextSet {
     return this.#members.size;
   }
 
+  has(key: string): boolean {
+    return this.#members.has(key);
+  }
+
   add(key: string): this {
     this.#members.set(key, true);
     return this;

@@ -1,7 +1,8 @@
+import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
 import { formerWriteGrant, grantsOf, initialAuth, type Auth } from './auth/auth.js';
 import { canWithdraw, changeAuth, type AuthChange } from './auth/changes.js';
+import { LeaseCoverage } from './lease-coverage.js';
 import type { ImportedChange, ImportedPart } from './mvcc/import.js';
-import { oneKey } from './mvcc/key-range.js';
 import type { StoreOperation } from './mvcc/operation.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
@@ -70,21 +71,27 @@ export function leasesOf(operation: StoreOperation | TransactionOperation): Leas
   return [...success, ...failure].flatMap(leasesOf);
 }
 
-/** A lease can gain keys after a write was checked, which the fence does not show. Returns undefined if the write may run. */
-export function leaseDenial(
+/** A lease can gain keys after the write of a user was checked, which the fence does not show. Returns undefined if the write may run. */
+export function* leaseDenial(
   { auth }: Administration,
   { user }: Issuer,
   operation: StoreOperation,
-  { leases }: VersionedStore,
+  store: VersionedStore,
   version: StateVersion,
-): { readonly kind: 'stored'; readonly outcome: StoreRefusal } | undefined {
-  if (user === '') return undefined;
+  budget?: SliceBudget,
+): Sliced<{ readonly kind: 'stored'; readonly outcome: StoreRefusal } | undefined> {
   const grants = grantsOf(auth, user);
   const ids = leasesOf(operation);
   if (grants.isAdmin || ids.length === 0) return undefined;
   const write = version.ignoresEmptyPermissionKeys ? grants.write : formerWriteGrant(auth, user);
-  for (const id of new Set(ids))
-    for (const key of leases.keys(id))
-      if (!write.covers(oneKey(key))) return { kind: 'stored', outcome: 'permission-denied' };
+  for (const id of new Set(ids)) {
+    const check = LeaseCoverage.of(store).keyOutside(id, write);
+    let step = check.next();
+    for (; step.done !== true; step = check.next()) {
+      budget?.spend(1, 0);
+      if (budget?.isSpent) yield;
+    }
+    if (step.value !== undefined) return { kind: 'stored', outcome: 'permission-denied' };
+  }
   return undefined;
 }

@@ -166,7 +166,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   applyInSlices(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result> {
     const entries = decodeSlot(commands);
-    const isShort = spendIfShort(this.versions, entries, budget);
+    const isShort = spendIfShort(this, entries, budget);
     const work = this.#applySlot(slot, commands, entries, isShort ? undefined : budget);
     return isShort ? atOnce(work) : work;
   }

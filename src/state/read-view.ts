@@ -3,6 +3,7 @@ import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
+import { LeaseReads } from './lease-reads.js';
 import { evaluateInSlices, readsRanges, replyInSlices } from './long-reads.js';
 import { ReadAhead } from './mvcc/disk/read-ahead.js';
 import { RunningRead } from './mvcc/disk/running-read.js';
@@ -41,6 +42,9 @@ export class StoreRefused extends Error {
   }
 }
 
+/** A scan holds a few keys even if its caller keeps none, which adds up if they are very long. */
+const keysPerScan = 3;
+const uncountedKeyBytes = 64 * 1024;
 const marksLimit = 128;
 /** Marks serve to choose a border between shards, so further bytes decide nothing. */
 const markLimitBytes = borderLimitBytes + 1;
@@ -165,6 +169,10 @@ export class ReadView {
     return this.#pin().leases;
   }
 
+  get leaseReads(): LeaseReads {
+    return new LeaseReads(this.#pin(), this.clock, () => this.runningRead());
+  }
+
   get(key: string, revision = this.revision): Version | undefined {
     return this.#at(revision).get(key, { revision });
   }
@@ -185,10 +193,13 @@ export class ReadView {
     return this.memory ?? this.copyMemory();
   }
 
-  /** As `requestMemory`, within the budget of all requests. Returns undefined if they need none. */
-  sharedMemory(): RequestMemory | undefined {
+  /**
+   * As `requestMemory`, within the budget of all requests. Returns undefined if they need none.
+   * @param isNeeded default: only with a state file
+   */
+  sharedMemory(isNeeded = this.source.versions?.stored !== undefined): RequestMemory | undefined {
     const { budget } = this;
-    return this.source.versions?.stored && budget && new RequestMemory(budget.limitBytes, budget);
+    return isNeeded ? budget && new RequestMemory(budget.limitBytes, budget) : undefined;
   }
 
   /** For the keys that a request holds of other groups. */
@@ -262,8 +273,13 @@ export class ReadView {
     // A single key needs no pause.
     const reader = range.end === undefined ? store.reader : store.frozen();
     const ahead = new ReadAhead(false);
+    let longestKeyBytes = uncountedKeyBytes;
     for (const version of reader.liveSteps(range, { revision }, ahead)) {
       if (version !== undefined) {
+        if (version.key.length > longestKeyBytes) {
+          this.memory?.countBytes(keysPerScan * (version.key.length - longestKeyBytes));
+          longestKeyBytes = version.key.length;
+        }
         visit(version);
         if (range.end === undefined) break;
         ahead.needsValues = needsValues?.() === true;

@@ -31,6 +31,8 @@ export class MemoryTaken extends Error {
 
 /** A request takes shared memory in steps of this size. The first one is free, so gets and usual pages never wait. */
 const stepBytes = 256 * 1024;
+/** The header of a string, and its place in a tree. */
+const keyOverheadBytes = 36;
 const pollMs = 20;
 /** A response that its client has not read for this long is cancelled if another request needs its memory. */
 const stallLimitMs = 30_000;
@@ -73,12 +75,24 @@ export class RequestMemory {
 
   /** Returns its argument. @throws TooManyKeys, MemoryTaken */
   count(version: Version): Version {
-    this.#bytes += memoryBytesOf(version);
-    if (this.#bytes > this.limitBytes) throw new TooManyKeys(this.#count);
+    this.countBytes(memoryBytesOf(version));
     this.#count += 1;
+    return version;
+  }
+
+  /** As `count`, for a key without a version. */
+  countKey(key: string): string {
+    this.countBytes(keyOverheadBytes + key.length);
+    this.#count += 1;
+    return key;
+  }
+
+  /** As `count`, for other memory. */
+  countBytes(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes > this.limitBytes) throw new TooManyKeys(this.#count);
     if (this.#bytes > this.sharedBytes + stepBytes && !this.#share(this.#bytes))
       throw new MemoryTaken(Math.min(2 * this.#bytes, this.limitBytes));
-    return version;
   }
 
   /** Waits until the shared memory has this much room, and takes it. Returns false if the request is cancelled first. */

@@ -8,12 +8,14 @@
  */
 
 import { SliceBudget } from '../runtime/time-slices.js';
+import { leaseDenial, type Administration } from './administration.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { Transaction, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import { spendOnLease, spendOnTransaction } from './mvcc/work.js';
 import { postponed, type Result } from './operation.js';
 import { mayErase, noResult } from './shards/commands.js';
+import type { StateVersion } from './versions.js';
 import type { Entry } from './writes/entry.js';
 
 /** Part of the state version. It equals about 23,000 deleted keys of 20 bytes. */
@@ -55,9 +57,15 @@ export function resultBytes(result: Result): number {
 export const postponedResultOf = (entry: Entry): Result =>
   actionOf(entry).kind === 'shard' ? { kind: 'sharded', result: { ...noResult, hasMore: true } } : postponed;
 
+interface EstimatedState {
+  readonly versions: VersionedStore | undefined;
+  readonly administration: Administration;
+  readonly version: StateVersion;
+}
+
 /** Returns whether the commands of a slot need less than a slice. If so, their work is spent from the budget. No result depends on it. */
 export function spendIfShort(
-  store: VersionedStore | undefined,
+  { versions: store, administration, version }: EstimatedState,
   entries: readonly Entry[],
   budget: SliceBudget,
 ): boolean {
@@ -68,6 +76,9 @@ export function spendIfShort(
     const lease = endedLease(action);
     if (action.kind === 'transaction') spendOnTransaction(store, action.transaction, work);
     else if (lease !== undefined) spendOnLease(store, lease, work);
+    // What the check has read before its first pause is remembered.
+    if (entry.issuer.user !== '' && action.kind === 'transaction')
+      leaseDenial(administration, entry.issuer, action, store, version, work).next();
     if (work.isSpent || (action.kind === 'shard' && mayErase(action.command))) return false;
   }
   budget.add(work);

@@ -533,7 +533,7 @@ export const shardMutants: readonly Mutant[] = [
   ]),
   ofOldCopy('take-over-keeps-leased-keys', 'S27: no key outlives a lease that the lost group has ended', [
     steps,
-    'store.delete(oneKey(key));',
+    'yield* deleteLeased(store, anyLease, keyRangeOf(move), budget);',
     ';',
   ]),
   ofOldCopy('take-over-reuses-revisions', 'S27: a take-over passes the revisions of the lost group', [

@@ -9,8 +9,8 @@ import type { SessionOperation } from '../../state/operation.js';
 import type { User } from './policy.js';
 import { Unidentified } from './unidentified.js';
 
-/** Returns the keys of a lease, which end with it. */
-export type KeysOfLease = (id: LeaseId) => Iterable<string>;
+/** Returns the keys of a lease, which end with it. It may leave out all but one that is not permitted. */
+export type KeysOfLease = (id: LeaseId, permitted: KeySet) => Iterable<string>;
 
 /** All branches count, whichever is taken. Adds the leases of the puts to `leases`. */
 function permitsKeys(user: User, { compares, success, failure }: Transaction, leases: Set<LeaseId>): boolean {
@@ -37,13 +37,17 @@ function isCovered(set: KeySet, ranges: Iterable<KeyRange>): boolean {
   return true;
 }
 
+function* rangesOf(keys: Iterable<string>): Generator<KeyRange> {
+  for (const key of keys) yield oneKey(key);
+}
+
 /** As in etcd, every user of the Auth API may have leases. */
 const mayHaveLeases = (user: User): boolean => user.stored !== undefined || !user.write.isEmpty;
 
 /** Who uses a lease can delete all of its keys, or keep them. */
 const permitsLease = (user: User, id: LeaseId, keysOf: KeysOfLease): boolean =>
   mayHaveLeases(user) &&
-  (user.write.covers(everyKey) || isCovered(user.write, Array.from(keysOf(id), oneKey)));
+  (user.write.covers(everyKey) || isCovered(user.write, rangesOf(keysOf(id, user.write))));
 
 export const permissionDenied = ({ name }: Pick<User, 'name'>, action: string): CallError =>
   new CallError({

@@ -11,9 +11,14 @@ import type { Attempt, Task, TaskStep } from './task.js';
  */
 export function checkMemory(next: TaskStep): TaskStep {
   return (attempt) => {
-    const memory = hasRanges(attempt.task) ? attempt.tasks.replica.view().sharedMemory() : undefined;
+    const memory = memoryFor(attempt);
     return memory === undefined ? next(attempt) : runWithin(memory, attempt, next);
   };
+}
+
+function memoryFor<Response>({ task, tasks }: Attempt<Response>): RequestMemory | undefined {
+  if (task.kind === 'read' && task.listsKeys === true) return tasks.replica.view().sharedMemory(true);
+  return hasRanges(task) ? tasks.replica.view().sharedMemory() : undefined;
 }
 
 function hasRanges(task: Task<unknown>): boolean {

@@ -1,4 +1,5 @@
 import { importKey } from '../../rpc/metadata.js';
+import { atOnce } from '../../runtime/time-slices.js';
 import { leasesOf, type Administration } from '../../state/administration.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
@@ -19,9 +20,10 @@ export function checkPermissions(next: TaskStep): TaskStep {
     const { task, tasks, call } = attempt;
     const isUnfenced = task.kind === 'renew' && !tasks.replica.view().fencesRenewals;
     const leases = tasks.groups?.exist === true ? leasesToList(task, call) : undefined;
-    return leases === undefined && !isUnfenced
+    const reading = leases === undefined ? readLargeLeases(attempt) : undefined;
+    return leases === undefined && reading === undefined && !isUnfenced
       ? whenPermitted(attempt, next)
-      : prepareLeases(attempt, leases, isUnfenced).then(() => whenPermitted(attempt, next));
+      : prepareLeases(attempt, leases, isUnfenced, reading).then(() => whenPermitted(attempt, next));
   };
 }
 
@@ -85,10 +87,28 @@ function checkTask<Response>(rights: Rights, { task, tasks, keysOfLease }: Attem
 }
 
 function localKeys(replica: CalledReplica): KeysOfLease {
-  return (id) => {
+  return (id, permitted) => {
     const view = replica.view();
-    return view.isAvailable ? view.leases.keys(id) : [];
+    const key = view.isAvailable ? atOnce(view.leaseReads.keyOutside(id, permitted)) : undefined;
+    return key === undefined ? [] : [key];
   };
+}
+
+/** Reads the local keys of large leases in slices, after which `localKeys` knows the result. Returns undefined if there are none. */
+function readLargeLeases<Response>({ task, tasks, call }: Attempt<Response>): Promise<unknown> | undefined {
+  try {
+    const ids = leasesToList(task, call);
+    const permitted = ids && rightsOf(call)?.user().write;
+    if (permitted === undefined) return undefined;
+    const reads = tasks.replica.view().leaseReads;
+    const result = reads.run(function* () {
+      for (const id of new Set(ids)) yield* reads.keyOutside(id, permitted);
+    });
+    return result instanceof Promise ? result.catch(() => undefined) : undefined;
+  } catch {
+    // The check that follows reports any failure, after a barrier if the local state can be the cause.
+    return undefined;
+  }
 }
 
 /** Returns undefined if the task has no lease, or the client may write any key. */
@@ -105,12 +125,14 @@ async function prepareLeases<Response>(
   attempt: Attempt<Response>,
   ids: readonly LeaseId[] | undefined,
   isUnfenced: boolean,
+  reading: Promise<unknown> | undefined,
 ): Promise<void> {
   const { call } = attempt;
   const { replica, groups } = attempt.tasks;
+  if (reading !== undefined) await reading;
   if (ids !== undefined && groups !== undefined) {
     await barrier(call, replica);
-    const keys = new Map<LeaseId, string[]>();
+    const keys = new Map<LeaseId, Iterable<string>>();
     for (const id of new Set(ids)) keys.set(id, await groups.leases.keysOf(id, call.signal));
     attempt.keysOfLease = (id) => keys.get(id) ?? [];
   }

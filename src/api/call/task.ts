@@ -34,6 +34,8 @@ export interface ReadTask<Response> {
   readonly revision: number;
   /** True for a `Range`, whose keys may be in several units, unlike those of a transaction. */
   readonly isRange: boolean;
+  /** Whether the response has any number of keys, although the task has no range. */
+  readonly listsKeys?: boolean;
   readonly respond: (view: ReadView, revision: number) => Responding<Response>;
 }
 
@@ -142,7 +144,7 @@ export interface OtherGroups {
   /** Closes the revision that a task names (S19). Returns undefined if this group has reached it. */
   closeNamed(task: Task<unknown>, signal: CancelSignal): Promise<void> | undefined;
   readonly leases: {
-    keysOf(id: LeaseId, signal: CancelSignal): Promise<string[]>;
+    keysOf(id: LeaseId, signal: CancelSignal): Promise<Iterable<string>>;
     withLeases<Response>(
       transaction: Transaction,
       write: () => Promise<Response>,

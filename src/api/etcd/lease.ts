@@ -5,20 +5,20 @@ import type {
   LeaseRevokeRequest,
   LeaseRevokeResponse,
   LeaseTimeToLiveRequest,
-  LeaseTimeToLiveResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply, StreamHandler } from '../../rpc/handlers.js';
-import { fromBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { hash64Bytes, Hasher } from '../../runtime/hash.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Random } from '../../runtime/random.js';
-import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
+import { TimeSlices, type Steps } from '../../runtime/time-slices.js';
+import { everyKey, oneKey } from '../../state/mvcc/key-range.js';
 import { isTimed, type Lease } from '../../state/mvcc/leases.js';
-import type { LeaseId } from '../../state/mvcc/version.js';
+import { anyLease, type LeaseId } from '../../state/mvcc/version.js';
 import { StoreRefused, type ReadView } from '../../state/read-view.js';
+import { permissionDenied, type Rights } from '../access/rights.js';
 import { rightsOf, type Call } from '../call/call.js';
 import { changeTask, stateTask, unchanged, type TaskRunner } from '../call/task.js';
 import type { DuplexCall } from '../method.js';
@@ -26,6 +26,8 @@ import { refusalError, requestErrors } from './errors.js';
 import { Headers } from './header.js';
 import { KeepAliveStream } from './keep-alive.js';
 import type { EtcdBackend } from './kv.js';
+import { encodeTimeToLive } from './lease-keys.js';
+import type { EncodedReply } from './range-encoding.js';
 
 /** As in etcd. */
 export const ttlLimitSeconds = 9_000_000_000n;
@@ -56,7 +58,7 @@ export class LeaseApi {
     private readonly backend: EtcdBackend &
       Pick<ServiceBackend, 'leaseRemainingMs' | 'electionTimeoutMs' | 'hasLeader'>,
     protected readonly tasks: TaskRunner,
-    private readonly clock: Clock,
+    protected readonly clock: Clock,
     private readonly random: Random,
   ) {
     this.headers = new Headers(backend);
@@ -123,11 +125,9 @@ export class LeaseApi {
     );
   }
 
-  timeToLive(request: LeaseTimeToLiveRequest, call: Call): Promise<LeaseTimeToLiveResponse> {
-    return this.tasks.run(
-      stateTask((view) => this.describe(request, view, call)),
-      call,
-    );
+  timeToLive(request: LeaseTimeToLiveRequest, call: Call): Promise<EncodedReply> {
+    const task = stateTask((view) => this.describe(request, view, call));
+    return this.tasks.run({ ...task, listsKeys: request.keys }, call);
   }
 
   leases(call: Call): Promise<LeaseLeasesResponse> {
@@ -141,23 +141,34 @@ export class LeaseApi {
     { ID, keys: hasKeys }: LeaseTimeToLiveRequest,
     view: ReadView,
     call: Call,
-  ): Promise<LeaseTimeToLiveResponse> {
+  ): Promise<EncodedReply> {
     const id = String(ID);
     const header = this.headers.at(view.revision);
     const lease = view.leases.get(id);
-    if (lease === undefined) return { header, ID, TTL: -1n, grantedTTL: 0n, keys: [] };
-    const TTL = BigInt(Math.floor((this.backend.leaseRemainingMs(id) ?? 0) / 1000));
-    const keys = hasKeys ? (await this.keysOf(id, view, call.signal)).sort() : [];
-    if (hasKeys) rightsOf(call)?.checkRead(keys.map(oneKey));
-    return { header, ID, TTL, grantedTTL: BigInt(lease.ttlSeconds), keys: keys.map(fromBinaryString) };
+    const TTL =
+      lease === undefined ? -1n : BigInt(Math.floor((this.backend.leaseRemainingMs(id) ?? 0) / 1000));
+    const fields = { header, ID, TTL, grantedTTL: BigInt(lease?.ttlSeconds ?? 0) };
+    const keys = hasKeys && lease !== undefined ? await this.keysOf(id, view, call.signal) : [];
+    const memory = view.memory ?? view.copyMemory();
+    const reply = encodeTimeToLive(
+      fields,
+      readable(keys, rightsOf(call)),
+      memory,
+      new TimeSlices(this.clock),
+    );
+    return view.runningRead().through(reply);
   }
 
-  protected keysOf(id: LeaseId, view: ReadView, _signal: CancelSignal): Promise<string[]> {
-    return Promise.resolve([...view.leases.keys(id)]);
+  protected keysOf(id: LeaseId, view: ReadView, _signal: CancelSignal): Promise<Steps<string>> {
+    return Promise.resolve(view.leaseReads.keys(id, view.memory));
   }
 
-  protected list({ revision, leases }: ReadView, call: Call): LeaseLeasesResponse {
-    rightsOf(call)?.checkRead(rangesOf(leases.allKeys()));
+  protected async list({ revision, leases, leaseReads }: ReadView, call: Call): Promise<LeaseLeasesResponse> {
+    const user = rightsOf(call)?.checkRead([]);
+    if (user?.read.covers(everyKey) === false) {
+      const key = await leaseReads.run(() => leaseReads.keyOutside(anyLease, user.read));
+      if (key !== undefined) throw permissionDenied(user, 'read these keys');
+    }
     const ids = this.#byExpiry(leases.view().entries()).map((id) => ({ ID: BigInt(id) }));
     return { header: this.headers.at(revision), leases: ids };
   }
@@ -173,6 +184,12 @@ export class LeaseApi {
   }
 }
 
-function* rangesOf(keys: Iterable<string>): Generator<KeyRange> {
-  for (const key of keys) yield oneKey(key);
+/** Passes on the keys that a client may read now, and throws a `CallError` at any other. */
+export function* readable(keys: Steps<string>, rights: Rights | undefined): Steps<string> {
+  const user = rights?.checkRead([]);
+  for (const key of keys) {
+    if (key !== undefined && user?.read.covers(oneKey(key)) === false)
+      throw permissionDenied(user, 'read these keys');
+    yield key;
+  }
 }

@@ -19,7 +19,7 @@ import { closedForImport } from '../call/errors.js';
 import { LeaderMonitor } from '../call/leader-monitor.js';
 import { isClosedTo } from '../call/permissions.js';
 import { unchanged, type TaskRunner } from '../call/task.js';
-import { duplex, oneTask, responseStream, unary, type Method } from '../method.js';
+import { duplex, encodedUnary, oneTask, responseStream, unary, type Method } from '../method.js';
 import { authMethods, type AuthApi } from './auth.js';
 import type { MemberSettings } from './cluster.js';
 import { ElectionApi } from './election.js';
@@ -134,7 +134,7 @@ const keepAlive = {
 const leaseMethods = ({ leases }: EtcdServices, traits: Traits): Method[] => [
   unary(leaseService.leaseGrant, traits, (request, call) => leases.grant(request, call)),
   unary(leaseService.leaseRevoke, traits, (request, call) => leases.revoke(request, call)),
-  unary(leaseService.leaseTimeToLive, traits, (request, call) => leases.timeToLive(request, call)),
+  encodedUnary(leaseService.leaseTimeToLive, traits, (request, call) => leases.timeToLive(request, call)),
   unary(leaseService.leaseLeases, traits, (_request, call) => leases.leases(call)),
   duplex(keepAlive, traits, (send, call) => leases.keepAlive(send, call)),
 ];

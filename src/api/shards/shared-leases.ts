@@ -1,7 +1,6 @@
-import { LeaseService as service } from '../../../gen/etcdserverpb/rpc.js';
+import { LeaseService as service, type LeaseTimeToLiveRequest } from '../../../gen/etcdserverpb/rpc.js';
 import type { LeaseStep, Place, ShardCommand } from '../../../gen/synod/shard/v1/state.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
-import { toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Lease, Leases } from '../../state/mvcc/leases.js';
 import type { Transaction } from '../../state/mvcc/transaction.js';
@@ -13,9 +12,12 @@ import { rootGroup } from '../../state/shards/map.js';
 import { acceptsKey, footprintOf } from '../../state/shards/ownership.js';
 import { partAt, pauseAfterMs } from '../../state/shards/search.js';
 import { GroupUnavailable } from '../call/errors.js';
+import { unchanged } from '../call/task.js';
+import { keysIn, timeToLiveTags } from '../etcd/lease-keys.js';
 import { isOutage } from './group-stream.js';
 import { notHereFor } from './placement.js';
 import type { GroupQueries } from './queries.js';
+import { spanTags } from './span-lease-keys.js';
 
 const command = (value: LeaseStep): ShardCommand => ({ kind: { $case: 'lease', value } });
 
@@ -61,26 +63,24 @@ export class SharedLeases {
   }
 
   /** The keys of a lease in all groups. In group 1, a read barrier must precede it. */
-  async keysOf(id: LeaseId, signal: CancelSignal): Promise<string[]> {
-    const {
-      queries,
-      queries: { router },
-    } = this;
+  async keysOf(id: LeaseId, signal: CancelSignal): Promise<Iterable<string>> {
+    const { queries } = this;
     if (this.local.number !== rootGroup) {
-      const { keys } = await router.atRoot(
-        () => router.call(rootGroup, service.leaseTimeToLive, { ID: BigInt(id), keys: true }),
-        signal,
-      );
-      return keys.map(toBinaryString);
+      const response = await this.timeToLiveAtRoot({ ID: BigInt(id), keys: true }, signal);
+      return keysIn([response], timeToLiveTags.keys, 'latin1');
     }
     const lease = this.#leases()?.get(id);
-    const found = await queries.askAll(
-      lease ? shareOf(lease).spans : [],
-      0,
-      { $case: 'keysOfLease', value: id },
-      signal,
-    );
-    return found.flatMap(({ keys }) => keys);
+    const kind = { $case: 'keysOfLease', value: id } as const;
+    const ask = (span: Place): Promise<Buffer> =>
+      queries.ask(span.group, { $case: 'span', value: { span, revision: 0, kind } }, signal);
+    return keysIn(await queries.visit(lease ? shareOf(lease).spans : [], ask, signal), spanTags.keys, 'utf8');
+  }
+
+  /** Returns the encoded response of group 1. */
+  timeToLiveAtRoot(request: LeaseTimeToLiveRequest, signal: CancelSignal): Promise<Buffer> {
+    const { router } = this.queries;
+    const stub = { ...service.leaseTimeToLive, responseDeserialize: unchanged<Buffer> };
+    return router.atRoot(() => router.call(rootGroup, stub, request), signal);
   }
 
   /** Waits for some seconds while a lease is ending. Returns whether its keys are gone. */

@@ -13,10 +13,11 @@ import type { ReadView } from '../../state/read-view.js';
 import type { RequestMemory } from '../../state/request-memory.js';
 import { isWritable } from '../../state/shards/holdings.js';
 import { movedVersion } from '../../state/shards/pieces.js';
-import { includes, keyRangeOf, type Span } from '../../state/shards/spans.js';
+import { keyRangeOf, type Span } from '../../state/shards/spans.js';
 import { lengthenHistory } from '../call/availability.js';
 import { internalCall } from '../call/call.js';
 import { withinMemory } from '../call/memory.js';
+import { GroupUnavailable } from '../call/errors.js';
 import type { TaskRunner } from '../call/task.js';
 import type { KeyValueApi } from '../etcd/kv.js';
 import { encodeRange } from '../etcd/range-encoding.js';
@@ -25,6 +26,7 @@ import type { WatchFeed } from '../etcd/watch-feed.js';
 import { checkServed } from './placement.js';
 import { noResponse } from './queries.js';
 import { SpanChanges } from './span-changes.js';
+import { encodeLeasedKeys } from './span-lease-keys.js';
 
 const pageBytes = 1024 * 1024;
 const versionOverheadBytes = 512;
@@ -90,7 +92,12 @@ export class SpanRequests {
       case 'page':
         return respond(await pageOf(view, span, revision, kind.value));
       case 'keysOfLease':
-        return respond({ keys: [...view.leases.keys(kind.value)].filter((key) => includes(span, key)) });
+        return view.leaseReads.run(() => {
+          if (signal.aborted) throw new GroupUnavailable('the request was cancelled');
+          // The keys can have moved during a wait.
+          checkServed(this.local.sharding, span);
+          return encodeLeasedKeys(this.tasks.replica.view(), kind.value, span);
+        });
       case 'endLease':
         return respond({ revision: await this.#endLease(kind.value, span) });
     }

@@ -6,11 +6,10 @@ import {
   type LeaseRevokeRequest,
   type LeaseRevokeResponse,
   type LeaseTimeToLiveRequest,
-  type LeaseTimeToLiveResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
-import { toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { everyKey, oneKey } from '../../state/mvcc/key-range.js';
+import { TimeSlices, type Steps } from '../../runtime/time-slices.js';
+import { everyKey } from '../../state/mvcc/key-range.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import { rootGroup } from '../../state/shards/map.js';
@@ -18,7 +17,9 @@ import { rightsOf, type Call } from '../call/call.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { stateTask, unchanged } from '../call/task.js';
 import { outcomeUnknown } from '../etcd/errors.js';
-import { LeaseApi, ttlLimitSeconds } from '../etcd/lease.js';
+import { keysIn, timeToLiveTags } from '../etcd/lease-keys.js';
+import { LeaseApi, readable, ttlLimitSeconds } from '../etcd/lease.js';
+import { sentWithin, type EncodedReply } from '../etcd/range-encoding.js';
 import { NotHere } from './placement.js';
 import type { SharedLeases } from './shared-leases.js';
 
@@ -63,22 +64,20 @@ export class SpreadLeases extends LeaseApi {
     request: LeaseTimeToLiveRequest,
     view: ReadView,
     call: Call,
-  ): Promise<LeaseTimeToLiveResponse> {
-    const { local, router } = this.shared.queries;
+  ): Promise<EncodedReply> {
+    const { local } = this.shared;
     if (!local.hasLanes || local.number === rootGroup) return super.describe(request, view, call);
-    const response = await router.atRoot(
-      () => router.call(rootGroup, service.leaseTimeToLive, request),
-      call.signal,
-    );
-    rightsOf(call)?.checkRead(response.keys.map((key) => oneKey(toBinaryString(key))));
-    return response;
+    const response = await this.shared.timeToLiveAtRoot(request, call.signal);
+    const keys = readable(keysIn([response], timeToLiveTags.keys, 'latin1'), rightsOf(call));
+    await new TimeSlices(this.clock).forEach(keys, (key) => key && view.memory?.countKey(key));
+    return sentWithin(view.memory?.keep(), { length: response.length, parts: [response] });
   }
 
-  protected override keysOf(id: LeaseId, view: ReadView, signal: CancelSignal): Promise<string[]> {
+  protected override keysOf(id: LeaseId, view: ReadView, signal: CancelSignal): Promise<Steps<string>> {
     return this.shared.local.hasLanes ? this.shared.keysOf(id, signal) : super.keysOf(id, view, signal);
   }
 
-  protected override list(view: ReadView, call: Call): LeaseLeasesResponse {
+  protected override list(view: ReadView, call: Call): Promise<LeaseLeasesResponse> {
     const { local } = this.shared;
     if (local.hasLanes) {
       rightsOf(call)?.checkRead([everyKey]);

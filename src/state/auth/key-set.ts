@@ -30,6 +30,13 @@ export class KeySet {
     return this.#intervals.length === 0;
   }
 
+  equals(other: KeySet): boolean {
+    const others = other.#intervals;
+    const isSame = ({ start, end }: Interval, at: number): boolean =>
+      start === others[at]?.start && end === others[at].end;
+    return other === this || (others.length === this.#intervals.length && this.#intervals.every(isSame));
+  }
+
   /** The parts of a range that are in the set, in order. */
   *within(range: KeyRange): Generator<KeyRange> {
     const limit = endOf(range);

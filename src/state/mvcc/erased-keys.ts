@@ -24,20 +24,50 @@ export class ErasedKeys {
   }
 }
 
+interface ErasedStore {
+  readonly reader: VersionReader;
+  readonly historyRevision: number;
+}
+
+/** Part of the state version. */
+const keysLimitBytes = 4 * 2 ** 20;
+
+const isInHistory = ({ reader, historyRevision }: ErasedStore, version: Version): boolean =>
+  version.modRevision >= historyRevision && !reader.isErased(version);
+
+/** Lowers the limit for `firstKeysToErase` if the first keys of a range are too long to be held together. */
+export function* versionLimitFor(
+  store: ErasedStore,
+  range: KeyRange,
+  limitVersions: number,
+  budget: SliceBudget | undefined,
+): Sliced<number> {
+  let keyCount = 0;
+  let keyBytes = 0;
+  for (const newest of store.reader.steps(range, undefined)) {
+    if (budget?.isSpent) yield;
+    budget?.spend(store.reader.itemsPerKey, newest?.key.length ?? 0);
+    if (newest === undefined || (isTombstone(newest) && !isInHistory(store, newest))) continue;
+    keyCount += 1;
+    keyBytes += newest.key.length;
+    if (keyCount === limitVersions || keyBytes >= keysLimitBytes) return keyCount;
+  }
+  return limitVersions;
+}
+
 /**
  * Reads the whole history of the first keys of a range, and changes nothing. Replicas forget compacted and erased versions at different
  * times, so those do not count towards the limit.
  */
 export function* firstKeysToErase(
-  store: { readonly reader: VersionReader; readonly historyRevision: number },
+  store: ErasedStore,
   keys: ErasedKeys,
   range: KeyRange,
   limitVersions: number,
   budget: SliceBudget | undefined,
 ): Sliced<void> {
-  const { reader, historyRevision } = store;
-  const isChange = (version: Version): boolean =>
-    version.modRevision >= historyRevision && !reader.isErased(version);
+  const { reader } = store;
+  const isChange = (version: Version): boolean => isInHistory(store, version);
   let versionCount = 0;
   for (const newest of reader.steps(range, undefined)) {
     if (budget?.isSpent) yield;

@@ -2,7 +2,7 @@ import sortedBTree from 'sorted-btree';
 import { Listeners } from '../../runtime/events.js';
 import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
 import { TextMap, TextSet } from '../../runtime/text-map.js';
-import type { LeaseId, Version } from './version.js';
+import { anyLease, type LeaseId, type Version } from './version.js';
 
 /**
  * The replicated part of a lease. It has no time: each replica measures the time to live since the last renewal that it has
@@ -64,6 +64,8 @@ export class Leases {
   readonly changed = new Listeners<[lease: Lease, change: 'renewed' | 'ended']>();
   /** Set while deletions are deferred, which detach no keys. Without an id, it asks for any lease. */
   isAttached: ((key: string, id: LeaseId | undefined) => boolean) | undefined;
+  /** Is called for each key that joins a lease, and with a state file for each that changes. */
+  onAttach: ((id: LeaseId, key: string) => void) | undefined;
   readonly #leases = new sortedBTree.default<LeaseId, Lease>(undefined, compareIds);
   /** Keys of the leases that have any. Follows from the newest versions in memory. */
   readonly #keys = new Map<LeaseId, TextSet>();
@@ -104,8 +106,27 @@ export class Leases {
 
   /** The keys of a lease, in no particular order. */
   *keys(id: LeaseId): Generator<string> {
+    if (id === anyLease) return yield* this.allKeys();
     yield* this.#recentKeys(id);
     yield* this.#attached(this.#storedKeys?.(id) ?? [], id);
+  }
+
+  /** As `keys`, but it can include former keys and those of a draft. If it is read while the store changes, it has all unchanged keys. */
+  *candidates(id: LeaseId): Generator<string> {
+    for (const one of id === anyLease ? this.#keys.keys() : [id]) yield* this.recentCandidates(one);
+    yield* this.#storedKeys?.(id === anyLease ? undefined : id) ?? [];
+  }
+
+  /** The number of keys that a lease has in memory. */
+  recentCount(id: LeaseId): number {
+    return this.#keys.get(id)?.size ?? 0;
+  }
+
+  /** The `candidates` of one lease that are in memory. */
+  *recentCandidates(id: LeaseId): Generator<string> {
+    const keys = this.#keys.get(id);
+    yield* keys ?? [];
+    for (const key of this.#moved?.get(id)?.keys() ?? []) if (keys?.has(key) !== true) yield key;
   }
 
   /** Keeps only the keys of some versions in memory. */
@@ -180,6 +201,7 @@ export class Leases {
   }
 
   attach(id: LeaseId, key: string): void {
+    this.onAttach?.(id, key);
     this.#noteMove(id, key, false);
     const keys = this.#keys.get(id);
     if (keys === undefined) this.#keys.set(id, new TextSet().add(key));

@@ -8,7 +8,7 @@ import { countBefore } from '../../runtime/binary-search.js';
 import { ReadExpired } from '../../runtime/table.js';
 import type { Steps } from '../../runtime/time-slices.js';
 import { contains, type KeyRange } from './key-range.js';
-import { isTombstone, noBytes, tombstoneOf, type LeaseId, type Version } from './version.js';
+import { hasLease, isTombstone, noBytes, tombstoneOf, type LeaseId, type Version } from './version.js';
 
 export interface DeletedKeys {
   readonly range: KeyRange;
@@ -30,7 +30,7 @@ export interface Deletion extends DeletedKeys {
 }
 
 export const isSelected = ({ lease }: DeletedKeys, version: Version): boolean =>
-  lease === undefined || version.lease === lease;
+  lease === undefined || hasLease(version, lease);
 
 /** The store, whose state file keeps the deleted versions as long as a reader can need their tombstones. */
 interface PresentStore {

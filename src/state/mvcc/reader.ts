@@ -10,7 +10,7 @@ import { StoredVersion } from './disk/record.js';
 import { RunningRead } from './disk/running-read.js';
 import type { StoredVersions } from './disk/stored-versions.js';
 import { isErasedBy, type Erasure } from './erasure.js';
-import { compareKeys, endOf, overlaps, unlimited, type KeyRange } from './key-range.js';
+import { compareKeys, contains, endOf, overlaps, unlimited, type KeyRange } from './key-range.js';
 import { DeferredTombstone, type RangeDeletion } from './range-deletion.js';
 import { endsVersion, isTombstone, live, type Version } from './version.js';
 
@@ -146,6 +146,20 @@ export class VersionReader {
       version = this.before(version, revision);
     }
     return version;
+  }
+
+  get(key: string, at: Position): Version | undefined {
+    return live(this.#resolve(this.recent.newest.get(key) ?? this.stored?.index.get(key), at));
+  }
+
+  /** Whether a version in memory hides the stored one. */
+  isInMemory(key: string): boolean {
+    return this.recent.newest.has(key);
+  }
+
+  /** Whether a key is in the range of a deferred deletion. */
+  mayBeDeleted(key: string): boolean {
+    return this.recent.deletions.some(({ record }) => contains(record.range, key));
   }
 
   /** For each key of a range, what `visibleAt` returns. */

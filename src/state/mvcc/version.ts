@@ -29,6 +29,12 @@ export function appendBytes(before: HashedBytes, suffix: string): HashedBytes {
 /** A signed 64-bit number in decimal; more than a JavaScript number can hold. */
 export type LeaseId = string;
 
+/** Selects the keys of all leases. From state version 15 on, a deferred deletion in a state file can have it. */
+export const anyLease: LeaseId = '*';
+
+export const hasLease = (version: Version | undefined, id: LeaseId): boolean =>
+  id === anyLease ? version?.lease !== undefined : version?.lease === id;
+
 /**
  * Marks a change that a move between groups has made. A history only grows at its end, so a moved version is appended like a write, and
  * keeps the revision of the original write beside its position.

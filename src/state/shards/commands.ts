@@ -185,9 +185,9 @@ export function configureStore(store: VersionedStore, sharding: Sharding | undef
   store.holdHistory(Math.min(...(sharding?.holdings.filter(isLeaving).map(({ base }) => base) ?? [])));
 }
 
-/** The history of a few keys can be long. */
+/** The history of a few keys can be long, and a take-over deletes the keys of all leases. */
 export const mayErase = ({ kind }: ShardCommand): boolean =>
-  kind?.$case === 'step' && (kind.value.step === Step.DROP || kind.value.step === Step.DISCARD);
+  kind?.$case === 'step' && [Step.DROP, Step.DISCARD, Step.TAKE_OVER].includes(kind.value.step);
 
 export function* applyShardCommand(
   before: Administration,

@@ -9,16 +9,17 @@ import {
   type Sharding,
 } from '../../../gen/synod/shard/v1/state.js';
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
-import { oneKey } from '../mvcc/key-range.js';
+import { versionLimitFor } from '../mvcc/erased-keys.js';
+import { deleteLeased } from '../mvcc/large-deletions.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import type { Admission } from '../mvcc/transaction.js';
-import type { Version } from '../mvcc/version.js';
+import { anyLease, type Version } from '../mvcc/version.js';
 import type { StateVersion } from '../versions.js';
 import { highest, holdingOf, isLeaving, isReadable, isUndropped } from './holdings.js';
 import { copyLease, pruneCopies, withRaisedFence } from './leases.js';
 import { rootGroup } from './map.js';
 import { importPiece, pieceBytes, type GroupData } from './pieces.js';
-import { includes, keyRangeOf, partsIn, updated, type Span } from './spans.js';
+import { keyRangeOf, partsIn, updated, type Span } from './spans.js';
 
 export interface MoveContext extends GroupData {
   /** Whether the quota has room for this many keys and bytes. */
@@ -70,15 +71,21 @@ function* freeSome({ store, version, budget }: MoveContext, move: Move, cursor: 
   if (!version.erasesMovedKeys) return deleteSome(store, move, cursor);
   // The keys that an earlier state version has deleted still have their history.
   const fromKey = cursor.revision > 0 ? cursor.key : move.start;
-  const next = yield* store.erase(keyRangeOf(move), fromKey, keysPerDeletion, budget);
+  const rest = keyRangeOf({ start: fromKey, end: move.end });
+  const limit = version.boundsSlots
+    ? yield* versionLimitFor(store, rest, keysPerDeletion, budget)
+    : keysPerDeletion;
+  const next = yield* store.erase(keyRangeOf(move), fromKey, limit, budget);
   return next === undefined ? undefined : { cursor: { ...cursorAt(next), revision: store.revision } };
 }
 
 /** The lost group can have changed the keys since they were copied, and ended their leases. Their history therefore begins again (S27). */
-function takeOver(store: VersionedStore, move: Move, phase: Phase): Change {
+function* takeOver({ store, version, budget }: MoveContext, move: Move, phase: Phase): Sliced<Change> {
   store.advance(store.revision + revisionMargin);
-  for (const key of [...store.leases.allKeys()].filter((one) => includes(move, one)).sort())
-    store.delete(oneKey(key));
+  // Earlier releases cannot read a deferred deletion for any lease.
+  store.defersDeletions = version.boundsSlots;
+  yield* deleteLeased(store, anyLease, keyRangeOf(move), budget);
+  store.defersDeletions = version.defersDeletions;
   store.commit();
   // A watch can start at the oldest revision, and must not receive only these deletions.
   store.advance(store.revision + 1);
@@ -134,8 +141,8 @@ function* changeOf(
         : undefined;
     case Step.TAKE_OVER:
       if (!context.version.hasVacantGroups) return undefined;
-      if (phase === Phase.COMPLETE) return takeOver(store, move, Phase.SERVING);
-      return isUndropped(holding, sharding) ? takeOver(store, move, Phase.CANCELLED) : undefined;
+      if (phase === Phase.COMPLETE) return yield* takeOver(context, move, Phase.SERVING);
+      return isUndropped(holding, sharding) ? yield* takeOver(context, move, Phase.CANCELLED) : undefined;
     default:
       return undefined;
   }

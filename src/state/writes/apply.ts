@@ -141,8 +141,11 @@ function* runOnStore(
   if (operation.kind === 'change-auth') return applyAuthChange(state, operation.change, store);
   if (sharding && operation.kind === 'transaction' && readsLostHistory(sharding, operation.transaction))
     return { kind: 'stored', outcome: 'revision-compacted' };
-  const early =
-    leaseDenial(administration, issuer, operation, store, version) ?? runOverGroups(state, operation, store);
+  const denial =
+    issuer.user === ''
+      ? undefined
+      : yield* leaseDenial(administration, issuer, operation, store, version, budget);
+  const early = denial ?? runOverGroups(state, operation, store);
   if (early !== undefined) return early;
   const outcome = yield* runOperation(store, operation, state.admits, budget);
   if (operation.kind === 'compact' && version.dropsLargeCompactedRevisions && sharding === undefined)

@@ -68,12 +68,12 @@ describe('long keys with a common start', () => {
   });
 
   it('are read a few at a time after a deferred deletion', async () => {
-    const own = await storing([...keys, ...Array.from({ length: 2000 }, (_, at) => `l${at}`)]);
+    const own = await storing(keys);
     own.run(transaction({ kind: 'delete', range: { key: 'k', end: 'm' } }));
     const deletion = own.store.deletions[0]!;
     expect([200, 30, 31, 299].map((at) => deletion.indexOf(keys[at]!))).to.deep.equal([200, 30, 31, 299]);
     expect(countRows(own, 'kk').mostPerStep(deletion.tombstones(0))).to.be.below(20);
-    expect(Array.from(deletion.tombstones(150), ({ key }) => key.slice(-4)).slice(0, 150)).to.deep.equal(
+    expect(Array.from(deletion.tombstones(150), ({ key }) => key.slice(-4))).to.deep.equal(
       keys.slice(150).map((key) => key.slice(-4)),
     );
   });

@@ -93,8 +93,8 @@ export class PairedStates {
     return results[0];
   }
 
-  issue(operation: SessionOperation) {
-    return this.#issuer.issue(operation);
+  issue(operation: SessionOperation, user?: string) {
+    return this.#issuer.issue(operation, user);
   }
 
   run(operation: SessionOperation) {

@@ -3,11 +3,15 @@ import { Phase, Step, type Move, type MoveStep } from '../../../gen/synod/shard/
 import { keptVersions } from '../../../src/etcd-data/kept-versions.js';
 import { mapCommand } from '../../../src/replica/shards/local-group.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { atOnce, TimeSlices } from '../../../src/runtime/time-slices.js';
+import { atOnce, resultsOf, TimeSlices, type Sliced } from '../../../src/runtime/time-slices.js';
 import { encodeCommand } from '../../../src/state/codec/command.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';
-import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
+import { KeySet } from '../../../src/state/auth/key-set.js';
+import { LeaseCoverage } from '../../../src/state/lease-coverage.js';
+import { oneKey, type KeyRange } from '../../../src/state/mvcc/key-range.js';
+import { leasedKeys } from '../../../src/state/mvcc/leased-keys.js';
+import { anyLease } from '../../../src/state/mvcc/version.js';
 import type { TransactionOperation } from '../../../src/state/mvcc/transaction.js';
 import type { SessionOperation } from '../../../src/state/operation.js';
 import { ReadView } from '../../../src/state/read-view.js';
@@ -39,6 +43,7 @@ const keys = [
   '\xff',
 ];
 const leases = ['1', '12', '-1'];
+const permitted = new KeySet([{ key: 'a\0', end: 'f' }]);
 
 /** Random commands between, and during, commits, restarts, transfers, defragmentations, moves and the conversion of an earlier file. */
 export class RandomRun {
@@ -46,6 +51,7 @@ export class RandomRun {
   readonly #compacts: boolean;
   readonly #hasMoves: boolean;
   #lastMove = 0;
+  #checks: { store: object; running: Map<string, Sliced<string | undefined>> } | undefined;
   /** Replicas purge erased keys at different times, so only later revisions can be compared. */
   #erasedRevision = 0;
 
@@ -90,6 +96,7 @@ export class RandomRun {
 
   async write() {
     for (let count = this.random.below(12); count > 0; count -= 1) {
+      this.#checkLeases();
       if (this.#hasMoves && this.random.below(8) === 0) await this.#moveAwayAndBack();
       if (this.random.below(4) === 0)
         this.#oneOf([this.pair.store, this.pair.memory.versions!]).purge(Infinity);
@@ -142,6 +149,7 @@ export class RandomRun {
   async #pause() {
     for (let turns = this.random.below(20); turns > 0; turns -= 1) await Promise.resolve();
     this.#compareReads();
+    this.#checkLeases();
   }
 
   async #during(work: Promise<void>) {
@@ -152,12 +160,33 @@ export class RandomRun {
 
   async #readLater() {
     const [snapshot, expected] = [this.pair.state.snapshot(), bytesOf(this.pair.memory.snapshot())];
+    const lease = leases[this.pair.store.revision % leases.length]!;
+    const leased = new Set(this.pair.store.leases.keys(lease));
+    const leasedLater = leasedKeys(this.pair.store, lease);
     for (let commit = 0; commit < 3; commit += 1) {
       await this.#during(this.pair.keeper.commit());
       this.pair.store.stored?.expireHolds();
       snapshot.hold?.();
     }
     expect(bytesOf(snapshot)).to.equal(expected);
+    expect(new Set(resultsOf(leasedLater))).to.deep.equal(leased);
+  }
+
+  /** Takes one step of each check, so that they last across writes, drafts and commits. */
+  #checkLeases() {
+    const { store } = this.pair;
+    if (this.#checks?.store !== store) this.#checks = { store, running: new Map() };
+    const { running } = this.#checks;
+    for (const id of [...leases, anyLease]) {
+      const check = running.get(id) ?? LeaseCoverage.of(store).keyOutside(id, permitted);
+      running.set(id, check);
+      const step = check.next();
+      if (step.done !== true) continue;
+      running.delete(id);
+      const outside = [...store.leases.keys(id)].filter((key) => !permitted.covers(oneKey(key)));
+      if (this.pair.state.isBetweenSlots)
+        expect(step.value).to.be.oneOf(outside.length > 0 ? outside : [undefined]);
+    }
   }
 
   #compareReads() {

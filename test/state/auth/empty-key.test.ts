@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { atOnce } from '../../../src/runtime/time-slices.js';
 import { initialAdministration, leaseDenial } from '../../../src/state/administration.js';
 import { grantsOf, initialAuth, type Auth } from '../../../src/state/auth/auth.js';
 import { oneKey } from '../../../src/state/mvcc/key-range.js';
@@ -33,12 +34,14 @@ describe('a permission with an empty key', () => {
     driven.run({ kind: 'grant-lease', id: '7', ttlSeconds: 9 });
     driven.run(transaction(putting('other', '', '7')));
     const outcomeAt = (version: number) =>
-      leaseDenial(
-        { ...initialAdministration, auth: authWith('\0') },
-        { fence: 0, user: 'shop' },
-        { kind: 'revoke-lease', id: '7' },
-        driven.state.versions!,
-        stateVersionOf(version),
+      atOnce(
+        leaseDenial(
+          { ...initialAdministration, auth: authWith('\0') },
+          { fence: 0, user: 'shop' },
+          { kind: 'revoke-lease', id: '7' },
+          driven.state.versions!,
+          stateVersionOf(version),
+        ),
       )?.outcome;
     expect([9, 10].map(outcomeAt)).to.deep.equal([undefined, 'permission-denied']);
   });

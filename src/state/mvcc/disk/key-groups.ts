@@ -147,7 +147,7 @@ export class KeyGroups<Row extends Keyed> {
     this.#pending.clear();
   }
 
-  /** A commit is atomic, so any of its rows tells. */
+  /** A commit is atomic, so it is enough to look for one of its rows. */
   #isPendingVisible(isVerified: boolean): boolean {
     const { table } = this.source;
     const has = (name: string): boolean =>

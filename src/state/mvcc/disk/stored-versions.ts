@@ -1,4 +1,4 @@
-import { pagesOf, ReadExpired, rowsOf, type Table, type TableDamage } from '../../../runtime/table.js';
+import { pagesOf, ReadExpired, type Table, type TableDamage } from '../../../runtime/table.js';
 import { shortValueBytes } from '../chunk.js';
 import { isErasedBy, type Erasure } from '../erasure.js';
 import { endsVersion, type LeaseId, type Version } from '../version.js';
@@ -212,10 +212,14 @@ export class StoredVersions implements VersionSource {
     for (const page of pagesOf(this, sections.records + first, sections.records + end, decode)) yield* page;
   }
 
-  /** @param id undefined for all leases */
-  *leasedKeys(id: LeaseId | undefined): Generator<string> {
+  /**
+   * @param id undefined for all leases
+   * @param throughRevision for one lease, leaves out the keys of later versions
+   */
+  *leasedKeys(id: LeaseId | undefined, throughRevision?: number): Generator<string> {
     const prefix = id === undefined ? sections.leases : leasePrefix(id);
-    for (const [, key] of rowsOf(this, prefix, after(prefix))) yield key.toString('latin1');
+    const end = throughRevision === undefined ? after(prefix) : prefix + addressOf(throughRevision + 1);
+    for (const page of pagesOf(this, prefix, end, (_name, key) => key.toString('latin1'))) yield* page;
   }
 
   heldRecord(version: StoredVersion, heldRevision: number): Buffer {

@@ -1,0 +1,30 @@
+import type { MessageInParts } from '../../grpc-server/call.js';
+import { tagsOf, Writer } from '../../runtime/protobuf.js';
+import type { Sliced, Steps } from '../../runtime/time-slices.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
+import type { ReadView } from '../../state/read-view.js';
+import { includes, type Span } from '../../state/shards/spans.js';
+import { keyParts } from '../etcd/lease-keys.js';
+
+export const spanTags = tagsOf('synod.group.v1.SpanResponse', { keys: 4 });
+
+const encodeKeys = Writer.encoder((writer, keys: readonly string[]) => {
+  for (const key of keys) writer.text(spanTags.keys, key);
+});
+
+/** The request that asks can hold the shared memory of this replica, so this one has only its own limit. */
+function* keysWithin(view: ReadView, id: LeaseId, span: Span): Steps<string> {
+  const memory = view.copyMemory();
+  for (const key of view.leaseReads.keys(id))
+    yield key !== undefined && includes(span, key) ? memory.countKey(key) : undefined;
+}
+
+/** Encodes the `SpanResponse` with the keys that a lease has in a span; see `leasedKeys`. @throws TooManyKeys */
+export function* encodeLeasedKeys(view: ReadView, id: LeaseId, span: Span): Sliced<MessageInParts> {
+  const parts: Uint8Array[] = [];
+  for (const keys of keyParts(keysWithin(view, id, span))) {
+    if (keys.length > 0) parts.push(encodeKeys(keys));
+    yield;
+  }
+  return { length: parts.reduce((sum, { length }) => sum + length, 0), parts };
+}
