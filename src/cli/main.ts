@@ -1,9 +1,12 @@
 #!/usr/bin/env node
 import { basename } from 'node:path';
+import { guardExit } from '../nodejs/forced-exit.js';
 import { runProcess } from './process.js';
 import { run } from './program.js';
 
 // A link with the name of one of etcd's programs runs the command of that name.
 const link = ['etcd', 'etcdutl'].filter((name) => name === basename(process.argv[1] ?? ''));
+const [command] = [...link, ...process.argv.slice(2)];
+if (command === 'serve' || command === 'etcd') guardExit();
 /** The file that runs the bundle awaits this, because a bundle cannot. */
 export const completion = runProcess((commandLine, terminal) => run([...link, ...commandLine], terminal));

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { optimizeSooner } from '../../nodejs/compiler.js';
+import { abandonWork } from '../../nodejs/forced-exit.js';
 import { spaceOutCollections } from '../../nodejs/memory.js';
 import { TableDamage } from '../../runtime/table.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
@@ -82,7 +83,10 @@ async function runUntilStopped(
     throw startFailure(error);
   });
   const started = await Promise.race([starting, stopped]);
-  if (started === undefined) return 'stopped';
+  if (started === undefined) {
+    abandonWork();
+    return 'stopped';
+  }
   // Node.js cannot use the code cache of its own modules once a flag has changed, so this follows the start.
   spaceOutCollections();
   optimizeSooner();
@@ -102,9 +106,11 @@ async function runUntilStopped(
       stopped.then(() => 'stopped' as const),
       sleep(repairCloseLimitMs, undefined, { ref: false }),
     ]);
+    if (next === 'stopped') abandonWork();
     if (next !== undefined) return next;
   }
-  await Promise.race([closed, sleep(closeLimitMs)]);
+  const hasClosed = await Promise.race([closed.then(() => true), sleep(closeLimitMs, false)]);
+  if (!hasClosed) abandonWork();
   if (error === undefined) return 'stopped';
   throw terminal.parentProcess === undefined ? withServerName(name, error) : error;
 }
