@@ -82,6 +82,7 @@ groups:
         expr: |
           histogram_quantile(0.99, rate(synod_sync_seconds_bucket[5m])) > 0.25
           or synod_sync_running_seconds > 5
+          or synod_disk_hanging == 1
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -82,22 +82,23 @@ async function writeAt(handle: FileHandle, bytes: Uint8Array, offset: number): P
     done += (await handle.write(bytes, done, bytes.length - done, offset + done)).bytesWritten;
 }
 
-async function appendHash(handle: FileHandle): Promise<void> {
+async function appendHash(handle: FileHandle, onActivity?: () => void): Promise<void> {
   const [file, hash] = [await readable(handle), createHash('sha256')];
   for (let offset = 0; offset < file.bytes; offset += hashedPartBytes)
-    hash.update(await file.read(offset, hashedPartBytes));
+    hash.update(await file.read(offset, hashedPartBytes).finally(onActivity));
   await writeAt(handle, hash.digest(), file.bytes);
 }
 
 /** As `saveAsEtcd`, in up to 48 bytes of memory for each key. */
 export async function saveKeysAsEtcd(
   keys: SavedKeys,
-  { path, signal }: EtcdOutput,
+  { path, signal, onActivity }: EtcdOutput,
   clock: Clock,
 ): Promise<number> {
   const [revisions, sizes] = [new Numbers(), new Numbers()];
   for await (const versions of keys.pages(false))
     for (const version of versions) {
+      onActivity?.();
       revisions.push(version.modRevision);
       sizes.push(encodeVersion({ ...version, value: '\0'.repeat(valueBytesOf(version)) }).length);
     }
@@ -112,6 +113,7 @@ export async function saveKeysAsEtcd(
     for await (const { bytes } of boltFile(state, () => gaps(order, revisions, sizes), slices, onPage)) {
       signal.throwIfAborted();
       await handle.appendFile(bytes);
+      onActivity?.();
     }
     let position = 0;
     for await (const versions of keys.pages(true))
@@ -120,9 +122,10 @@ export async function saveKeysAsEtcd(
         if (bytes.length !== sizes.at(position) || version.modRevision !== revisions.at(position))
           throw new RangeError('two reads of the same revision differ');
         await writeAt(handle, bytes, offsets[position++] ?? 0);
+        onActivity?.();
       }
     if (position !== order.length) throw new RangeError('two reads of the same revision differ');
-    await appendHash(handle);
+    await appendHash(handle, onActivity);
   }
-  return writeVerified(path, write, (file) => verifySaved(file, state, signal));
+  return writeVerified(path, write, (file) => verifySaved(file, state, signal, onActivity));
 }

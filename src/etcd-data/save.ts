@@ -12,12 +12,14 @@ export interface EtcdOutput {
   readonly signal: AbortSignal;
   /** Called with the number of bytes written so far. */
   readonly onProgress?: (bytes: number) => void;
+  /** Called after each step of writing and verifying. */
+  readonly onActivity?: () => void;
 }
 
 /** Writes a state in etcd's format, reads all of it back, and returns the size of the file. */
 export function saveAsEtcd(
   state: StateView,
-  { path, signal, onProgress }: EtcdOutput,
+  { path, signal, onProgress, onActivity }: EtcdOutput,
   clock: Clock,
 ): Promise<number> {
   async function write(handle: FileHandle): Promise<void> {
@@ -25,10 +27,11 @@ export function saveAsEtcd(
     for await (const { bytes } of etcdFile(state, clock)) {
       signal.throwIfAborted();
       await handle.appendFile(bytes);
+      onActivity?.();
       onProgress?.((writtenBytes += bytes.length));
     }
   }
-  return writeVerified(path, write, (file) => verifySaved(file, state, signal));
+  return writeVerified(path, write, (file) => verifySaved(file, state, signal, onActivity));
 }
 
 /** Reads all of a file, and returns its size. */
@@ -36,8 +39,10 @@ export async function verifySaved(
   file: ReadableFile,
   state: StateView,
   signal: AbortSignal,
+  onActivity?: () => void,
 ): Promise<number> {
-  const database = await EtcdDatabase.open(file);
+  const read: ReadableFile['read'] = (offset, length) => file.read(offset, length).finally(onActivity);
+  const database = await EtcdDatabase.open({ bytes: file.bytes, read });
   let revision = Math.max(initialCounters.revision, await database.compactRevision());
   for await (const { modRevision } of database.changes()) {
     signal.throwIfAborted();

@@ -3,6 +3,7 @@ import { isRunning } from '../status/findings.js';
 import {
   areLinked,
   hasFullDisk,
+  hasHangingDisk,
   isCatchingUp,
   leaderOf,
   membersOf,
@@ -52,6 +53,7 @@ function conditionOf(
   const { report } = member;
   if (report === undefined)
     return isRunning(member, all) ? ['impaired', 'unreachable from here'] : ['down', 'not responding'];
+  if (hasHangingDisk(member)) return ['impaired', 'disk hangs'];
   if (hasFullDisk(member)) return ['impaired', 'disk full'];
   if (isCatchingUp(report)) return ['impaired', 'catching up'];
   if (!report.serving)

@@ -103,6 +103,13 @@ export function throwIfRefused(result: Result): Result {
   return result;
 }
 
+export const diskHangs = (): CallError =>
+  new CallError({
+    code: 'UNAVAILABLE',
+    reason: 'NOT_PROPOSED',
+    message: 'not executed: the disk of this replica hangs. Try another replica',
+  });
+
 export const leavingCluster = (): CallError =>
   new CallError({
     code: 'UNAVAILABLE',

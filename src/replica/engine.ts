@@ -67,6 +67,15 @@ export type StoredValue =
   | { readonly kind: 'decided'; readonly value: Uint8Array }
   | { readonly kind: 'vote'; readonly value: Uint8Array; readonly ballot: Ballot | undefined };
 
+/** What a replica may take on while it waits for its disk. */
+export interface DiskAllowance {
+  readonly mayLead: boolean;
+  /** Whether a leader may append entries. */
+  readonly mayPropose: boolean;
+  /** Whether the replica may store the entries of others. */
+  readonly mayAccept: boolean;
+}
+
 export interface EngineOptions<Link, Recovered> {
   readonly registry: PeerRegistry;
   readonly links: ReadonlyMap<ReplicaId, Link>;
@@ -77,6 +86,8 @@ export interface EngineOptions<Link, Recovered> {
   /** The last slot included in the snapshot that the state machine was loaded from. */
   readonly loadedThrough: Slot | undefined;
   readonly stateMachine: StateMachine<Result> & CommandChecker;
+  /** Default: everything. */
+  readonly disk?: DiskAllowance;
   /** Blocks votes until this replica is admitted (R11). */
   readonly voteGuard: VoteGuard;
   readonly clock: Clock;

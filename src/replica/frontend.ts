@@ -15,6 +15,7 @@ import type { ReadView } from '../state/read-view.js';
 import { operationProblem, requestIdProblem, sessionProblem } from '../state/validate.js';
 import { leaseProblem } from '../state/writes/checks.js';
 import {
+  diskHangs,
   invalidArgument,
   leavingCluster,
   logCallError,
@@ -50,6 +51,8 @@ export interface KeyValueFrontendOptions {
   readonly hasLeader?: () => boolean;
   /** Whether the replica is being removed from the cluster. Default: never. */
   readonly isLeaving?: () => boolean;
+  /** Whether the replica leaves requests to the others, because its disk hangs. Default: never. */
+  readonly isWithdrawn?: () => boolean;
   /** This replica's cluster; undefined while it belongs to none. */
   readonly clusterId: () => string | undefined;
   readonly clock: Clock;
@@ -151,6 +154,7 @@ export class KeyValueFrontend implements Frontend {
     let endMs: number | undefined;
     for (;;) {
       this.#checkServes(clusterId);
+      if (this.#options.isWithdrawn?.() === true) throw diskHangs();
       if (!this.#queue.tryStart()) await this.#queue.wait(client, bytes, signal);
       let failure: unknown;
       try {

@@ -47,7 +47,9 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
       if (!log.isOwnBatch(value)) checkBatch(value);
     },
     // A leader stops proposing soon unless it applies, so all writes would wait for the transfer of its state.
-    mayLead: hasState,
+    mayLead: (): boolean => hasState() && options.disk?.mayLead !== false,
+    mayPropose: () => options.disk?.mayPropose !== false,
+    mayAccept: () => options.disk?.mayAccept !== false,
     isSaturated: (): boolean =>
       !hasState() && log.status().heldBytes > (options.statelessLogBytes ?? Infinity),
     ...(recovered === undefined ? {} : { recovered }),

@@ -41,7 +41,7 @@ function open(options: EngineOptions<PaxosLink, RecoveredPaxos>): PaxosEngine {
     links: options.links,
     journal: paxosJournal(options.journal),
     voteGuard: options.voteGuard,
-    hasRoomFor,
+    hasRoomFor: (slot): boolean => options.disk?.mayAccept !== false && hasRoomFor(slot),
     checkValue: batchCheck(options.stateMachine),
     ...(recovered === undefined ? {} : { recovered }),
     clock,

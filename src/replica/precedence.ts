@@ -14,7 +14,7 @@ interface ActingSource {
   readonly registry: PeerRegistry;
   readonly engine: Engine;
   readonly helloProtocol: { readonly contactLimitMs: number };
-  readonly space: { readonly fullDisks: readonly number[] };
+  cannotWrite(id: ReplicaId): boolean;
 }
 
 /** The replica that does long work on behalf of all: the leader or, if the engine has none, the first one that can. */
@@ -26,5 +26,5 @@ export function actingReplica(replica: ActingSource): ReplicaId | undefined {
   } = replica;
   if (leader !== undefined) return leader.replica;
   const active = registry.activeReplicas(helloProtocol.contactLimitMs);
-  return registry.members.find(({ id }) => active.includes(id) && !replica.space.fullDisks.includes(id))?.id;
+  return registry.members.find(({ id }) => active.includes(id) && !replica.cannotWrite(id))?.id;
 }

@@ -55,6 +55,8 @@ export interface ReplicaSettings {
   readonly pieceBytes?: number | undefined;
   /** For tests: an earlier purge of the keys that have moved away. */
   readonly purgeDelayMs?: number | undefined;
+  /** For tests: a smaller limit of the log that waits for the disk. */
+  readonly diskQueueBytes?: number | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;
   /** For tests: a shorter distance from a change of the members to its first slot. */

@@ -20,6 +20,7 @@ import { ignore } from '../runtime/logger.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
 import { divergedError, recoverReplica } from './directory/recovery.js';
+import { DiskHealth } from './disk-health.js';
 import { DivergenceDetector, type CheckpointMismatch } from './divergence.js';
 import type { Engine, EngineName, EngineOptions, RecoveredEngine } from './engine.js';
 import { KeyValueFrontend } from './frontend.js';
@@ -49,7 +50,7 @@ import { replicaStatus, type ReplicaStatus } from './status.js';
 /** Engine options that refer to the replica itself. */
 type EngineHooks = Pick<
   EngineOptions<never, never>,
-  'voteGuard' | 'onSnapshotRequired' | 'trace' | 'isTraced' | 'fatal'
+  'voteGuard' | 'disk' | 'onSnapshotRequired' | 'trace' | 'isTraced' | 'fatal'
 >;
 
 interface ReplicaParts<Opened extends Engine> {
@@ -74,6 +75,9 @@ export class Replica<Opened extends Engine = Engine> {
   readonly frontend: KeyValueFrontend;
   readonly handover: Handover;
   readonly group: LocalGroup;
+  readonly diskHealth: DiskHealth;
+  /** A problem for the status that does not keep the replica from serving; empty if there is none. */
+  warning = (): string => '';
   readonly #settings: ReplicaSettings;
   readonly #engineName: EngineName;
   readonly #state: KeyValueStateMachine;
@@ -158,7 +162,9 @@ export class Replica<Opened extends Engine = Engine> {
     this.#divergenceDetector = divergenceDetector;
     this.registry = registry;
     const membershipStore = directory && new MembershipStore(directory, registry);
+    this.diskHealth = new DiskHealth(settings, registry);
     this.engine = parts.openEngine({
+      disk: this.diskHealth,
       voteGuard: this.#voteGuard,
       onSnapshotRequired: (peer, firstSlot) => this.#snapshots.onSnapshotRequired(peer, firstSlot),
       trace: this.#trace,
@@ -176,6 +182,7 @@ export class Replica<Opened extends Engine = Engine> {
       reads: () => settings.reads,
       view: () => this.view(),
       hasLeader: () => this.hasLeader,
+      isWithdrawn: () => this.diskHealth.isWithdrawn,
       isLeaving: () => this.#membership.isLeaving,
       read: (operation) => state.get(operation),
       prefetch: ({ key }) => state.versions?.stored && state.versions.prefetch(utf8Of(key).text),
@@ -193,7 +200,7 @@ export class Replica<Opened extends Engine = Engine> {
       ...{ engine: this.#engineName, initialStateVersion: initialStateVersionOf(settings) },
       ...{ closing: this.#closing.signal, onRemoved: this.fail },
       isRemoved: () => this.#isRemoved,
-      isDiskFull: (id) => this.#isDiskFull(id),
+      cannotWrite: (id) => this.cannotWrite(id),
       unreachableReason: (id) => this.helloProtocol.unreachableReason(id),
     });
     this.#snapshots = new SnapshotManager({
@@ -201,6 +208,7 @@ export class Replica<Opened extends Engine = Engine> {
       storage: membershipStore?.compactorStorage(() => this.engine.liveRecords()),
       limits: settings.logLimits,
       missingThrough,
+      diskHealth: this.diskHealth,
       peerTimeoutMs: 2 * settings.helloIntervalMs,
       onFailure: this.fail,
     });
@@ -237,6 +245,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.#snapshots.start();
     this.#leaseExpiry.start();
     this.#membership.start();
+    void this.diskHealth.watch(this.helloProtocol, this.#closing.signal);
     void raiseStateVersion({
       ...this.#settings,
       current: () => this.#state.stateVersion,
@@ -295,6 +304,7 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   get hasLeader(): boolean {
+    if (this.diskHealth.isWithdrawn) return false;
     return this.engine.isReady && this.registry.hasActiveMajority(this.helloProtocol.contactLimitMs);
   }
 
@@ -373,6 +383,7 @@ export class Replica<Opened extends Engine = Engine> {
   /** Whether requests to this replica can succeed now. */
   get serving(): boolean {
     if (this.#closing.signal.aborted || this.#isSuspended) return false;
+    if (this.diskHealth.isHanging) return false;
     return this.#voteGuard.canVote && this.#outage() === '';
   }
 
@@ -394,7 +405,7 @@ export class Replica<Opened extends Engine = Engine> {
       directory: this.#settings.directory,
       agreedCheckpoint: this.#divergenceDetector.agreed,
       digestChecks: { ...this.#divergenceDetector.checks },
-      unavailableReason: this.#unavailableReason(),
+      unavailableReason: this.#unavailableReason() || this.warning(),
     });
   }
 
@@ -439,6 +450,7 @@ export class Replica<Opened extends Engine = Engine> {
   #unavailableReason(): string {
     const { directory } = this.#settings;
     if (this.#isSuspended) return this.#admission.unavailableReason;
+    if (this.diskHealth.isHanging) return this.diskHealth.trouble;
     if (directory?.log.hasSpace === false)
       return 'the disk is full: writes are rejected until space is freed';
     if (this.#snapshots.isFetching)
@@ -460,8 +472,20 @@ export class Replica<Opened extends Engine = Engine> {
     const epoch = registry.epochs.current;
     let writable = 0;
     for (const { id } of registry.members)
-      if (epoch.voters.includes(id) && !this.#isDiskFull(id)) writable += 1;
-    return writable >= majorityOfVoters(epoch) ? '' : 'the disks of a majority of the replicas are full';
+      if (epoch.voters.includes(id) && !this.cannotWrite(id)) writable += 1;
+    if (writable >= majorityOfVoters(epoch)) return '';
+    const condition = epoch.voters.some((id) => this.#isDiskHanging(id)) ? 'hang or are full' : 'are full';
+    return `the disks of a majority of the replicas ${condition}`;
+  }
+
+  /** Whether the disk of a member is full or hangs. */
+  cannotWrite(id: ReplicaId): boolean {
+    return this.#isDiskFull(id) || this.#isDiskHanging(id);
+  }
+
+  #isDiskHanging(id: ReplicaId): boolean {
+    const disk = id === this.registry.me ? this.diskHealth : this.helloProtocol.lastHello(id)?.disk;
+    return disk?.isHanging === true;
   }
 
   #isDiskFull(id: ReplicaId): boolean {
@@ -501,6 +525,7 @@ export class Replica<Opened extends Engine = Engine> {
       checkpoint: this.#divergenceDetector.latest,
       lostVoters: this.#membership.lostVoters,
       handover: this.handover.request,
+      disk: this.diskHealth.report,
       leases: this.#leaseExpiry.report(),
     });
   }

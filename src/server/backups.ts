@@ -13,6 +13,7 @@ import { rootGroup } from '../state/shards/map.js';
 import { Archiver } from './archive/archiver.js';
 import { listFiles, ownerOf, pathOf, suffixes, type NamedFile } from './archive/names.js';
 import { readSegment } from './archive/segment.js';
+import { BackupWatch } from './backup-watch.js';
 
 export interface BackupOptions {
   /** Created if missing. It must be outside the data directory. */
@@ -33,6 +34,7 @@ export class Backups {
   /** Unix time of the state in the newest backup; 0 if there is none. */
   lastMs = 0;
   failures = 0;
+  readonly watch: BackupWatch;
   readonly archiver: Archiver | undefined;
   /** Each replica deletes only its own files. */
   readonly #owner: string;
@@ -48,8 +50,9 @@ export class Backups {
     const { clusterId, replica: id } = replica.identity;
     const owner = (this.#owner = ownerOf(clusterId, id));
     const { directory, archive } = options;
+    this.watch = new BackupWatch(realClock, logger);
     this.archiver = archive
-      ? new Archiver({ directory, owner, replica, logger, isActive: this.#isActive })
+      ? new Archiver({ directory, owner, replica, logger, watch: this.watch, isActive: this.#isActive })
       : undefined;
   }
 
@@ -58,9 +61,15 @@ export class Backups {
     return this.replica.group.number === rootGroup;
   }
 
+  /** For the status; empty if all is well. */
+  get trouble(): string {
+    return this.watch.isHanging ? 'the backup directory hangs, so nothing is saved there' : '';
+  }
+
   /** Resolves after the signal has aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { archiver, options } = this;
+    void this.watch.run(signal);
     // A replica that restarts often must not replace all of its backups. The first attempt reports an unusable directory.
     const times = (await this.#list(suffixes.backup).catch(() => [])).map(({ timeMs }) => timeMs);
     this.lastMs = times.findLast((timeMs) => timeMs <= Date.now()) ?? 0;
@@ -96,12 +105,17 @@ export class Backups {
     }
   }
 
-  async #save(signal: AbortSignal): Promise<void> {
-    const { directory, keep } = this.options;
+  async #prepareDirectory(): Promise<void> {
+    const { directory } = this.options;
     await mkdir(directory, { recursive: true, mode: directoryMode });
     for (const { path } of await this.#list(suffixes.backup + partialSuffix)) await rm(path, { force: true });
     // A killed replica of an earlier release can have left the keys of all groups here.
     await rm(join(directory, `.${this.#owner}scratch`), { recursive: true, force: true });
+  }
+
+  async #save(signal: AbortSignal): Promise<void> {
+    const { directory } = this.options;
+    await this.watch.track(() => this.#prepareDirectory());
     const archived = await this.archiver?.beginFile();
     const timeMs = archived?.timeMs ?? Date.now();
     const earlier = await this.#list(suffixes.backup);
@@ -109,10 +123,16 @@ export class Backups {
     const saved = await this.#write({ path, signal });
     this.lastMs = timeMs;
     archived?.onSaved();
+    await this.watch.track(() => this.#removeOld(earlier, timeMs));
+    this.logger.info('backup-saved', 'saved and verified a backup', { path, ...saved });
+  }
+
+  /** @param timeMs of the new backup */
+  async #removeOld(earlier: NamedFile[], timeMs: number): Promise<void> {
+    const { keep } = this.options;
     for (const old of earlier.reverse().slice(keep - 1))
       if (!(await this.#isOfPredecessor(old.path))) await rm(old.path, { force: true });
     await this.#removeRevisionsBefore(earlier[keep - 2]?.timeMs ?? (keep === 1 ? timeMs : 0));
-    this.logger.info('backup-saved', 'saved and verified a backup', { path, ...saved });
   }
 
   /** The revisions before the oldest backup continue none. Those of an earlier data directory stay, as its backups do. */
@@ -128,9 +148,11 @@ export class Backups {
     const { replica } = this;
     const keys = replica.group.hasLanes ? await replica.keysToSave(output.signal) : undefined;
     const state = keys?.rest() ?? (await replica.stateToSave(output.signal));
-    const bytes = await (keys
-      ? saveKeysAsEtcd(keys, output, realClock)
-      : saveAsEtcd(state, output, realClock));
+    const bytes = await this.watch.track((onActivity) =>
+      keys
+        ? saveKeysAsEtcd(keys, { ...output, onActivity }, realClock)
+        : saveAsEtcd(state, { ...output, onActivity }, realClock),
+    );
     return { bytes, revision: state.store.counters.revision };
   }
 
@@ -152,6 +174,7 @@ export class Backups {
 
   /** The files of this replica, oldest first. */
   async #list(suffix: string): Promise<NamedFile[]> {
-    return (await listFiles(this.options.directory, suffix)).filter(({ owner }) => owner === this.#owner);
+    const files = await this.watch.track(() => listFiles(this.options.directory, suffix));
+    return files.filter(({ owner }) => owner === this.#owner);
   }
 }

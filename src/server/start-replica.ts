@@ -64,6 +64,7 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
       node.channels.open(peer),
     );
     replica = opened.replica;
+    node.monitoring.diskHealth = replica.diskHealth;
     const { registry } = replica;
     registry.membersChanged.add(() => node.channels.retain(registry.peers));
     opened.serveEngine(node.peerServer);
@@ -79,6 +80,7 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
     replica.start();
     moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
     node.monitoring.backups = config.backups && new Backups(config.backups, replica, logger);
+    replica.warning = () => node.monitoring.backups?.trouble ?? '';
     backingUp = node.monitoring.backups?.run(closing.signal);
     if (config.compaction !== undefined)
       void compactByPolicy(replica, config.compaction, realClock, closing.signal);

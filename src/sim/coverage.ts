@@ -22,6 +22,7 @@ const commonFaults = [
 const diskFaults = [
   'fault crash-all',
   'fault slow-disk',
+  'fault hung-disk',
   'fault sync-error',
   'fault full-disk',
   'fault damage',

@@ -58,6 +58,8 @@ export interface Plan {
   readonly logLimits: LogLimits;
   /** In every other seed, the state moves to a state file early in the run. */
   readonly stateMemoryBytes: number | undefined;
+  /** In a run with a disk that hangs, small enough to be reached. */
+  readonly diskQueueBytes: number | undefined;
   readonly segmentBytes: number;
   /** Undefined for a run without a quota. */
   readonly proposedLimits: LimitsProposal | undefined;
@@ -130,6 +132,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     logLimits: { slots: 12 + random.below(25), bytes: 64 * 1024 },
     stateMemoryBytes:
       deriveSeed(seed, 'state file') % 2 === 0 ? 2000 + (deriveSeed(seed, 'memory') % 8000) : undefined,
+    diskQueueBytes: faults.some(({ kind }) => kind === 'hung-disk') ? 32 * 1024 : undefined,
     segmentBytes: sizes[random.below(sizes.length)] ?? sizes[0],
     proposedLimits: drawLimits(engine, seed, hasLongKeys),
     clients,

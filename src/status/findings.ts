@@ -1,4 +1,11 @@
-import { areLinked, hasFullDisk, isCatchingUp, leaderOf, type MemberState } from './members.js';
+import {
+  areLinked,
+  hasFullDisk,
+  hasHangingDisk,
+  isCatchingUp,
+  leaderOf,
+  type MemberState,
+} from './members.js';
 
 /** What is wrong in a cluster that serves, and what to do. */
 export interface Finding {
@@ -96,6 +103,12 @@ const diskFull: Check = (members) => {
   return { state: 'disk-full', detail: `${fact} not voting. Free up disk space; no restart is needed.` };
 };
 
+export const diskHangs: Check = (members) => {
+  const report = members.find(hasHangingDisk)?.report;
+  const advice = 'Repair the disk; the replica then recovers without a restart.';
+  return report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble}. ${advice}` };
+};
+
 export const trouble: Check = (members) => {
   const report = members
     .flatMap((member) => member.report ?? [])
@@ -134,7 +147,17 @@ const peerServicesOpen: Check = (members) => {
 export function worstFinding(all: readonly MemberState[]): Finding | undefined {
   for (const isVoter of [true, false]) {
     const members = all.filter((member) => member.isVoter === isVoter);
-    for (const check of [oneWay, down, unreachable, cutOff, diskFull, trouble, linkCut, catchingUp]) {
+    for (const check of [
+      oneWay,
+      down,
+      unreachable,
+      diskHangs,
+      cutOff,
+      diskFull,
+      trouble,
+      linkCut,
+      catchingUp,
+    ]) {
       const finding = check(members, all);
       if (finding !== undefined) return finding;
     }

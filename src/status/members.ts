@@ -82,5 +82,8 @@ export const isCatchingUp = ({ applied, peers, trouble }: ReachableStatus): bool
   trouble.includes('fetches a snapshot') ||
   peers.some((peer) => (peer.applied ?? -1) - (applied ?? -1) > laggingSlots);
 
+export const hasHangingDisk = ({ report }: Pick<MemberState, 'report'>): boolean =>
+  report?.trouble.startsWith('the disk hangs') === true;
+
 export const hasFullDisk = ({ report }: Pick<MemberState, 'report'>): boolean =>
   report?.storage?.hasSpace === false;

@@ -1,8 +1,17 @@
-import { isInMemory, isRunning, nameReplicas, trouble, worstFinding, type Finding } from './findings.js';
+import {
+  diskHangs,
+  isInMemory,
+  isRunning,
+  nameReplicas,
+  trouble,
+  worstFinding,
+  type Finding,
+} from './findings.js';
 import {
   answersOf,
   areLinked,
   hasFullDisk,
+  hasHangingDisk,
   isCatchingUp,
   membersOf,
   newestOf,
@@ -94,6 +103,9 @@ function outageOf(members: readonly MemberState[]): Summary | undefined {
     const advice = `Free up disk space on ${nameReplicas(full)}. Writes then resume automatically.`;
     return outage('read-only', count, advice, 'The cluster is read-only: disks are full.');
   }
+  const hang = diskHangs(running, members);
+  const writable = running.filter((voter) => !hasFullDisk(voter) && !hasHangingDisk(voter));
+  if (hang !== undefined && writable.length < majority) return outage(hang.state, count, hang.detail);
   if (members.some(({ report }) => report?.serving)) return undefined;
   if (mayFail(running, majority, areLinked) < 0) {
     const fact = `${running.length} of ${count} replicas are running, but no ${majority} of them can reach each other.`;
@@ -137,7 +149,7 @@ const serves = ({ report }: MemberState): boolean =>
 const canVote = ({ report }: MemberState): boolean =>
   report !== undefined &&
   !hasFullDisk({ report }) &&
-  /^$|^no (leader|contact)|fetches a snapshot/.test(report.trouble);
+  /^$|^no (leader|contact)|^the backup directory|fetches a snapshot/.test(report.trouble);
 
 function summarizeService(members: readonly MemberState[], newest: ReachableStatus): Summary {
   const voters = members.filter(({ isVoter }) => isVoter);

@@ -311,7 +311,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     rule: 'R12: a replica without a state is no candidate',
     engine,
     detectedBy: 'sim/backlog',
-    edits: [{ file: 'replica/omnipaxos-engine.js', find: 'mayLead: hasState,', replace: '' }],
+    edits: [{ file: 'replica/omnipaxos-engine.js', find: '=> hasState() &&', replace: '=>' }],
   },
   {
     name: 'watched-deletion-unlimited',

@@ -112,10 +112,10 @@ export const omnipaxosMutants: readonly Mutant[] = [
         file: 'engines/omnipaxos/sequence-paxos.js',
         find: `if (this.#hasOtherBallot(from, message.ballot) || this.phase.kind !== 'promised')
             return;
-        this.phase = onAcceptSync(`,
+        if (this.#leaveUnlessAccepting())`,
         replace: `if (this.phase.kind !== 'promised' && this.phase.kind !== 'following')
             return;
-        this.phase = onAcceptSync(`,
+        if (this.#leaveUnlessAccepting())`,
       },
       {
         file: 'engines/omnipaxos/follower.js',

@@ -164,6 +164,8 @@ describe('replicas that receive impossible messages', () => {
                 pins: [],
                 initialStateVersion: 2,
                 diskFull: false,
+                diskWaitMs: 0,
+                diskHanging: false,
                 reachedMembers: [],
                 lostVoters: [],
                 leases: undefined,

@@ -61,7 +61,7 @@ describe('the plan of a seed', () => {
   it('has no disk faults for an engine without disks', () => {
     const kinds = (engine: (typeof simulatedEngines)[number]) =>
       new Set(seeds.flatMap((seed) => drawPlan({ engine, seed }).faults.map(({ kind }) => kind)));
-    const onDisks = ['slow-disk', 'sync-error', 'full-disk', 'damage', 'lost-directory'];
+    const onDisks = ['slow-disk', 'hung-disk', 'sync-error', 'full-disk', 'damage', 'lost-directory'];
     for (const kind of onDisks) {
       expect(kinds('paxos')).to.include(kind);
       expect(kinds('omnipaxos')).to.include(kind);

@@ -1,5 +1,12 @@
 import { printable } from '../../runtime/printable.js';
-import { hasFullDisk, isCatchingUp, leaderOf, membersOf, type MemberState } from '../../status/members.js';
+import {
+  hasFullDisk,
+  hasHangingDisk,
+  isCatchingUp,
+  leaderOf,
+  membersOf,
+  type MemberState,
+} from '../../status/members.js';
 import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 import { formatSize } from '../format.js';
 import { alignColumns, clip, lineWidth } from '../layout.js';
@@ -58,6 +65,7 @@ function stateCells(report: ReachableStatus | undefined): string[] {
 }
 
 function stateOf(report: ReachableStatus): string {
+  if (hasHangingDisk({ report })) return 'disk hangs';
   if (hasFullDisk({ report })) return 'disk full';
   if (isCatchingUp(report)) return 'catching up';
   return report.serving ? 'serving' : 'not serving';

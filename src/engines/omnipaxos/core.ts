@@ -30,6 +30,8 @@ export interface OmnipaxosCoreOptions {
   readonly hasSpace: () => boolean;
   /** Default: it may. */
   readonly mayLead?: (() => boolean) | undefined;
+  /** Whether a follower may take entries. Default: it may. */
+  readonly mayAccept?: (() => boolean) | undefined;
 }
 
 /** The role of a replica as clients see it. */
@@ -61,7 +63,7 @@ export class OmnipaxosCore {
   readonly #connected = new Set<ReplicaId>();
 
   constructor(options: OmnipaxosCoreOptions) {
-    const { me, peers, hasSpace, step } = options;
+    const { me, peers, hasSpace, step, mayAccept = () => true } = options;
     const epoch = options.epochs.current;
     const log = new AcceptedLog(options.log);
     const isConnected = (peer: ReplicaId): boolean => this.#connected.has(peer);
@@ -71,7 +73,7 @@ export class OmnipaxosCore {
     this.#step = step;
     this.#election = new Election({ me, epoch, promised: log.promised });
     this.#sequencePaxos = new SequencePaxos(
-      { me, peers, epoch, log, step, hasSpace, isConnected },
+      { me, peers, epoch, log, step, hasSpace, mayAccept, isConnected },
       this.#election,
     );
     this.#heartbeats = new Heartbeats(me, this, this.#election, step);

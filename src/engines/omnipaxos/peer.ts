@@ -35,6 +35,10 @@ export interface OmnipaxosPeerOptions {
   readonly voteGuard?: VoteGuard;
   /** While it returns false, the peer is no candidate. */
   readonly mayLead?: () => boolean;
+  /** While it returns false, a leader appends nothing. */
+  readonly mayPropose?: () => boolean;
+  /** While it returns false, a follower takes no entries. It still promises, and so learns of a new leader. */
+  readonly mayAccept?: () => boolean;
   /** While it returns true, the peer promises and accepts nothing, as if its disk were full. */
   readonly isSaturated?: () => boolean;
   readonly clock: Clock;
@@ -79,6 +83,7 @@ export class OmnipaxosPeer {
   readonly #checks: MessageChecksOptions;
   readonly #connections: PeerConnections;
   readonly #journal: Journal<OmnipaxosRecord>;
+  readonly #mayPropose: () => boolean;
   readonly #ticker: Ticker;
   readonly #roundLength: RoundLength;
   readonly #pendingVotes: PendingVotes;
@@ -102,6 +107,7 @@ export class OmnipaxosPeer {
     this.electionTimeoutMs = options.electionTimeoutMs;
     this.isRecovered = recovered !== undefined;
     this.#journal = journal;
+    this.#mayPropose = options.mayPropose ?? (() => true);
     this.#trace = trace;
     this.#onFatalError = options.onFatalError ?? crashProcess;
     this.#unapplied = new Map(recovered?.unapplied);
@@ -113,6 +119,7 @@ export class OmnipaxosPeer {
       step: this.#step,
       mayVote: () => voteGuard.canVote && !this.#closed,
       mayLead: options.mayLead,
+      mayAccept: options.mayAccept,
       hasSpace: () => journal.hasSpace && options.isSaturated?.() !== true,
     });
     this.#fanout = new Fanout({
@@ -177,11 +184,12 @@ export class OmnipaxosPeer {
   }
 
   /**
-   * Appends values with one sync and one message for each follower. Returns how many were appended: none unless this replica leads,
-   * and none beyond the end of its epoch.
+   * Appends values with one sync and one message for each follower. Returns how many were appended: none unless this replica leads
+   * and may propose, and none beyond the end of its epoch.
    * @param waiting the replicas that wait for these values, by default all. The others may receive them a few milliseconds later.
    */
   startRound(values: readonly Uint8Array[], waiting?: readonly ReplicaId[]): number {
+    if (!this.#mayPropose()) return 0;
     const core = this.#core;
     let count = this.leadership.kind === 'leading' ? values.length : 0;
     while (count > 0 && !core.isInEpoch(core.log.acceptedEnd + count - 1)) count -= 1;

@@ -34,7 +34,7 @@ import type {
 import { followerTimeoutTicks, type Leading, type Phase, type Preparing } from './phase.js';
 import type { Step } from './step.js';
 
-export type SequencePaxosOptions = Omit<LeaderContext, 'nextSync'>;
+export type SequencePaxosOptions = Omit<LeaderContext, 'nextSync'> & { readonly mayAccept: () => boolean };
 
 type Reply = Extract<SequencePaxosMessage, { kind: 'promise' | 'page-received' | 'accepted' | 'confirmed' }>;
 
@@ -48,6 +48,7 @@ export class SequencePaxos {
   readonly #election: Election;
   readonly #log: AcceptedLog;
   readonly #step: Step;
+  readonly #mayAccept: () => boolean;
   /** The highest ballot in a refusal. Only used to redirect clients. */
   #higherBallotSeen: Ballot | undefined;
 
@@ -63,6 +64,7 @@ export class SequencePaxos {
     this.#election = election;
     this.#log = options.log;
     this.#step = options.step;
+    this.#mayAccept = options.mayAccept;
   }
 
   /** Whether a peer has promised a higher ballot than this leader's. */
@@ -234,6 +236,7 @@ export class SequencePaxos {
     } else if (phase.kind === 'recovering') {
       this.phase = { ...phase, retryInTicks: phase.retryInTicks - 1 };
       if (phase.retryInTicks > 1 || leader === undefined || !this.#context.hasSpace()) return;
+      if (!this.#mayAccept()) return;
       this.phase = requestPrepare(this.#step, leader, this.#log);
     }
   }
@@ -247,17 +250,28 @@ export class SequencePaxos {
     }
     if (ballot.replica !== from || (order > 0 && !this.#context.hasSpace())) return;
     this.#election.onPrepareReceived(from, ballot);
+    // Each repeated promise would wait for the disk too.
+    if (order === 0 && this.#leaveUnlessAccepting()) return;
     this.phase = onPrepare(this.#context, from, message);
   }
 
   #handleAcceptSync(from: ReplicaId, message: AcceptSync): void {
     if (this.#hasOtherBallot(from, message.ballot) || this.phase.kind !== 'promised') return;
+    if (this.#leaveUnlessAccepting()) return;
     this.phase = onAcceptSync(this.#context, this.phase, from, message);
   }
 
   #handleAcceptDecide(from: ReplicaId, message: AcceptDecide): void {
     if (this.#hasOtherBallot(from, message.ballot) || this.phase.kind !== 'following') return;
+    if (message.values.length > 0 && this.#leaveUnlessAccepting()) return;
     this.phase = onAcceptDecide(this.#context, this.phase, from, message);
+  }
+
+  /** Stops following if no entries may be taken, and returns true then. A later tick asks the leader for what was missed. */
+  #leaveUnlessAccepting(): boolean {
+    if (this.#mayAccept()) return false;
+    this.phase = recovering;
+    return true;
   }
 
   #handleConfirm(from: ReplicaId, { ballot, number }: Confirm): void {

@@ -13,6 +13,7 @@ import { StateFiles } from '../../storage/state-files.js';
 import { initialHardState } from '../../storage/wal/hard-state.js';
 import { logRecord } from '../../storage/wal/record.js';
 import { WriteAheadLog, type LogOptions, type RecoveredLog } from '../../storage/wal/write-ahead-log.js';
+import { WatchedDisk } from '../../storage/watched-disk.js';
 import {
   checkIdentity,
   DirectoryMismatch,
@@ -52,6 +53,7 @@ export interface DataDirectory extends Pick<
   DirectoryIdentity,
   'clusterId' | 'directoryId' | 'initialStateVersion'
 > {
+  readonly disk: WatchedDisk;
   readonly log: WriteAheadLog;
   /** A replica drops the records once it is open, so that a truncation frees their memory. */
   recovered: RecoveredLog;
@@ -60,6 +62,8 @@ export interface DataDirectory extends Pick<
   readonly backlog: BacklogFiles;
   readonly quarantine: QuarantineMarker;
 }
+
+type WatchedOptions = DirectoryOptions & Pick<DataDirectory, 'disk'>;
 
 const nothingRecovered = (log: WriteAheadLog): RecoveredLog => ({
   records: [],
@@ -74,7 +78,8 @@ const nothingRecovered = (log: WriteAheadLog): RecoveredLog => ({
  * after it creates the log. A crash in between leaves a directory that has never voted and can be initialized again.
  * @throws DirectoryMismatch, StorageDamage
  */
-export async function openDataDirectory(options: DirectoryOptions): Promise<DataDirectory> {
+export async function openDataDirectory(given: DirectoryOptions): Promise<DataDirectory> {
+  const options = { ...given, disk: new WatchedDisk(given.disk) };
   const { disk, expected } = options;
   const identity = await storedIdentity(disk);
   if (identity === undefined) {
@@ -109,7 +114,7 @@ async function rejectForeignFiles(disk: Disk): Promise<void> {
 }
 
 /** Writes the identity of a new directory and creates its log. */
-async function initialize(options: DirectoryOptions): Promise<DataDirectory> {
+async function initialize(options: WatchedOptions): Promise<DataDirectory> {
   const { disk, random, expected, newClusterId } = options;
   const identity: DirectoryIdentity = {
     phase: options.initialSnapshot === undefined ? 'being-born' : 'being-restored',
@@ -147,11 +152,12 @@ async function installInitialState(
 }
 
 async function openedDirectory(
-  { disk, trace }: DirectoryOptions,
+  { disk, trace }: WatchedOptions,
   { clusterId, directoryId, initialStateVersion }: DirectoryIdentity,
   log: WriteAheadLog,
   recovered: RecoveredLog,
 ): Promise<DataDirectory> {
+  disk.loadBytes = () => log.load.totalBytes;
   const names = await disk.list();
   const snapshots = await SnapshotFiles.open(disk, trace, names);
   const stateFiles = new StateFiles(disk, names, trace);
@@ -161,6 +167,7 @@ async function openedDirectory(
     clusterId,
     directoryId,
     initialStateVersion,
+    disk,
     log,
     recovered,
     snapshots,

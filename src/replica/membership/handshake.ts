@@ -58,6 +58,12 @@ export interface HandoverRequest {
   readonly round: number;
 }
 
+export interface DiskReport {
+  /** The longest recent wait for an operation. */
+  readonly waitMs: number;
+  readonly isHanging: boolean;
+}
+
 /** Exchanged between all replicas at a fixed interval, independent of the engine. */
 export interface Hello extends ClusterIdentity {
   /** The sender's address for clients; undefined if it sends none. */
@@ -75,6 +81,8 @@ export interface Hello extends ClusterIdentity {
   readonly checkpoint: Checkpoint | undefined;
   readonly reportedPeers: readonly ReportedPeer[];
   readonly isDiskFull: boolean;
+  /** Absent if the sender has not waited for its disk, or is of a release that does not report it. */
+  readonly disk?: DiskReport | undefined;
   /** The sender, and the peers that it reaches, with their present addresses. */
   readonly reachedMembers: readonly Member[];
   /** The voters without contact to the sender for longer than the policy of the cluster allows. */

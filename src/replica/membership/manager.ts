@@ -41,7 +41,7 @@ export interface MembershipManagerOptions {
   /** How many other replicas act before this one. */
   readonly precedence: () => number;
   readonly isServing: () => boolean;
-  readonly isDiskFull: (id: ReplicaId) => boolean;
+  readonly cannotWrite: (id: ReplicaId) => boolean;
   readonly unreachableReason: (id: ReplicaId) => string;
   readonly clock: Clock;
   readonly closing: CancelSignal;
@@ -77,7 +77,7 @@ export class MembershipManager {
       registry,
       membership: () => state.membership,
       isAvailable: () => state.version.hasMembership,
-      isDiskFull: options.isDiskFull,
+      cannotWrite: options.cannotWrite,
       unreachableReason: options.unreachableReason,
       changedAt: () => this.#changedAt,
       propose,

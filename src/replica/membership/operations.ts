@@ -42,7 +42,7 @@ export interface MemberOperationsOptions extends CompletionOptions {
   readonly propose: (command: MemberCommand, signal: CancelSignal) => Promise<Result>;
   readonly readBarrier: (signal: CancelSignal) => Promise<void>;
   readonly identity: Omit<JoinedCluster, 'replica' | 'members'>;
-  readonly isDiskFull: (id: ReplicaId) => boolean;
+  readonly cannotWrite: (id: ReplicaId) => boolean;
   /** Empty unless a running replica cannot be called. */
   readonly unreachableReason: (id: ReplicaId) => string;
 }
@@ -258,8 +258,8 @@ export class MemberOperations {
 
   /** A learner with a full disk may follow in memory, but could not vote. Neither could one that only calls the others. */
   isPromotable(id: ReplicaId): boolean {
-    const { isDiskFull, unreachableReason } = this.#options;
-    return this.isCurrent(id) && !isDiskFull(id) && unreachableReason(id) === '';
+    const { cannotWrite, unreachableReason } = this.#options;
+    return this.isCurrent(id) && !cannotWrite(id) && unreachableReason(id) === '';
   }
 
   /** Whether a replica was in contact lately, knows the present members, and has nearly everything that is decided. */

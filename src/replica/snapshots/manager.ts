@@ -33,6 +33,7 @@ export interface SnapshotManagerOptions {
   readonly missingThrough: Slot | undefined;
   /** A peer without contact for longer than this counts as unreachable. */
   readonly peerTimeoutMs: number;
+  readonly diskHealth: { readonly isHanging: boolean; readonly isWithdrawn: boolean };
   readonly clock: Clock;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
@@ -89,7 +90,9 @@ export class SnapshotManager {
       backlog,
       isAheadOfLog: () => logReceiver.isAhead,
     });
-    options.state.isCongested = (isLong) => this.#compactor.isCongested(isLong);
+    // Fetched slots bypass the log, and so the limit of what waits for the disk.
+    const mustPauseFetch = (): boolean => logReceiver.isAhead && options.diskHealth.isHanging;
+    options.state.isCongested = (isLong) => this.#compactor.isCongested(isLong) || mustPauseFetch();
     options.state.makeRoom = () => this.#compactor.makeRoom();
   }
 
@@ -132,6 +135,7 @@ export class SnapshotManager {
     if (missingThrough !== undefined && (log.applied ?? -1) < missingThrough) {
       return `replica ${registry.me} has no state yet`;
     }
+    if (this.#options.diskHealth.isWithdrawn) return `the disk of replica ${registry.me} hangs`;
     const { disputed } = divergenceDetector;
     if (disputed === undefined) return undefined;
     return `the replicas differ at slot ${disputed}, and no majority shares the state of replica ${registry.me}`;

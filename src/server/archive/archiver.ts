@@ -11,6 +11,7 @@ import { errorMessage } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { rootGroup } from '../../state/shards/map.js';
+import type { BackupWatch } from '../backup-watch.js';
 import { Appender } from './appender.js';
 import { listFiles, suffixes } from './names.js';
 import { PendingFrame } from './pending.js';
@@ -31,6 +32,7 @@ export interface ArchiverOptions {
   readonly owner: string;
   readonly replica: Pick<Replica, 'group' | 'identity' | 'registry' | 'view'>;
   readonly logger: Logger;
+  readonly watch: BackupWatch;
   /** Whether this replica saves the backups of the cluster now. */
   readonly isActive: () => boolean;
 }
@@ -245,7 +247,7 @@ export class Archiver {
   }
 
   #exclusively<Value>(work: () => Promise<Value>): Promise<Value> {
-    const result = this.#queue.then(work);
+    const result = this.#queue.then(() => this.options.watch.track(work));
     this.#queue = result.catch(() => undefined);
     return result;
   }

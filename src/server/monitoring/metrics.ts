@@ -17,6 +17,7 @@ import type { ReadView } from '../../state/read-view.js';
 export interface MetricSources extends EtcdMetricSources {
   readonly feed?: { readonly heldMs: number } | undefined;
   readonly backups: Backups | undefined;
+  readonly diskHealth?: { readonly isHanging: boolean; readonly waitMs: number } | undefined;
   readonly tls: Pick<ReplicaTls, 'clients' | 'peers'>;
 }
 
@@ -186,7 +187,7 @@ const quotaMetrics = ({ limits }: Space, view: ReadView): Family[] => [
   gauge('synod_no_space_alarm', 'Whether the alarm NOSPACE rejects writes.', limits && hasAlarm(limits)),
 ];
 
-const diskMetrics = ({ storage }: ReplicaStatus, { times, disk }: MetricSources): Family[] => [
+const diskMetrics = ({ storage }: ReplicaStatus, { times, disk, diskHealth }: MetricSources): Family[] => [
   histogram('synod_sync_seconds', 'Time to write and sync a log frame.', times.syncMs),
   gauge(
     'synod_sync_running_seconds',
@@ -199,6 +200,16 @@ const diskMetrics = ({ storage }: ReplicaStatus, { times, disk }: MetricSources)
     'synod_disk_full',
     'Whether writes are rejected because the disk is full.',
     storage?.hasSpace === false,
+  ),
+  gauge(
+    'synod_disk_hanging',
+    'Whether an operation in the data directory hangs.',
+    diskHealth?.isHanging === true,
+  ),
+  gauge(
+    'synod_disk_wait_seconds',
+    'Age of the oldest running operation in the data directory.',
+    (diskHealth?.waitMs ?? 0) / 1000,
   ),
   gauge('synod_disk_free_bytes', 'Available space for the data directory.', disk?.freeBytes),
   gauge('synod_disk_size_bytes', 'Size of the file system of the data directory.', disk?.sizeBytes),
@@ -219,6 +230,11 @@ const backupMetrics = ({ backups }: MetricSources): Family[] => [
     'synod_archive_timestamp_seconds',
     'Latest time to which the archive can restore, in seconds since the Unix epoch.',
     backups?.archiver && backups.archiver.lastMs / 1000,
+  ),
+  gauge(
+    'synod_backup_hanging',
+    'Whether an operation in the backup directory hangs.',
+    backups?.watch.isHanging,
   ),
   counter('synod_backup_failures_total', 'Total number of scheduled backups that failed.', backups?.failures),
 ];

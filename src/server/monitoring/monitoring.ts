@@ -31,6 +31,7 @@ export class Monitoring {
   readonly calls = new CallCounters();
   readonly times = new LogTimes();
   backups: MetricSources['backups'];
+  diskHealth: MetricSources['diskHealth'];
   #tracing: Tracing | undefined;
   /** One request at a time: each would block a thread while the disk hangs. */
   #diskSpace: Promise<MetricSources['disk']> | undefined;
@@ -67,6 +68,7 @@ export class Monitoring {
       ...sources,
       calls: this.calls,
       times: this.times,
+      diskHealth: this.diskHealth,
       backups: this.backups?.isResponsible === true ? this.backups : undefined,
       disk: await this.#measureDisk(),
     });

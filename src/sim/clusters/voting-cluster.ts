@@ -328,6 +328,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       directory,
       rebuild: false,
       stateMemoryBytes: this.#options.stateMemoryBytes,
+      diskQueueBytes: this.#options.diskQueueBytes,
       logLimits: this.#options.logLimits,
       checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
       slotLimitBytes: this.#options.slotLimitBytes,

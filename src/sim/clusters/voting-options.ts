@@ -22,7 +22,7 @@ export interface GroupOptions {
 
 export interface VotingClusterOptions extends Pick<
   ReplicaSettings,
-  'proposedLimits' | 'stateMemoryBytes' | 'slotLimitBytes'
+  'proposedLimits' | 'stateMemoryBytes' | 'slotLimitBytes' | 'diskQueueBytes'
 > {
   readonly engine: EngineName;
   readonly replicaCount: number;

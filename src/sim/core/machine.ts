@@ -19,6 +19,7 @@ export interface DiskLatency {
 const shortestSyncMs = 0.1;
 /** Share of slow syncs while a `slow-disk` fault is active. */
 const slowDiskFraction = 0.5;
+const hangPollMs = 100;
 
 /** A machine with a disk and at most one server process. */
 export class Machine {
@@ -33,6 +34,8 @@ export class Machine {
   readonly #latency: DiskLatency;
   /** Sync limits of the active `slow-disk` faults. */
   readonly #slowdowns: number[] = [];
+  /** The active `hung-disk` faults. */
+  readonly #hangs = new Set<{ readonly filePrefix: string }>();
   readonly #random: Random;
   #disk: SimulatedDisk;
   #process: SimulatedProcess | undefined;
@@ -59,6 +62,13 @@ export class Machine {
   slowSyncs(slowSyncLimitMs: number): () => void {
     this.#slowdowns.push(slowSyncLimitMs);
     return () => void this.#slowdowns.splice(this.#slowdowns.indexOf(slowSyncLimitMs), 1);
+  }
+
+  /** Blocks all operations on the files whose names begin like this, until the returned function is called. */
+  hangDisk(filePrefix = ''): () => void {
+    const hang = { filePrefix };
+    this.#hangs.add(hang);
+    return () => void this.#hangs.delete(hang);
   }
 
   /** Starts a new process on the disk as the previous process left it. */
@@ -107,6 +117,7 @@ export class Machine {
   #mount(process: SimulatedProcess): void {
     const { trace, time } = this.#simulation;
     this.#disk.beforeOperation = ({ kind, file, offset, bytes }) => {
+      if (this.#isHanging(file)) return this.#untilResponding(process, file);
       if (bytes !== undefined) {
         trace?.add(`${time.nowMs.toFixed(3)} ${process.name} writes ${file} ${offset} ${traceText(bytes)}`);
         return undefined;
@@ -115,6 +126,15 @@ export class Machine {
       trace?.add(`${time.nowMs.toFixed(3)} ${process.name} ${kind} ${file}`);
       return process.clock.sleep(this.adjustSyncMs(this.#syncMs()));
     };
+  }
+
+  #isHanging(file: string): boolean {
+    for (const { filePrefix } of this.#hangs) if (file.startsWith(filePrefix)) return true;
+    return false;
+  }
+
+  async #untilResponding({ clock }: SimulatedProcess, file: string): Promise<void> {
+    while (this.#isHanging(file)) await clock.sleep(hangPollMs);
   }
 
   #syncMs(): number {

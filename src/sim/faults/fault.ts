@@ -59,6 +59,8 @@ export type FaultKind =
   | { readonly kind: 'pause'; readonly victim: Victim }
   | { readonly kind: 'clock-jump'; readonly byMs: number; readonly victim: Victim }
   | { readonly kind: 'slow-disk'; readonly slowSyncLimitMs: number; readonly victim: Victim }
+  /** Blocks all operations on the files whose names begin with the prefix. */
+  | { readonly kind: 'hung-disk'; readonly filePrefix: string; readonly victim: Victim }
   /** Fails the next sync, which stops the server permanently. The supervisor restarts it. */
   | { readonly kind: 'sync-error'; readonly victim: Victim }
   | { readonly kind: 'full-disk'; readonly victim: Victim }
@@ -106,6 +108,8 @@ function describeKind(fault: FaultKind): string {
       return `clock jumps by ${fault.byMs.toFixed(0)} ms${describeVictim(fault.victim)}`;
     case 'slow-disk':
       return `syncs take up to ${fault.slowSyncLimitMs.toFixed(0)} ms${describeVictim(fault.victim)}`;
+    case 'hung-disk':
+      return `operations hang on the files ${fault.filePrefix}*${describeVictim(fault.victim)}`;
     case 'message-interference': {
       const { isLost, extraDelayMs } = fault.effect;
       return `every message "${fault.name}" ${isLost ? 'is lost' : `takes ${extraDelayMs.toFixed(0)} ms longer`}`;

@@ -175,6 +175,9 @@ export class Nemesis {
       case 'slow-disk':
         this.#endFault(fault, machine.slowSyncs(fault.slowSyncLimitMs));
         return true;
+      case 'hung-disk':
+        this.#endFault(fault, machine.hangDisk(fault.filePrefix));
+        return true;
       case 'sync-error':
         machine.injectedFaults.add('sync-error');
         machine.disk.failNextSync(new Error('EIO: i/o error, fdatasync'));

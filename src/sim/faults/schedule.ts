@@ -191,9 +191,19 @@ export function drawFaults(options: FaultScheduleOptions): Fault[] {
     };
   });
   if (changesMembers) faults[0] = { kind: 'change-members', atMs: 0, durationMs: safetyPhaseMs, seed: 0 };
-  const possible = engine === 'primary-backup' ? faults.map(withoutSyncMoment) : faults;
+  const possible = engine === 'primary-backup' ? faults.map(withoutSyncMoment) : faults.map(withHangs);
   const restricted = faultPolicy === 'within-fault-model' ? possible.map(withinFaultModel) : possible;
   return restricted.sort((one, other) => one.atMs - other.atMs);
+}
+
+const hangingPrefixes = ['', '', 'snapshot-', 'state-'];
+
+/** Turns every fourth slow disk into one that hangs, for long enough that the replica reacts. */
+function withHangs(fault: Fault): Fault {
+  if (fault.kind !== 'slow-disk' || fault.seed % 4 !== 0) return fault;
+  const { atMs, durationMs, seed } = fault;
+  const filePrefix = hangingPrefixes[(seed / 4) % hangingPrefixes.length] ?? '';
+  return { kind: 'hung-disk', filePrefix, victim: fault.victim, atMs, durationMs: 8 * durationMs, seed };
 }
 
 /** An engine without disks has no syncs to wait for. */

@@ -79,6 +79,8 @@ export function faultNote(injected: Fault, host = ''): Note | undefined {
         `The disk of ${name} takes up to ${injected.slowSyncLimitMs.toFixed(0)} ms to sync.`,
         rules.disk,
       );
+    case 'hung-disk':
+      return fault(`The disk of ${name} hangs.`, rules.disk);
     case 'sync-error':
       return fault(`The disk of ${name} will fail its next sync.`, rules.disk);
     case 'full-disk':

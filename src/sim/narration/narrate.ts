@@ -27,6 +27,7 @@ const lastingFaults: readonly Fault['kind'][] = [
   'degraded-network',
   'message-interference',
   'slow-disk',
+  'hung-disk',
   'change-members',
   'full-disk',
 ];

@@ -17,8 +17,18 @@ import { segmentName } from './segment-names.js';
 import type { SegmentWriter } from './segment-writer.js';
 
 const settled = Promise.resolve();
+/** The memory of the promises and messages that wait for an append, even for one without records. */
+const appendOverheadBytes = 1024;
+
+/** The memory of appends. */
+export interface LogLoad {
+  /** Of all since the start. */
+  readonly totalBytes: number;
+  readonly unsyncedBytes: number;
+}
 
 export class GroupCommit {
+  readonly load = { totalBytes: 0, unsyncedBytes: 0 };
   readonly #settings: LogSettings;
   readonly #writer: SegmentWriter;
   readonly #allocator: SegmentAllocator;
@@ -87,6 +97,7 @@ export class GroupCommit {
         return;
       }
       this.#queue.push(append);
+      this.#addLoad(append);
       if (urgency !== 'lazy') this.wake();
       else if (this.#lazyDueMs === undefined) {
         const { clock, lazyFlushMs } = this.#settings;
@@ -126,6 +137,16 @@ export class GroupCommit {
     this.wake();
     await this.#running;
     this.#rejectAll(this.noSpace());
+  }
+
+  #addLoad({ bytes }: PendingAppend): void {
+    this.load.totalBytes += bytes + appendOverheadBytes;
+    this.load.unsyncedBytes += bytes + appendOverheadBytes;
+  }
+
+  #complete(append: PendingAppend): void {
+    this.load.unsyncedBytes -= append.bytes + appendOverheadBytes;
+    append.resolve();
   }
 
   #rejectAll(error: Error): void {
@@ -178,7 +199,7 @@ export class GroupCommit {
   }
 
   #resolveEmpty(): void {
-    for (const append of this.#queue.takeEmpty()) append.resolve();
+    for (const append of this.#queue.takeEmpty()) this.#complete(append);
     this.#resetLazyDelay();
   }
 
@@ -201,7 +222,7 @@ export class GroupCommit {
   #acknowledge(draft: FrameDraft): void {
     if (this.#failure !== undefined) return;
     this.#inFlight = [];
-    for (const append of draft.appends) append.resolve();
+    for (const append of draft.appends) this.#complete(append);
     if (!this.#queue.isEmpty) this.wake();
   }
 

@@ -4,7 +4,7 @@ import type { Slot } from '../../replicated-log/ids.js';
 import { StorageFailure } from '../errors.js';
 import { syncDirectory } from '../file-operations.js';
 import type { Journal } from '../journal.js';
-import { GroupCommit } from './group-commit.js';
+import { GroupCommit, type LogLoad } from './group-commit.js';
 import type { HardState } from './hard-state.js';
 import { logSettings, type LogOptions, type LogSettings } from './options.js';
 import { recordBytes, type LogRecord } from './record.js';
@@ -98,6 +98,10 @@ export class WriteAheadLog implements Journal<LogRecord> {
   /** Bytes of records written by this process. */
   get bytesAppended(): number {
     return this.#writer.stats.payloadBytes;
+  }
+
+  get load(): LogLoad {
+    return this.#commit.load;
   }
 
   /** Totals since the start of this process. */

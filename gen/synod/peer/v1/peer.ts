@@ -166,6 +166,10 @@ export interface Hello {
   diskBytes: number;
   /** The sender proposes that only compactions drop history. */
   keepsHistory: boolean;
+  /** Longest time that the sender has recently waited for a disk operation. */
+  diskWaitMs: number;
+  /** An operation on the sender's disk does not complete. */
+  diskHanging: boolean;
 }
 
 /** RequestLimits contains the limits of a request of the etcd API. */
@@ -820,6 +824,8 @@ function createBaseHello(): Hello {
     successor: 0,
     diskBytes: 0,
     keepsHistory: false,
+    diskWaitMs: 0,
+    diskHanging: false,
   };
 }
 
@@ -903,6 +909,12 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.keepsHistory !== false) {
       writer.uint32(200).bool(message.keepsHistory);
+    }
+    if (message.diskWaitMs !== 0) {
+      writer.uint32(208).uint64(message.diskWaitMs);
+    }
+    if (message.diskHanging !== false) {
+      writer.uint32(216).bool(message.diskHanging);
     }
     return writer;
   },
@@ -1128,6 +1140,22 @@ export const Hello: MessageFns<Hello> = {
             }
 
             message.keepsHistory = reader.bool();
+            continue;
+          }
+          case 26: {
+            if (tag !== 208) {
+              break;
+            }
+
+            message.diskWaitMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 27: {
+            if (tag !== 216) {
+              break;
+            }
+
+            message.diskHanging = reader.bool();
             continue;
           }
         }
