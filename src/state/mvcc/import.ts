@@ -1,7 +1,6 @@
 import sortedBTree from 'sorted-btree';
 import { HashSum } from '../../runtime/hash.js';
 import { History, type HistoryLimits } from './history.js';
-import { oneKey } from './key-range.js';
 import { Leases } from './leases.js';
 import { compareKeys, initialCounters, VersionedStore } from './store.js';
 import { hashBytes, versionOf, type Version } from './version.js';
@@ -49,9 +48,8 @@ function adopt(store: VersionedStore, change: ImportedChange): void {
  * gets a substitute that no read can see.
  */
 function adoptPredecessor(store: VersionedStore, change: ImportedChange): void {
-  const [newest] = store.reader.steps(oneKey(change.key), undefined);
   // An earlier part of the revision has changed the key.
-  if (newest?.modRevision === change.modRevision) return;
+  if (store.changedAt(change.key) === change.modRevision) return;
   const modRevision = store.revision;
   const numbers =
     change.version === 0 ? { version: 1, createRevision: modRevision } : { version: change.version - 1 };

@@ -401,6 +401,11 @@ export class VersionedStore implements StoreCounters {
     else if (isTombstone(version)) this.#newest.delete(key);
   }
 
+  /** The revision of the last change of a key, which can be a deletion. Replicas can differ if that is before the history. */
+  changedAt(key: string): number | undefined {
+    return this.#newestOf(key)?.modRevision;
+  }
+
   /** For an import: the following changes join those of the last revision. `commit` must follow in the same turn. */
   reopen(changeCount: number): void {
     // Views keep the chunk without the new changes.
