@@ -161,6 +161,9 @@ class HistoryReader {
 
   /** Reads on for a slice of time. Returns whether the watchers have received everything. */
   advance(store: ReadView, history: WatchHistory, slices: TimeSlices): boolean {
+    // An import will add changes to the last revision, which the watchers would miss.
+    if (store.administration.importedPart !== undefined)
+      this.#skipCompacted(store.revision + 1, store.compactRevision);
     if (this.#revision < history.firstRevision)
       this.#skipCompacted(history.firstRevision, store.compactRevision);
     const { limitBytes } = store.requestMemory();

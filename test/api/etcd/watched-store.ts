@@ -6,6 +6,7 @@ import { WatchApi, type WatchStream } from '../../../src/api/etcd/watch.js';
 import { PartJoiner } from '../../../src/grpc-server/message-parts.js';
 import { fromBinaryString, toBinaryString } from '../../../src/runtime/bytes.js';
 import { Listeners } from '../../../src/runtime/events.js';
+import { initialAdministration } from '../../../src/state/administration.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { emptyStore } from '../../../src/state/mvcc/store.js';
@@ -21,6 +22,7 @@ export class WatchedStore {
   readonly identity = { clusterId: 'c', replica: 1, round: 1 };
   readonly stateChanged = new Listeners<[]>();
   versions = emptyStore({ historyBytes: 1e9, chunkBytes: 1000 });
+  administration = initialAdministration;
   readonly hasShortHistory = false;
   readonly #api;
   #isInstalling = false;
