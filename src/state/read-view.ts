@@ -82,6 +82,7 @@ export interface ViewSource {
 export class ReadView {
   #pinned: VersionedStore | undefined;
   #revision = 0;
+  #frozen: VersionReader | undefined;
   /** Where the history of the keys that will be read begins, if they have moved here. */
   oldestRevision = 0;
 
@@ -212,6 +213,11 @@ export class ReadView {
     return this.#unchanged().frozen();
   }
 
+  /** From now on, `scan` ignores compactions and checks no revision. The caller must name only those that can be read now. */
+  freeze(): void {
+    this.#frozen = this.frozen();
+  }
+
   /** Reads again what a `scan` of the same turn reads. Undefined for a store in memory, whose versions a request only refers to. */
   laterReader(revision: number): LaterReader | undefined {
     const store = this.#at(revision);
@@ -268,10 +274,10 @@ export class ReadView {
     isDone?: () => boolean,
     needsValues?: () => boolean,
   ): Promise<CountKeys | undefined> {
-    const store = this.#at(revision);
     const slices = new TimeSlices(this.clock);
     // A single key needs no pause.
-    const reader = range.end === undefined ? store.reader : store.frozen();
+    const reader =
+      this.#frozen ?? (range.end === undefined ? this.#at(revision).reader : this.#at(revision).frozen());
     const ahead = new ReadAhead(false);
     let longestKeyBytes = uncountedKeyBytes;
     for (const version of reader.liveSteps(range, { revision }, ahead)) {

@@ -11,6 +11,7 @@ import { layoutOf } from '../../state/shards/restore.js';
 import { allKeys, endless } from '../../state/shards/spans.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { VersionedTexts } from '../../state/versioned-texts.js';
+import { renewalIntervalMs } from './backup-views.js';
 import { notSent } from './group-stream.js';
 import { highestRevision, versionFromWire, type GroupQueries } from './queries.js';
 
@@ -55,6 +56,46 @@ async function* pagesAt(
   }
 }
 
+/** Keeps the revision of a backup readable in all groups; see backup-views.ts. */
+class KeptRevision {
+  readonly #id: string;
+  #renewedMs = -Infinity;
+
+  constructor(
+    private readonly queries: GroupQueries,
+    private readonly revision: number,
+  ) {
+    this.#id = queries.local.options.settings.random.hex(16);
+  }
+
+  /** Also closes the revision. @throws CallError */
+  async renewIfDue(signal: CancelSignal): Promise<void> {
+    const { clock } = this.queries.local;
+    if (clock.now() < this.#renewedMs + renewalIntervalMs) return;
+    await this.#probe(false, signal);
+    this.#renewedMs = clock.now();
+  }
+
+  /** A group that misses this releases the revision a little later. */
+  release(): void {
+    this.#probe(true, this.queries.local.options.closing).catch(() => undefined);
+  }
+
+  async #probe(isOver: boolean, signal: CancelSignal): Promise<void> {
+    const { queries, revision } = this;
+    const probe = {
+      revision,
+      kind: { $case: 'probe', value: false },
+      backup: { id: this.#id, isOver },
+    } as const;
+    await queries.visit(
+      [allKeys],
+      (span) => queries.ask(span.group, { $case: 'span', value: { ...probe, span } }, signal),
+      signal,
+    );
+  }
+}
+
 /** Closes one revision in all groups (S16), and returns their keys at that revision. @throws CallError */
 export async function readAllGroups(
   replica: ServiceBackend,
@@ -67,7 +108,8 @@ export async function readAllGroups(
   const revision = highestRevision(
     await queries.askAll([allKeys], 0, { $case: 'probe', value: true }, signal),
   );
-  await queries.askAll([allKeys], revision, { $case: 'probe', value: false }, signal);
+  const kept = new KeptRevision(queries, revision);
+  await kept.renewIfDue(signal);
   // The lease of each key has been granted by now.
   await replica.frontend.read(false, { signal });
   const { view } = options.state.snapshot();
@@ -84,7 +126,10 @@ export async function readAllGroups(
         for (const { lease } of versions)
           if (lease !== undefined && store.leases.get(lease) === undefined) store.leases.renew(lease, 1);
         yield versions;
+        await kept.renewIfDue(signal);
       }
+      // The values are read last.
+      if (hasValues) kept.release();
     },
     rest: () => ({ ...view, administration, store: new VersionedTexts(store).snapshot() }),
   };

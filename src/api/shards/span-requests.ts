@@ -23,6 +23,7 @@ import type { KeyValueApi } from '../etcd/kv.js';
 import { encodeRange } from '../etcd/range-encoding.js';
 import { rangeOf } from '../etcd/range.js';
 import type { WatchFeed } from '../etcd/watch-feed.js';
+import { BackupViews } from './backup-views.js';
 import { checkServed } from './placement.js';
 import { noResponse } from './queries.js';
 import { SpanChanges } from './span-changes.js';
@@ -34,6 +35,7 @@ const versionOverheadBytes = 512;
 /** Executes this group's part of a request over several groups. */
 export class SpanRequests {
   readonly #changes: SpanChanges;
+  readonly #backups: BackupViews;
 
   constructor(
     private readonly tasks: TaskRunner,
@@ -42,6 +44,7 @@ export class SpanRequests {
     feed: WatchFeed,
   ) {
     this.#changes = new SpanChanges(local, feed);
+    this.#backups = new BackupViews(local.clock, local.options.closing);
   }
 
   /** @throws CallError, StoreRefused */
@@ -52,7 +55,7 @@ export class SpanRequests {
   }
 
   async #execute(
-    { span, revision, kind }: SpanRequest,
+    { span, revision, kind, backup }: SpanRequest,
     signal: CancelSignal,
     memory: RequestMemory | undefined,
   ): Promise<Uint8Array | MessageInParts> {
@@ -72,6 +75,8 @@ export class SpanRequests {
       SpanResponse.encode({ ...noResponse, ...fields }).finish();
     switch (kind.$case) {
       case 'probe':
+        if (backup?.isOver === true) this.#backups.release(backup.id);
+        else if (backup !== undefined) this.#backups.renew(backup.id, revision, view);
         return respond({ revision: view.revision, compactRevision: view.compactRevision });
       case 'range': {
         const request = parseField(() => RangeRequest.decode(kind.value));
@@ -89,8 +94,11 @@ export class SpanRequests {
         if (cursor === undefined) throw invalidArgument('BAD_REQUEST', 'the request has no cursor');
         return respond(await this.#changes.page({ view, span, oldest }, cursor, hasPrevious));
       }
-      case 'page':
-        return respond(await pageOf(view, span, revision, kind.value));
+      case 'page': {
+        const kept =
+          revision < view.compactRevision ? this.#backups.find(keyRangeOf(span), revision) : undefined;
+        return respond(await pageOf(kept ?? view, span, revision, kind.value));
+      }
       case 'keysOfLease':
         return view.leaseReads.run(() => {
           if (signal.aborted) throw new GroupUnavailable('the request was cancelled');

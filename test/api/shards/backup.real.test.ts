@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { SnapshotServiceService } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { exitCodes } from '../../../src/cli/errors.js';
 import { startReplica } from '../../../src/index.js';
 import { restoreSnapshot } from '../../../src/server/snapshot-save-restore.js';
@@ -86,6 +87,23 @@ describe('a backup of several groups', () => {
       { backups: { directory: directory.path, intervalMs: 1500, keep: 1000 } },
     ).finally(() => directory.remove());
   });
+
+  it('keeps its revision while the groups compact', () =>
+    withGroups(async (groups, at) => {
+      const client = at(1);
+      // The stream must not fit into the buffers of its connection.
+      for (let number = 0; number < 24; number += 1) await client.put(put(`plain${number}`, 'x'.repeat(1e6)));
+      await client.put(put('t/a/1', 'saved value'));
+      const chunks = [];
+      for await (const { chunk } of client.stream(SnapshotServiceService.save, {})) {
+        if (chunks.push(chunk!.content) > 1) continue;
+        await client.put(put('t/a/1', 'later value'));
+        const { revision } = (await client.put(put('t/a/1', 'later value'))).header!;
+        await client.compact({ revision, physical: true });
+      }
+      const saved = Buffer.concat(chunks);
+      expect([saved.includes('saved value'), saved.includes('later value')]).to.deep.equal([true, false]);
+    }));
 
   it('restores above the revisions of 10^9 later writes by default', () =>
     withGroups(async (groups, at) => {

@@ -188,6 +188,8 @@ export interface SpanRequest {
     /** Asks for the next events of a large revision. */
     { $case: "events"; value: SpanRequest_Events }
     | undefined;
+  /** With a probe. Earlier releases ignore it. */
+  backup?: RunningBackup | undefined;
 }
 
 export interface SpanRequest_Changes {
@@ -202,6 +204,13 @@ export interface SpanRequest_Changes {
 export interface SpanRequest_Events {
   cursor: RevisionCursor | undefined;
   hasPrevious: boolean;
+}
+
+/** RunningBackup asks a replica to serve pages at the revision despite compactions, for about 30 s. */
+export interface RunningBackup {
+  id: string;
+  /** The backup needs no further page. */
+  isOver: boolean;
 }
 
 export interface SpanResponse {
@@ -1169,7 +1178,7 @@ export const UsagePart: MessageFns<UsagePart> = {
 };
 
 function createBaseSpanRequest(): SpanRequest {
-  return { span: undefined, revision: 0, kind: undefined };
+  return { span: undefined, revision: 0, kind: undefined, backup: undefined };
 }
 
 export const SpanRequest: MessageFns<SpanRequest> = {
@@ -1202,6 +1211,9 @@ export const SpanRequest: MessageFns<SpanRequest> = {
       case "events":
         SpanRequest_Events.encode(message.kind.value, writer.uint32(98).fork()).join();
         break;
+    }
+    if (message.backup !== undefined) {
+      RunningBackup.encode(message.backup, writer.uint32(122).fork()).join();
     }
     return writer;
   },
@@ -1289,6 +1301,14 @@ export const SpanRequest: MessageFns<SpanRequest> = {
             }
 
             message.kind = { $case: "events", value: SpanRequest_Events.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.backup = RunningBackup.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -1425,6 +1445,63 @@ export const SpanRequest_Events: MessageFns<SpanRequest_Events> = {
             }
 
             message.hasPrevious = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRunningBackup(): RunningBackup {
+  return { id: "", isOver: false };
+}
+
+export const RunningBackup: MessageFns<RunningBackup> = {
+  encode(message: RunningBackup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.isOver !== false) {
+      writer.uint32(16).bool(message.isOver);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RunningBackup {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRunningBackup();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isOver = reader.bool();
             continue;
           }
         }
