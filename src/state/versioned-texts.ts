@@ -3,7 +3,7 @@ import { unlimited } from './mvcc/key-range.js';
 import type { StoreCounters, VersionedStore } from './mvcc/store.js';
 import { appendBytes, hashBytes, valueOf, type HashedBytes, type Version } from './mvcc/version.js';
 import { chainHash } from './fnv.js';
-import { valueLimitBytes } from './limits.js';
+import { copiedValueLimitBytes, valueLimitBytes } from './limits.js';
 import type { GetOperation, Result, WriteResult } from './operation.js';
 import type { StoreSnapshot } from './snapshot/format.js';
 import { storeChunks } from './snapshot/store-chunks.js';
@@ -39,6 +39,18 @@ function readText(key: string, version: Version): Result {
   return value === undefined ? notText(key) : { kind: 'get', value, found: true };
 }
 
+/** As `readText`, for a value that stays in the state file until the response is encoded. */
+function storedText(key: string, version: Version): Result {
+  if (textOf(version.value) === undefined) return notText(key);
+  return {
+    kind: 'get',
+    found: true,
+    get value(): string {
+      return textOf(version.value) ?? '';
+    },
+  };
+}
+
 /** Shorter values are decoded for each get. */
 const longValueBytes = 4096;
 
@@ -66,6 +78,7 @@ export class VersionedTexts implements StateStore {
   get({ key }: GetOperation): Result {
     const version = this.versions.get(utf8Of(key).text);
     if (version === undefined) return { kind: 'get', value: '', found: false };
+    if ((version.valueBytes ?? 0) > copiedValueLimitBytes) return storedText(key, version);
     if (version.value.length < longValueBytes) return readText(key, version);
     const result = this.#longResults.get(version)?.deref() ?? readText(key, version);
     this.#longResults.set(version, new WeakRef(result));

@@ -9,6 +9,7 @@ import {
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
+import { copiedValueLimitBytes } from '../../state/limits.js';
 import { readsRanges } from '../../state/long-reads.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
 import {
@@ -18,7 +19,7 @@ import {
   type TransactionOperation,
   type TransactionReply,
 } from '../../state/mvcc/transaction.js';
-import type { Version } from '../../state/mvcc/version.js';
+import { valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../call/task.js';
 import { checkDuplicates } from './duplicate-keys.js';
@@ -37,7 +38,7 @@ import {
   type EncodedReply,
   type RangeReply,
 } from './range-encoding.js';
-import { checkRange, checkStreamedRange, rangeOf, Selection } from './range.js';
+import { checkRange, checkStreamedRange, rangeOf, requestFor, Selection } from './range.js';
 import { checkOperations, checkPut } from './transaction-check.js';
 import {
   deletionTags,
@@ -82,14 +83,19 @@ export class KeyValueApi {
   }
 
   /** As `range`, for a request that has only a key. */
-  get(key: string): ReadTask<Uint8Array> {
+  get(key: string): ReadTask<Encoded> {
     return {
       kind: 'read',
       ranges: [oneKey(key)],
       isSerializable: false,
       revision: 0,
       isRange: true,
-      respond: (view, revision) => encodeKey(this.#headers.encodedAt(revision), view.get(key, revision)),
+      respond: (view, revision) => {
+        const version = view.get(key, revision);
+        if (version !== undefined && valueBytesOf(version) > copiedValueLimitBytes)
+          return this.range(requestFor(oneKey(key))).respond(view, revision);
+        return encodeKey(this.#headers.encodedAt(revision), version);
+      },
     };
   }
 
