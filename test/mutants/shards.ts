@@ -320,6 +320,11 @@ export const shardMutants: readonly Mutant[] = [
     'response.revision >= revision',
     'true',
   ]),
+  testedBy('api/shards/copy-memory')('read-without-room', 'S29: a read without room drops its response', [
+    'api/shards/relay',
+    'response.isHeld && share.tryGrow(bytes)',
+    'true',
+  ]),
   ofReads('progress-of-the-stream', 'S21: progress belongs to a watch', [
     'api/etcd/watch',
     'this.#watches.size === 1 ? watchId : watch.id',

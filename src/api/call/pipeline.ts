@@ -141,11 +141,12 @@ export function endpointOf(method: Method, access: AccessControl | undefined): E
 }
 
 /** Calls a unary method without a transport. @throws CallError */
-export const callUnary = (
+export const replyOfUnary = (
   endpoint: Extract<Endpoint, { readonly kind: 'unary' }>,
   request: Buffer,
   context: MethodContext,
-): Promise<Uint8Array | MessageInParts> =>
-  new Promise<Reply>((resolve, reject) => endpoint.handle(request, context, resolve, reject)).then(
-    encodeReply,
-  );
+): Promise<Reply> => new Promise((resolve, reject) => endpoint.handle(request, context, resolve, reject));
+
+/** As `replyOfUnary`, and encodes the response. */
+export const callUnary = (...call: Parameters<typeof replyOfUnary>): Promise<Uint8Array | MessageInParts> =>
+  replyOfUnary(...call).then(encodeReply);

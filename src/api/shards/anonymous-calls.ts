@@ -6,7 +6,7 @@
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { MethodContext } from '../call/context.js';
-import { callUnary } from '../call/pipeline.js';
+import { replyOfUnary } from '../call/pipeline.js';
 import { notSent } from './group-stream.js';
 import type { ExecuteQuery, Query } from './queries.js';
 
@@ -16,8 +16,8 @@ const refusal = (): CallError => notSent('the other group has enabled authentica
 const noConnection = {};
 
 /** Executes such a call of a unary method that checks its clients. */
-export const callAnonymously: typeof callUnary = (endpoint, request, context) =>
-  callUnary(endpoint, request, { ...context, connection: noConnection }).catch((error: unknown) => {
+export const callAnonymously: typeof replyOfUnary = (endpoint, request, context) =>
+  replyOfUnary(endpoint, request, { ...context, connection: noConnection }).catch((error: unknown) => {
     throw error instanceof CallError && error.reason === 'INVALID_CREDENTIALS' ? refusal() : error;
   });
 

@@ -123,7 +123,7 @@ export class CopyShare {
   bytes = 0;
   /** When the client last took a part of the response. */
   takenMs = Infinity;
-  /** Whoever holds the data must let go of it then. */
+  /** The holder of the data must drop it when this aborts. */
   readonly ended = new Cancellation();
   #pool: CopyPool | undefined;
 

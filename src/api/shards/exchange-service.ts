@@ -1,4 +1,5 @@
 import {
+  GroupCall_Hold as Hold,
   GroupServiceService as service,
   type ExchangeRequest,
   type ExchangeResponse,
@@ -14,22 +15,18 @@ import { bufferOf } from '../../runtime/bytes.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import type { MethodContext } from '../call/context.js';
+import { encodeReply, type MethodContext, type Reply } from '../call/context.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { duplex, type Method } from '../method.js';
 import { shortResponseBytes } from './copy-memory.js';
-import { HeldResponses } from './held-responses.js';
+import { HeldResponses, smallerForm } from './held-responses.js';
 import { LocalResponse, responseLost } from './long-response.js';
 import { Elsewhere, NotHere } from './placement.js';
 
 /** A frame is sent when it reaches this size. Only a single request makes it much larger. */
 export const frameBytes = 1024 * 1024;
 
-export type ExecuteCall = (
-  call: GroupCall,
-  frame: ExchangeRequest,
-  context: MethodContext,
-) => Promise<Uint8Array | MessageInParts>;
+export type ExecuteCall = (call: GroupCall, frame: ExchangeRequest, context: MethodContext) => Promise<Reply>;
 
 const noBytes = Buffer.alloc(0);
 
@@ -133,7 +130,9 @@ class OpenCalls {
     const call: OpenCall = { ended: new Cancellation() };
     this.#calls.set(tag, call);
     try {
-      const response = await execute(call.ended);
+      // One barrier can release a thousand reads, so each is admitted or dropped before the next one is encoded.
+      const reply = encodeReply(await execute(call.ended));
+      const response = hold === Hold.WRITE ? smallerForm(reply) : reply;
       if (call.ended.aborted) return;
       const { length } = response;
       if (hold === undefined || length <= shortResponseBytes) {

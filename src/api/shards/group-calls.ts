@@ -19,7 +19,7 @@ import { reclaimProblem, unknownOrigin } from '../../state/shards/reclaim.js';
 import { keyRangeOf } from '../../state/shards/spans.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { MethodContext } from '../call/context.js';
-import { callUnary, endpointOf } from '../call/pipeline.js';
+import { replyOfUnary, endpointOf } from '../call/pipeline.js';
 import type { Method } from '../method.js';
 import { callAnonymously, executeAnonymously } from './anonymous-calls.js';
 import { checkSender, type ExecuteCall } from './exchange-service.js';
@@ -153,6 +153,6 @@ export function groupCalls(
     checkSender(group.local, frame);
     const method = (isAnonymous ? forUnchecked : byPath).get(path);
     if (method?.kind !== 'unary') throw invalidArgument('BAD_REQUEST', 'this method cannot be passed on');
-    return (isAnonymous ? callAnonymously : callUnary)(method, request, context);
+    return (isAnonymous ? callAnonymously : replyOfUnary)(method, request, context);
   };
 }

@@ -6,9 +6,15 @@ import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
 import type { MessageInParts } from '../../grpc-server/call.js';
 import type { Cancellation } from '../../runtime/cancellation.js';
 
-const limitBytes = { reads: 16 * 2 ** 20, writes: 64 * 2 ** 20 } as const;
+const limitBytes = { reads: 16 * 2 ** 20, writes: 128 * 2 ** 20 } as const;
 /** What a response that is not encoded yet can hold outside the memory that requests share. */
 const unencodedBytes = 256 * 1024;
+
+/** Encodes the response to a write at once if that takes less room, so that fewer are dropped. */
+export function smallerForm(response: Uint8Array | MessageInParts): Uint8Array | MessageInParts {
+  if (response instanceof Uint8Array || response.length > unencodedBytes) return response;
+  return Buffer.concat([...response.parts]);
+}
 
 /** The calls of one kind with their sizes, the oldest first. */
 class Waiting {
