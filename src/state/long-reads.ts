@@ -1,5 +1,6 @@
 import type { Clock } from '../runtime/clock.js';
 import { TimeSlices } from '../runtime/time-slices.js';
+import { memoryBytesOfKey } from './mvcc/chunk.js';
 import { visitEach, decide, type Decision, type Scan } from './mvcc/evaluator.js';
 import type { KeyRange } from './mvcc/key-range.js';
 import type { Position, VersionedStore } from './mvcc/store.js';
@@ -28,12 +29,16 @@ const isLong = (operation: TransactionOperation): boolean =>
 export const readsRanges = ({ compares, success, failure }: Transaction): boolean =>
   compares.some(hasRange) || success.some(isLong) || failure.some(isLong);
 
-/** As `replyOf`, but reads the ranges in slices. Changes and compactions between the slices do not affect the result. */
+/**
+ * As `replyOf`, but reads the ranges in slices. Changes and compactions between the slices do not affect the result.
+ * @param limitBytes it returns undefined if the ranges need more memory
+ */
 export async function replyInSlices(
   store: ReplySource,
   transaction: Transaction,
   outcome: Outcome,
   clock: Clock,
+  limitBytes = Infinity,
 ): Promise<TransactionReply | undefined> {
   const reads: { range: KeyRange; at: Position; versions: Version[] }[] = [];
   const reply = replyOf(store, transaction, outcome, (range, at) => {
@@ -44,8 +49,16 @@ export async function replyInSlices(
   if (reply === undefined || reads.length === 0) return reply;
   const reader = store.frozen();
   const slices = new TimeSlices(clock);
-  for (const { range, at, versions } of reads)
-    await slices.forEach(reader.liveSteps(range, at), (version) => version && versions.push(version));
+  let bytes = 0;
+  for (const { range, at, versions } of reads) {
+    for (const version of reader.liveSteps(range, at)) {
+      if (slices.isOver(version?.key.length)) await slices.pause();
+      if (version === undefined) continue;
+      versions.push(version);
+      bytes += memoryBytesOfKey(version.key.length);
+      if (bytes > limitBytes) return undefined;
+    }
+  }
   return reply;
 }
 

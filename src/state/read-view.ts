@@ -5,6 +5,7 @@ import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
 import { LeaseReads } from './lease-reads.js';
 import { evaluateInSlices, readsRanges, replyInSlices } from './long-reads.js';
+import { memoryBytesOfKey } from './mvcc/chunk.js';
 import { ReadAhead } from './mvcc/disk/read-ahead.js';
 import { RunningRead } from './mvcc/disk/running-read.js';
 import { evaluate } from './mvcc/evaluator.js';
@@ -27,7 +28,7 @@ import {
 } from './mvcc/transaction.js';
 import { liveBytesOf, type Version } from './mvcc/version.js';
 import { entryBytes } from './quota.js';
-import { rangesHeldBy, RequestMemory, type MemoryBudget } from './request-memory.js';
+import { rangeOperationsOf, RequestMemory, type MemoryBudget } from './request-memory.js';
 import type { ResponseHistory } from './response-history.js';
 import { footprintOf, hasRangeAt, readsLostHistory, servesTransaction } from './shards/ownership.js';
 import { movedReplyOf, ranElsewhere } from './shards/replies.js';
@@ -243,21 +244,27 @@ export class ReadView {
    */
   memoryCheck(transaction: Transaction, revealsKeys = true): (() => Promise<void>) | undefined {
     if (!readsRanges(transaction)) return undefined;
-    if (!revealsKeys && isLoneDeletion(transaction) && this.source.version?.defersDeletions === true)
-      return undefined;
+    const isDeferred = isLoneDeletion(transaction) && this.source.version?.defersDeletions === true;
+    if (isDeferred && !revealsKeys) return undefined;
     const { liveBytes = 0, keyCount = 0 } = this.source.versions ?? {};
     const memory = this.requestMemory();
     if (memory.limitBytes === Infinity) return undefined;
-    const ranges = [...rangesHeldBy(transaction)];
-    if (ranges.length * (liveBytes + entryBytes * keyCount) <= memory.limitBytes) return undefined;
+    const ranges = [...rangeOperationsOf(transaction)];
+    if (2 * ranges.length * (liveBytes + entryBytes * keyCount) <= memory.limitBytes) return undefined;
     return async () => {
       const [reader, at, slices] = [
         this.#pin().frozen(),
         { revision: this.revision },
         new TimeSlices(this.clock),
       ];
-      for (const range of ranges)
-        await slices.forEach(reader.liveSteps(range, at), (version) => version && memory.count(version));
+      for (const { kind, range } of ranges) {
+        const hasTombstones = kind === 'delete' && !isDeferred;
+        await slices.forEach(reader.liveSteps(range, at), (version) => {
+          if (version === undefined) return;
+          if (hasTombstones) memory.countBytes(memoryBytesOfKey(version.key.length));
+          memory.count(version);
+        });
+      }
     };
   }
 
@@ -368,7 +375,9 @@ export class ReadView {
     const { sharding } = this.administration;
     if ((sharding && ranElsewhere(sharding, transaction, outcome)) || this.#mayBePurged(transaction, outcome))
       return Promise.resolve(this.replyOf(transaction, outcome));
-    return replyInSlices(this.#sourceOf(transaction, outcome), transaction, outcome, this.clock);
+    // The ranges were counted before the write was proposed, possibly in a state that was far behind.
+    const limitBytes = 2 * this.requestMemory().limitBytes;
+    return replyInSlices(this.#sourceOf(transaction, outcome), transaction, outcome, this.clock, limitBytes);
   }
 
   /** Hashes what a read at `revision` can see. */

@@ -7,8 +7,7 @@ import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import { ReadExpired } from '../runtime/table.js';
 import { memoryBytesOf } from './mvcc/chunk.js';
-import type { KeyRange } from './mvcc/key-range.js';
-import type { Transaction } from './mvcc/transaction.js';
+import type { PutOperation, Taken, Transaction } from './mvcc/transaction.js';
 import type { Version } from './mvcc/version.js';
 
 /** A request needs more keys at once than fit into memory. */
@@ -148,10 +147,13 @@ export class RequestMemory {
   }
 }
 
-/** The ranges of several keys that either branch reads or deletes. */
-export function* rangesHeldBy({ success, failure }: Transaction): Generator<KeyRange> {
+/** The operations of either branch that read or delete several keys. */
+export function* rangeOperationsOf({
+  success,
+  failure,
+}: Transaction): Generator<Exclude<Taken, PutOperation>> {
   for (const operation of [...success, ...failure]) {
-    if (operation.kind === 'transaction') yield* rangesHeldBy(operation.transaction);
-    else if (operation.kind !== 'put' && operation.range.end !== undefined) yield operation.range;
+    if (operation.kind === 'transaction') yield* rangeOperationsOf(operation.transaction);
+    else if (operation.kind !== 'put' && operation.range.end !== undefined) yield operation;
   }
 }

@@ -1,7 +1,9 @@
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { readsRanges } from '../../state/long-reads.js';
-import { MemoryTaken, type RequestMemory } from '../../state/request-memory.js';
+import { isLoneDeletion } from '../../state/mvcc/transaction.js';
+import { MemoryTaken, rangeOperationsOf, type RequestMemory } from '../../state/request-memory.js';
+import { barrier } from './call.js';
 import { whenPermitted } from './permissions.js';
 import type { Attempt, Task, TaskStep } from './task.js';
 
@@ -10,10 +12,23 @@ import type { Attempt, Task, TaskStep } from './task.js';
  * counted before it is proposed, because every replica must then apply it. That reads its ranges, so the stage follows the permissions.
  */
 export function checkMemory(next: TaskStep): TaskStep {
-  return (attempt) => {
+  const check: TaskStep = (attempt) => {
     const memory = memoryFor(attempt);
     return memory === undefined ? next(attempt) : runWithin(memory, attempt, next);
   };
+  // A replica that is behind would count too few keys, and every replica would then run out of memory.
+  return (attempt) =>
+    holdsDeletedKeys(attempt.task)
+      ? barrier(attempt.call, attempt.tasks.replica).then(() => whenPermitted(attempt, check))
+      : check(attempt);
+}
+
+/** Whether a write deletes a range whose keys are all in memory at once, as tombstones or for the response. */
+function holdsDeletedKeys(task: Task<unknown>): boolean {
+  if (task.kind !== 'change' || task.operation.kind !== 'transaction') return false;
+  const { transaction } = task.operation;
+  if (!readsRanges(transaction) || (isLoneDeletion(transaction) && task.reveals.length === 0)) return false;
+  return [...rangeOperationsOf(transaction)].some(({ kind }) => kind === 'delete');
 }
 
 function memoryFor<Response>({ task, tasks }: Attempt<Response>): RequestMemory | undefined {

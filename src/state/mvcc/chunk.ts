@@ -18,9 +18,12 @@ export const memoryBytesOf = (version: Version): number =>
   version.key.length +
   (version.valueBytes === undefined ? version.value.length : 0);
 
+/** As `memoryBytesOf`, for a tombstone or a stored version. */
+export const memoryBytesOfKey = (keyBytes: number): number => changeBytes + versionBytes + keyBytes;
+
 /** Approximate memory of a change and of the stored version that it supersedes. Part of state version 15. */
 export const costOfChange = (keyBytes: number, valueBytes: number): number =>
-  2 * (changeBytes + versionBytes + keyBytes) + valueBytes;
+  2 * memoryBytesOfKey(keyBytes) + valueBytes;
 
 /** For a caller that uses a value many times: returns a version that has it in memory, unless it is long. */
 export function withShortValue(version: Version): Version {

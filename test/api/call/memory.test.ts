@@ -15,7 +15,7 @@ import { MemoryBudget } from '../../../src/state/request-memory.js';
 import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { FakeClock, turns } from '../../support/fake-clock.js';
-import { range, reads, remove, removes, txn } from '../etcd/etcd-client.js';
+import { puts, range, reads, remove, removes, txn } from '../etcd/etcd-client.js';
 
 const keyCount = 6000;
 
@@ -26,13 +26,18 @@ async function smallReplica() {
   await pair.keeper.commit();
   const clock = new FakeClock();
   const budget = new MemoryBudget(200 * keyCount, clock);
-  const view = () => new ReadView(pair.state, instantClock, budget);
+  const lag = { isBehind: false };
+  const view = () => new ReadView(lag.isBehind ? pair.newState() : pair.state, instantClock, budget);
   const identity = { clusterId: 'test', replica: replicaId(1), round: 1 };
   const proposals: unknown[] = [];
   const frontend = {
-    read: () => Promise.resolve(view()),
+    read: () => {
+      lag.isBehind = false;
+      return Promise.resolve(view());
+    },
     propose: (proposal: unknown) => {
       proposals.push(proposal);
+      lag.isBehind = false;
       return Promise.resolve({ kind: 'stored', outcome: { revision: 3, changes: 0, succeeded: [true] } });
     },
   };
@@ -55,7 +60,7 @@ async function smallReplica() {
     for (let round = 0; round < 5; round += 1) await turns();
   }
   const list = () => start(api.range(range('k', 'l', { sortOrder: RangeRequest_SortOrder.DESCEND })));
-  return { api, budget, proposals, start, pass, list };
+  return { api, lag, budget, proposals, start, pass, list };
 }
 
 const bytesOf = ({ outcome }: { outcome: unknown }) => Buffer.concat([...(outcome as EncodedReply).parts]);
@@ -83,6 +88,22 @@ describe('the memory of large requests', () => {
     bytesOf(read);
     await pass(100);
     expect([proposals.length, budget.holders.size]).to.deep.equal([1, 0]);
+  });
+
+  it('counts the tombstones of a deletion that has other changes, also at a replica that is behind', async () => {
+    const { api, lag, proposals, start } = await smallReplica();
+    lag.isBehind = true;
+    const { outcome } = await start(api.txn(txn([], [removes('k', 'l'), puts('marker', '')]), 128));
+    expect(String(outcome)).to.include('do not fit into memory');
+    expect(proposals).to.have.lengthOf(0);
+  });
+
+  it('gives up the response of a write whose ranges have grown far beyond the limit since they were counted', async () => {
+    const { api, lag, start } = await smallReplica();
+    lag.isBehind = true;
+    const lists = [reads('k', 'l'), reads('k', 'l'), reads('k', 'l')];
+    const { outcome } = await start(api.txn(txn([], [...lists, puts('marker', '')]), 128));
+    expect(outcome).to.include({ reason: 'OUTCOME_UNKNOWN' });
   });
 
   it('is not needed for a deletion that is the only operation', async () => {

@@ -213,7 +213,7 @@ describe('a state in a state file', () => {
   it('rejects a deletion that would not fit into memory', async () => {
     const { state } = await filled();
     const check = (range = everything) =>
-      new ReadView(state, instantClock, new MemoryBudget(1000, instantClock)).memoryCheck({
+      new ReadView(state, instantClock, new MemoryBudget(2000, instantClock)).memoryCheck({
         compares: [],
         success: [],
         failure: [{ kind: 'delete', range }],

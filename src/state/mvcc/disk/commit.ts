@@ -1,4 +1,5 @@
 import { rowsOf, TableBatch } from '../../../runtime/table.js';
+import { TextMap } from '../../../runtime/text-map.js';
 import { shortValueBytes, type Chunk } from '../chunk.js';
 import type { Erasure } from '../erasure.js';
 import { DeferredTombstone, type RangeDeletion } from '../range-deletion.js';
@@ -46,7 +47,7 @@ export class StoreCommit {
   readonly #purgeable: readonly Erasure[];
   readonly #purge: Purge;
   readonly #adopted: readonly Version[];
-  readonly #heads = new Map<string, Head>();
+  readonly #heads = new TextMap<Head>();
   readonly #deletions: readonly RangeDeletion[];
   /** By revision. */
   readonly #pending = new Map<number, PendingDeletion>();
