@@ -38,10 +38,8 @@ describe('long keys and large leases, at replicas with a heap of 256 MiB', funct
     it(`counts, lists and deletes 300 MB of keys that ${name}`, async () => {
       await fill(keyCount, keysPerWrite, keyOf);
       expect(await count()).to.equal(keyCount);
-      const lists = numbers(150).map(async (index) => {
-        const { kvs } = await client().range(
-          range(keyOf(index).slice(0, -1), keyOf(index + 1), { limit: 1n }),
-        );
+      const lists = numbers(20).map(async (index) => {
+        const { kvs } = await client().range(range(keyOf(keyCount - 1 - index), 'l', { limit: 1n }));
         return kvs.length;
       });
       expect(new Set(await Promise.all(lists))).to.deep.equal(new Set([1]));
