@@ -22,7 +22,7 @@ type Head = Required<Pick<WatchReply, 'header' | 'watchId' | 'hasPrevious'>>;
 export async function* responseInParts(head: Head, large: LargeRevision): AsyncGenerator<() => MessagePart> {
   const first = encodeWatchReply(head);
   let messageBytes = first.length;
-  for await (const page of large.pages()) {
+  for await (const page of large.pages(false)) {
     messageBytes += encodedEventsBytes(page, head.hasPrevious);
     // No client can receive this revision, so it must list the keys again.
     if (messageBytes > messageLimitBytes) throw new ChangesCompacted(large.revision + 1);
@@ -30,7 +30,7 @@ export async function* responseInParts(head: Head, large: LargeRevision): AsyncG
   if (messageBytes === first.length) return;
   yield () => ({ bytes: first, offset: 0, messageBytes });
   let end = first.length;
-  for await (const page of large.pages()) {
+  for await (const page of large.pages(true)) {
     const offset = end;
     end += encodedEventsBytes(page, head.hasPrevious);
     if (end > messageBytes) break;
@@ -58,7 +58,7 @@ export async function* responseInFragments(
     bytes = 0;
     return () => encodeWatchReply({ ...head, events: events.splice(0), fragment });
   };
-  for await (const page of large.pages()) {
+  for await (const page of large.pages(true)) {
     for (const event of page) {
       const isFull = bytes + eventBytes(event) > fragmentLimitBytes || (event === page[0] && isCrowded());
       if (isFull && gathered.length > 0) yield take(true);

@@ -16,8 +16,12 @@ export interface LargeRevision {
   readonly revision: number;
   /** Where they are in the history of this group. Undefined if they come from other groups. */
   readonly cursor?: RevisionCursor;
-  /** Each call yields the same events, in new arrays that can be empty. @throws ChangesCompacted, CallError, or see `isUnreadable` */
-  pages(): AsyncIterable<StoreEvent[]>;
+  /**
+   * Each call yields the same events, in new arrays that can be empty.
+   * @param hasValues false if only the sizes of the values are used
+   * @throws ChangesCompacted, CallError, or see `isUnreadable`
+   */
+  pages(hasValues: boolean): AsyncIterable<StoreEvent[]>;
 }
 
 export class ChangesCompacted extends Error {
@@ -76,16 +80,21 @@ export class PageReader {
   }
 
   /** @param changes returns the history from the cursor on. It is called in the turn in which the page is read */
-  read(cursor: RevisionCursor, changes: () => Iterable<StoreEvent>, select: Select): Promise<Page> {
+  read(
+    cursor: RevisionCursor,
+    changes: () => Iterable<StoreEvent>,
+    select: Select,
+    hasValues: boolean,
+  ): Promise<Page> {
     const page = this.#last.then(async () => {
       if (this.#slices.isOver(this.limitBytes)) await this.#slices.pause();
-      return this.#fill(cursor, changes(), select);
+      return this.#fill(cursor, changes(), select, hasValues);
     });
     this.#last = page.catch(() => undefined);
     return page;
   }
 
-  #fill(cursor: RevisionCursor, changes: Iterable<StoreEvent>, select: Select): Page {
+  #fill(cursor: RevisionCursor, changes: Iterable<StoreEvent>, select: Select, hasValues: boolean): Page {
     const slices = new TimeSlices(this.clock);
     const lastPosition = Math.max(cursor.revision, cursor.activatedAt);
     const events: StoreEvent[] = [];
@@ -98,7 +107,7 @@ export class PageReader {
       const event = select(stored);
       if (event === undefined) continue;
       events.push(event);
-      bytes += eventBytes(event);
+      bytes += hasValues ? eventBytes(event) : 2 * event.change.key.length;
     }
     return { events, next: undefined };
   }

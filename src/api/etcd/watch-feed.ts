@@ -385,7 +385,7 @@ export class WatchFeed {
   }
 
   /** Reads a page of a large revision. @throws ChangesCompacted, or see `isUnreadable` */
-  page(selection: Selection, cursor: RevisionCursor): Promise<Page> {
+  page(selection: Selection, cursor: RevisionCursor, hasValues: boolean): Promise<Page> {
     const history = this.#follow(this.backend.view());
     const changes = (): Iterable<StoreEvent> => {
       const view = this.backend.view();
@@ -396,17 +396,22 @@ export class WatchFeed {
       this.holds.renew(cursor.revision);
       return history.changes(cursor.revision, cursor.index);
     };
-    return this.pages.read(cursor, changes, (event) => {
+    const select = (event: StoreEvent): StoreEvent | undefined => {
       const { change } = event;
       if (!contains(selection.range, change.key) || !selection.accepts(event)) return undefined;
       return selection.hasPrevious === true ? watchedEvent(history, event) : { change, before: undefined };
-    });
+    };
+    return this.pages.read(cursor, changes, select, hasValues);
   }
 
   #largeAt(watcher: Watcher, cursor: RevisionCursor): LargeRevision {
     const { revision } = cursor;
     this.holds.renew(revision);
-    return { revision, cursor, pages: () => pagesFrom(cursor, (next) => this.page(watcher, next)) };
+    return {
+      revision,
+      cursor,
+      pages: (hasValues) => pagesFrom(cursor, (next) => this.page(watcher, next, hasValues)),
+    };
   }
 
   #schedule(): void {

@@ -1,3 +1,4 @@
+import { toCallError } from '../../rpc/call-error.js';
 import { clientCancelled, type SendReply } from '../../rpc/handlers.js';
 import type { EncodeStreamed } from '../call/context.js';
 
@@ -45,13 +46,13 @@ export class WatchOutbox {
 
   #transmit(encode: EncodeStreamed): Promise<void> {
     if (this.#isClosed) return Promise.reject(clientCancelled());
-    return new Promise((resolve, reject: (error: unknown) => void) => {
+    return new Promise((resolve, reject) => {
       this.#interrupt = () => reject(clientCancelled());
       this.transport(() => {
         try {
           return this.#isClosed ? undefined : encode();
         } catch (error) {
-          reject(error);
+          reject(error instanceof Error ? error : toCallError(error));
           return undefined;
         }
       }, resolve);

@@ -284,7 +284,7 @@ export class WatchStream {
     );
   }
 
-  /** Returns the response that tells the client. */
+  /** Returns the cancellation for the client. */
   #remove(watch: Watch, compactRevision: bigint, cancelReason = ''): WatchReply {
     if (this.#isRunning(watch)) {
       // A response that has begun must be completed, so the feed must retain its events.
@@ -352,7 +352,7 @@ export class WatchStream {
     const { fragment, prevKv } = watch.options;
     const hasPrevious = prevKv && revision > watch.compactRevision;
     const head = { header: api.headers.encodedAt(revision), watchId: watch.id, hasPrevious };
-    const source = { revision, pages: () => this.#whileOpen(large.pages()) };
+    const source = { revision, pages: (hasValues: boolean) => this.#whileOpen(large.pages(hasValues)) };
     const pieces = fragment
       ? responseInFragments(head, source, () => api.largeCount > crowdLimitStreams)
       : responseInParts(head, source);

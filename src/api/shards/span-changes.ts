@@ -2,13 +2,14 @@ import type {
   RevisionCursor,
   SpanResponse,
   SpanRequest_Changes as ChangesRequest,
+  SpanRequest_Events as EventsRequest,
 } from '../../../gen/synod/group/v1/group.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { ReadExpired } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { StoreEvent } from '../../state/mvcc/chunk.js';
-import { revisionOf } from '../../state/mvcc/version.js';
+import { revisionOf, valueBytesOf } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import { highest, servesSince } from '../../state/shards/holdings.js';
 import { isChangeOf, movedChanges, movedEventOf } from '../../state/shards/moved-changes.js';
@@ -35,13 +36,23 @@ interface Served {
   readonly oldest: number;
 }
 
-const toWire = ({ events, through, ...rest }: Polled, hasPrevious: boolean): Partial<SpanResponse> => ({
+const valueSizesOf = ({ change, before }: StoreEvent): number[] => [
+  valueBytesOf(change),
+  before === undefined ? 0 : valueBytesOf(before),
+];
+
+const toWire = (
+  { events, through, ...rest }: Polled,
+  hasPrevious: boolean,
+  hasValues = true,
+): Partial<SpanResponse> => ({
   ...rest,
   revision: through,
   events: events.map(({ change, before }) => ({
-    change: movedVersion(change),
-    before: hasPrevious ? before && movedVersion(before) : undefined,
+    change: movedVersion(change, hasValues),
+    before: hasPrevious ? before && movedVersion(before, hasValues) : undefined,
   })),
+  valueBytes: hasValues ? [] : events.flatMap(valueSizesOf),
 });
 
 /** Serves this group's part of a watch over several groups. */
@@ -60,15 +71,19 @@ export class SpanChanges {
   }
 
   /** @throws ReadExpired if the keys have moved since the cursor was returned */
-  async page(served: Served, cursor: RevisionCursor, hasPrevious: boolean): Promise<Partial<SpanResponse>> {
+  async page(
+    served: Served,
+    cursor: RevisionCursor,
+    { hasPrevious, hasValues }: EventsRequest,
+  ): Promise<Partial<SpanResponse>> {
     const selection = { range: keyRangeOf(served.span), hasPrevious, accepts: () => true };
     this.feed.holds.renewPolled(cursor.revision);
     try {
       const { events, next } =
         cursor.activatedAt === 0
-          ? await this.feed.page(selection, cursor)
-          : await this.#movedPage(served, cursor);
-      return toWire({ events, through: 0, cursor: next }, hasPrevious);
+          ? await this.feed.page(selection, cursor, hasValues)
+          : await this.#movedPage(served, cursor, hasValues);
+      return toWire({ events, through: 0, cursor: next }, hasPrevious, hasValues);
     } catch (error) {
       if (error instanceof ChangesCompacted) return { compactRevision: error.compactRevision };
       throw error;
@@ -90,7 +105,7 @@ export class SpanChanges {
     return { events, through, cursor: isLastLarge ? { ...cursorAt(through), activatedAt } : undefined };
   }
 
-  #movedPage({ view, span, oldest }: Served, cursor: RevisionCursor): Promise<Page> {
+  #movedPage({ view, span, oldest }: Served, cursor: RevisionCursor, hasValues: boolean): Promise<Page> {
     const holdings = partsIn(this.local.sharding?.holdings ?? [], span);
     if (highest(holdings, 'activatedAt') !== cursor.activatedAt) throw new ReadExpired();
     const firstRevision = Math.max(oldest, view.historyRevision);
@@ -104,6 +119,7 @@ export class SpanChanges {
         revisionOf(change) === cursor.revision && isChangeOf(span, holdings, change)
           ? movedEventOf(reader, change)
           : undefined,
+      hasValues,
     );
   }
 

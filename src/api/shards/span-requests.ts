@@ -90,9 +90,9 @@ export class SpanRequests {
       case 'changes':
         return respond(await this.#changes.poll({ view, span, oldest }, kind.value, signal));
       case 'events': {
-        const { cursor, hasPrevious } = kind.value;
+        const { cursor } = kind.value;
         if (cursor === undefined) throw invalidArgument('BAD_REQUEST', 'the request has no cursor');
-        return respond(await this.#changes.page({ view, span, oldest }, cursor, hasPrevious));
+        return respond(await this.#changes.page({ view, span, oldest }, cursor, kind.value));
       }
       case 'page': {
         const kept =

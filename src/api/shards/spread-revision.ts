@@ -20,8 +20,12 @@ export interface Announced {
 const noBytes = Buffer.alloc(0);
 const heapValueLimitBytes = 16 * 1024;
 
-/** A long value stays in the response, outside the heap, because each watch has its own copy. */
-function watchedVersion(received: MovedVersion): Version {
+/**
+ * A long value stays in the response, outside the heap, because each watch has its own copy.
+ * @param valueBytes set if the response has only the size of the value
+ */
+function watchedVersion(received: MovedVersion, valueBytes: number | undefined): Version {
+  if (valueBytes !== undefined) return { ...versionFromWire(received), valueBytes };
   const { value } = received;
   if (value.length <= heapValueLimitBytes) return versionFromWire(received);
   return {
@@ -37,8 +41,11 @@ function watchedVersion(received: MovedVersion): Version {
 /** The events of a response that a watcher accepts. */
 export function eventsFor(watcher: Watcher, response: SpanResponse): StoreEvent[] {
   const events: StoreEvent[] = [];
-  for (const { change, before } of response.events) {
-    const event = change && { change: watchedVersion(change), before: before && watchedVersion(before) };
+  for (const [at, { change, before }] of response.events.entries()) {
+    const event = change && {
+      change: watchedVersion(change, response.valueBytes[2 * at]),
+      before: before && watchedVersion(before, response.valueBytes[2 * at + 1]),
+    };
     if (event !== undefined && watcher.accepts(event)) events.push(event);
   }
   return events;
@@ -54,28 +61,30 @@ export class SpreadRevisions {
 
   /** @param received the events of the same revision from places that have only a few */
   of(revision: number, received: readonly StoreEvent[], announced: readonly Announced[]): LargeRevision {
-    return { revision, pages: () => this.#pages(received, announced) };
+    return { revision, pages: (hasValues) => this.#pages(received, announced, hasValues) };
   }
 
   async *#pages(
     received: readonly StoreEvent[],
     announced: readonly Announced[],
+    hasValues: boolean,
   ): AsyncGenerator<StoreEvent[]> {
     yield [...received];
-    for (const { place, cursor } of announced) yield* pagesFrom(cursor, (next) => this.#page(place, next));
+    for (const { place, cursor } of announced)
+      yield* pagesFrom(cursor, (next) => this.#page(place, next, hasValues));
   }
 
-  async #page(place: Place, cursor: RevisionCursor): Promise<Page> {
-    const response = await this.#ask(place, cursor);
+  async #page(place: Place, cursor: RevisionCursor, hasValues: boolean): Promise<Page> {
+    const response = await this.#ask(place, cursor, hasValues);
     if (response.compactRevision !== undefined) throw new ChangesCompacted(response.compactRevision);
     return { events: eventsFor(this.watcher, response), next: response.cursor };
   }
 
   /** A cursor is valid at each replica of its group, but not in a group to which the keys move. */
-  async #ask(place: Place, cursor: RevisionCursor): Promise<SpanResponse> {
+  async #ask(place: Place, cursor: RevisionCursor, hasValues: boolean): Promise<SpanResponse> {
     const { queries, signal } = this;
     const { clock } = queries.local;
-    const value = { cursor, hasPrevious: this.watcher.hasPrevious === true };
+    const value = { cursor, hasValues, hasPrevious: this.watcher.hasPrevious === true };
     const startMs = clock.now();
     for (;;) {
       try {

@@ -18,7 +18,7 @@ describe('an observer of an election', () => {
         ? Promise.reject(refusalError('revision-compacted'))
         : Promise.resolve({ revision, versions: [...pair.store.range(range, { revision })] });
     const queue = { keys: { list, read: (range: KeyRange) => list(range) } };
-    const api = new ElectionApi(new WatchedStore() as never, queue as never, undefined as never);
+    const api = new ElectionApi(new WatchedStore(), queue as never, undefined as never);
     const responses = api.observe({ name: Buffer.from('e') }, internalCall(), new Cancellation());
     const proclaim = (value: string) => pair.run(transaction(putting('e/1', value.repeat(500))));
 

@@ -8,11 +8,11 @@ const value = 'v'.repeat(20_000);
 
 describe('a watch of a large revision in another group', () => {
   const original = { ...SpanResponse };
-  let mostEvents = 0;
+  let largestBytes = 0;
   before(() => {
     SpanResponse.decode = (...input) => {
       const response = original.decode(...input);
-      mostEvents = Math.max(mostEvents, response.events.length);
+      largestBytes = Math.max(largestBytes, original.encode(response).finish().length);
       return response;
     };
   });
@@ -43,6 +43,6 @@ describe('a watch of a large revision in another group', () => {
       expect(await late.events(201)).to.deep.equal(events);
       for (const { responses } of [live, late])
         expect(responses.map((response) => response.events.length)).to.deep.equal([0, 50, 50, 100, 1]);
-      expect(mostEvents).to.be.within(1, 10);
+      expect(largestBytes).to.be.within(1, 10 * value.length);
     }));
 });

@@ -204,6 +204,7 @@ export interface SpanRequest_Changes {
 export interface SpanRequest_Events {
   cursor: RevisionCursor | undefined;
   hasPrevious: boolean;
+  hasValues: boolean;
 }
 
 /** RunningBackup asks a replica to serve pages at the revision despite compactions, for about 30 s. */
@@ -221,7 +222,7 @@ export interface SpanResponse {
   events: SpanResponse_Event[];
   /** The keys of a lease; for a page, the first key of the next one. */
   keys: string[];
-  /** For a page without values: the size of each. */
+  /** For a page without values: the size of each. For events: that of each change, and of the version before it or 0. */
   valueBytes: number[];
   /** For changes and events: present if a large revision has events that this response lacks. */
   cursor?: RevisionCursor | undefined;
@@ -1404,7 +1405,7 @@ export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
 };
 
 function createBaseSpanRequest_Events(): SpanRequest_Events {
-  return { cursor: undefined, hasPrevious: false };
+  return { cursor: undefined, hasPrevious: false, hasValues: false };
 }
 
 export const SpanRequest_Events: MessageFns<SpanRequest_Events> = {
@@ -1414,6 +1415,9 @@ export const SpanRequest_Events: MessageFns<SpanRequest_Events> = {
     }
     if (message.hasPrevious !== false) {
       writer.uint32(16).bool(message.hasPrevious);
+    }
+    if (message.hasValues !== false) {
+      writer.uint32(24).bool(message.hasValues);
     }
     return writer;
   },
@@ -1445,6 +1449,14 @@ export const SpanRequest_Events: MessageFns<SpanRequest_Events> = {
             }
 
             message.hasPrevious = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.hasValues = reader.bool();
             continue;
           }
         }
