@@ -19,7 +19,7 @@ export interface GroupStreamOptions {
 }
 
 interface Pending {
-  readonly tick: number;
+  readonly endTick: number;
   readonly bytes: number;
   readonly parts: Buffer[];
   readonly resolve: (response: Buffer | LongResponse) => void;
@@ -28,7 +28,7 @@ interface Pending {
 
 /** Time is counted in ticks, so that a stall of this process is not held against the other one. */
 const tickMs = 500;
-const limitTicks = { connecting: 2, silent: 5, call: 20, idle: 20 } as const;
+const limitTicks = { connecting: 2, silent: 5, call: 20, range: 120, idle: 20 } as const;
 const pendingLimitBytes = 64 * 1024 * 1024;
 const callOverheadBytes = 1024;
 
@@ -88,7 +88,10 @@ export class GroupStream {
       const [tag, bytes] = [(this.#lastTag += 1), request.length + callOverheadBytes];
       if (this.#pendingBytes + bytes > pendingLimitBytes) throw tooManyCalls();
       this.#unsent.push({ tag, path, request, requestId, isAnonymous, hold });
-      this.#expect(tag, { tick: this.#tick, bytes, parts: [], resolve, reject });
+      // The part of a range can wait for memory that a stalled client holds for 30 s.
+      const isPartOfRange = path === '' && hold !== undefined;
+      const endTick = this.#tick + (isPartOfRange ? limitTicks.range : limitTicks.call);
+      this.#expect(tag, { endTick, bytes, parts: [], resolve, reject });
     });
   }
 
@@ -150,7 +153,7 @@ export class GroupStream {
     return new Promise((resolve, reject) => {
       if (!this.#held.has(tag)) throw responseLost(`${this.options.address}: the stream was closed`);
       this.#pulledTags.push(tag);
-      this.#expect(tag, { tick: this.#tick, bytes: 0, parts: [], resolve, reject });
+      this.#expect(tag, { endTick: this.#tick + limitTicks.call, bytes: 0, parts: [], resolve, reject });
     });
   }
 
@@ -163,8 +166,8 @@ export class GroupStream {
 
   /** A call can be late because it waits for memory, so the other calls of the stream continue. */
   #dropLateCalls(): void {
-    for (const [tag, { tick }] of this.#pending) {
-      if (this.#tick - tick < limitTicks.call) return;
+    for (const [tag, { endTick }] of this.#pending) {
+      if (this.#tick < endTick) continue;
       this.options.onFailure();
       this.#drop(tag, 'no response');
     }
