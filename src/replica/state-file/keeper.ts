@@ -30,7 +30,7 @@ const allowedCommits = (elapsedMs: number): number => 0.5 + (1.5 * elapsedMs) / 
 const allowedCommitsInMove = (elapsedMs: number): number => 0.5 + elapsedMs / 4000;
 
 const bytesOf = (store: VersionedStore): number =>
-  store.liveBytes + store.historyBytes + entryBytes * store.keyCount;
+  store.liveBytes + store.historyBytes + store.deletedKeyBytes + entryBytes * store.keyCount;
 
 /** A defragmentation in progress. It receives every commit, so the rows that it has copied stay current. */
 interface Copy {

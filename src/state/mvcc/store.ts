@@ -84,6 +84,8 @@ export class VersionedStore implements StoreCounters {
   tombstonesLimitBytes = Infinity;
   /** The sum of `costOfChange` since the owner has reset it. Deferred deletions count too, so it is the same on all replicas. */
   changedBytes = 0;
+  /** Without a state file: about the size of the deleted keys in the history, which `historyBytes` leaves out. It differs between replicas. */
+  deletedKeyBytes = 0;
   /** Versions through this revision can be missing from the ranges that the group does not serve. It differs between replicas. */
   purgeRevision: number;
   /** The newest version of each key, unless it is in the state file. */
@@ -265,6 +267,7 @@ export class VersionedStore implements StoreCounters {
   /** Deletes the key of a version that is its newest one, and no tombstone. */
   deleteVersion(version: Version): void {
     const { key } = version;
+    this.deletedKeyBytes += key.length;
     this.#newest.set(key, this.#change(version, hashBytes(key), noBytes, 0, 0, undefined));
     this.#keyCount -= 1;
   }
@@ -493,6 +496,7 @@ export class VersionedStore implements StoreCounters {
       if ((tombstones[0]?.modRevision ?? 0) >= this.history.neededRevision) return;
       for (; rest > 0 && tombstones.length > 0; rest -= 1) {
         const tombstone = tombstones.pop();
+        this.deletedKeyBytes = Math.max(0, this.deletedKeyBytes - (tombstone?.key.length ?? 0));
         if (tombstone !== undefined && this.#newest.get(tombstone.key) === tombstone) {
           this.#newest.delete(tombstone.key);
         }

@@ -104,6 +104,12 @@ describe('an import of revisions that are longer than a step', () => {
     }
   });
 
+  it('moves to a state file if only its deleted keys exceed the memory', () => {
+    const pair = begun(2, undefined, 100_000);
+    for (const key of 'abcd') send(pair, [{ ...created(key.repeat(50_000)), createRevision: 0, version: 0 }]);
+    expect(pair.keeper.isDue).to.equal(true);
+  });
+
   it('holds back the whole revision before state version 15', () => {
     const pair = begun(0, 14);
     for (const key of 'abc') send(pair, [created(key)]);
