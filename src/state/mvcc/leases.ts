@@ -147,7 +147,7 @@ export class Leases {
   }
 
   /** The keys of all leases. */
-  *allKeys(): Generator<string> {
+  *allKeys(): Generator<string, void> {
     for (const id of this.#keys.keys()) yield* this.#recentKeys(id);
     for (const id of this.#moved?.keys() ?? []) if (!this.#keys.has(id)) yield* this.#recentKeys(id);
     yield* this.#attached(this.#storedKeys?.(undefined) ?? [], undefined);

@@ -47,7 +47,13 @@ function serviceOf(pair: PairedStates, limitBytes = 500_000) {
   const replica = { frontend, view, administration, identity, group: {}, leaseRemainingMs: () => 0 } as never;
   const tasks = taskRunner(replica);
   const own = new KeySet([withPrefix('shop/')]);
-  const knownRights = new Rights(() => ({ name: 'shop', read: own, write: own, isAdmin: false }));
+  const knownRights = new Rights(() => ({
+    name: 'shop',
+    read: own,
+    write: own,
+    isAdmin: false,
+    tokenHashes: [],
+  }));
   const call: Call = {
     ...internalCall(),
     knownRights,
