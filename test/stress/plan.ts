@@ -5,6 +5,7 @@ import { heads, shuffled } from '../scenarios/random-choices.js';
 import { Data, shapes } from './data.js';
 import { mebibyte, pick } from './draws.js';
 import { changes } from './features/changes.js';
+import { limits } from './features/limits.js';
 import { methods } from './features/methods.js';
 import { operations } from './features/operations.js';
 import { readers } from './features/readers.js';
@@ -12,7 +13,7 @@ import { watches } from './features/watches.js';
 import { writers } from './features/writers.js';
 import type { Feature } from './load.js';
 
-const companions = { ...watches, ...readers, ...writers, ...operations, methods };
+const companions = { ...watches, ...readers, ...writers, ...operations, methods, limits };
 const drawnCompanions = 4;
 
 export const featureNames = {

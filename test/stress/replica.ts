@@ -49,6 +49,7 @@ export class Replica {
     this.verdict.note(`killing ${this.name}`);
     await this.process.kill();
     await this.verdict.sleep(downMs);
+    if (this.isLeaving) return;
     this.process = this.#start();
     await this.untilServing();
   }
