@@ -23,6 +23,10 @@ export interface Stage {
   readonly scale: number;
   /** The leases of the data are renewed while this is set. */
   areLeasesRenewed: boolean;
+  /** Set when the changes of the data have ended. */
+  isChanged: boolean;
+  /** The load lasts until these have ended, however slow the machine is. */
+  readonly awaited: Promise<void>[];
   /** Set when the time is up and the data has been changed. */
   isOver: boolean;
 }
@@ -107,6 +111,17 @@ export class Load {
       await round();
       await this.pause(0.01, 0.05);
     } while (!this.stage.isOver);
+  }
+
+  /** Repeats until one whole round has followed the changes of the data. The other features go on for as long. */
+  repeatBeyondChanges(round: () => Promise<unknown>): Promise<void> {
+    const run = async () => {
+      while (!this.stage.isChanged) await round();
+      await round();
+    };
+    const rounds = run();
+    this.stage.awaited.push(rounds);
+    return rounds;
   }
 
   /** Works on the items with a number of concurrent clients. */

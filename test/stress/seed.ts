@@ -19,8 +19,10 @@ async function runFeatures(plan: Plan, stage: Stage): Promise<void> {
   const companions = plan.companions.map(start);
   const changes = plan.changes.map(start);
   await Promise.all([verdict.sleep(0.6 * plan.durationMs), ...changes.map((untilEnded) => untilEnded())]);
+  stage.isChanged = true;
   // However long the changes took, the other features also meet their result.
   await verdict.sleep(0.4 * plan.durationMs);
+  await verdict.until('the rounds after the changes end', () => Promise.all(stage.awaited));
   verdict.note('ending the features');
   stage.isOver = true;
   await Promise.all(companions.map((untilEnded) => untilEnded()));
@@ -55,7 +57,17 @@ export async function runSeed(
   const cluster = new Cluster({ checkout, logsPath, engine, flags, dataPath: directory.path }, verdict);
   const areLeasesRenewed = plan.names.includes('lease-ends');
   verdict.supervise(
-    runSteps(plan, { cluster, verdict, data, durationMs, scale, areLeasesRenewed, isOver: false }),
+    runSteps(plan, {
+      cluster,
+      verdict,
+      data,
+      durationMs,
+      scale,
+      areLeasesRenewed,
+      isChanged: false,
+      awaited: [],
+      isOver: false,
+    }),
   );
   await stopped;
   await cluster.killAll();

@@ -13,7 +13,7 @@ import type { Feature } from '../load.js';
 
 /** Compacts all history, and defragments every replica. */
 const compactions: Feature = (load) =>
-  load.repeat(async () => {
+  load.repeatBeyondChanges(async () => {
     await load.pause(0.05, 0.15);
     // A compaction can keep the changes of its own revision.
     await load.send(KVService.put, put('compaction', ''));
