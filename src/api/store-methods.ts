@@ -1,6 +1,7 @@
 import type { ServiceBackend } from '../replica/service-backend.js';
 import type { AccessControl } from './access/access-control.js';
 import { importMethod } from './admin/import.js';
+import { BackupTurns } from './admin/backup-turns.js';
 import { adminMethods } from './admin/methods.js';
 import { taskRunner } from './call/pipeline.js';
 import { AuthApi } from './etcd/auth.js';
@@ -73,7 +74,10 @@ export function storeMethods({
   const queries = router && new GroupQueries(router, (query, signal) => execute(query, signal));
   const groups = queries && new LinkedGroups(replica, queries);
   const tasks = taskRunner(replica, groups);
-  const methods = [...keyValueMethods(replica, tasks, operations), ...adminMethods(replica)];
+  const methods = [
+    ...keyValueMethods(replica, tasks, operations),
+    ...adminMethods(replica, etcd && new BackupTurns(etcd.clock)),
+  ];
   if (etcd === undefined) return { methods, peerMethods: [], watches: undefined };
 
   const { clock, random } = etcd;

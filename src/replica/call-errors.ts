@@ -70,12 +70,6 @@ export const sessionlessWriteError = (error: unknown): unknown =>
       })
     : error;
 
-/** A copy of a postponed write can still run from a later slot, so the rejection of its next proposal leaves its outcome open. */
-export const postponedWriteError = (error: unknown): unknown =>
-  error instanceof CallError && ['NOT_PROPOSED', 'QUEUE_FULL', 'DISK_FULL'].includes(error.reason)
-    ? logCallError(new LogError({ kind: 'outcome-unknown', stage: 'proposed' }))
-    : error;
-
 export const invalidArgument = (
   reason: 'BAD_REQUEST' | 'SEQUENCE_OUTSIDE_WINDOW',
   message: string,

@@ -4,10 +4,11 @@ import { abortable } from '../runtime/abort.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Random } from '../runtime/random.js';
+import { defaultSliceLimits } from '../runtime/time-slices.js';
 import { encodeCommand } from '../state/codec/command.js';
 import { encodeWriteCommand } from '../state/codec/encoded-write.js';
 import { encodeIssuer } from '../state/codec/issuer.js';
-import type { SessionParameters } from '../state/limits.js';
+import { valueLimitBytes, type SessionParameters } from '../state/limits.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import { postponed, type GetOperation, type Result } from '../state/operation.js';
 import { openSessionCommand } from '../state/parts/sessions.js';
@@ -20,7 +21,6 @@ import {
   leavingCluster,
   logCallError,
   notRemembered,
-  postponedWriteError,
   throwIfRefused,
   wrongCluster,
 } from './call-errors.js';
@@ -73,6 +73,19 @@ const isRenewalLost = (error: unknown): boolean =>
 const outcomeWaitMsOf = ({ waitsForOutcome }: Origin): number =>
   waitsForOutcome === true ? leaderWaitLimitMs : 0;
 
+function checkedBytesOf(result: Result): number {
+  if (result.kind === 'get') return result.storedLength ?? 0;
+  return result.kind === 'refused' && result.refusal === 'not-text' ? valueLimitBytes : 0;
+}
+
+const unlessPostponed = (result: Result): Result | undefined =>
+  result === postponed ? undefined : throwIfRefused(result);
+
+/** A copy of a postponed write can still run from a later slot, so the rejection of its next proposal leaves its outcome open. */
+function throwOutcomeUnknown(error: unknown): never {
+  throw error instanceof LogError ? new LogError({ kind: 'outcome-unknown', stage: 'proposed' }) : error;
+}
+
 /** Admits the requests of clients in turn, gives each write a session, and proposes it. A read waits for a read barrier. */
 export class KeyValueFrontend implements Frontend {
   readonly #options: KeyValueFrontendOptions;
@@ -81,6 +94,8 @@ export class KeyValueFrontend implements Frontend {
   readonly #leaseRenewals: LeaseRenewals;
   readonly #queue: RequestQueue;
   readonly #leaderWait: LeaderWait;
+  #readBytes = 0;
+  #readPause: Promise<void> | undefined;
 
   constructor(options: KeyValueFrontendOptions) {
     this.#options = options;
@@ -98,21 +113,18 @@ export class KeyValueFrontend implements Frontend {
   propose(proposal: Proposal, origin: Origin): Promise<Result> {
     const bytes = proposal.kind === 'write' ? proposal.write.fields.length : 0;
     const isRetryable = proposal.kind === 'renew-lease' ? isRenewalLost : lacksLeader;
-    return this.#inTurn(
-      origin,
-      bytes,
-      () => this.#propose(proposal, origin.signal, outcomeWaitMsOf(origin)),
-      (result) => (result === postponed ? this.#proposeAgain(proposal, origin) : throwIfRefused(result)),
-      isRetryable,
-    );
-  }
-
-  #proposeAgain(proposal: Proposal, origin: Origin): Promise<Result> {
     // The copy of a batch runs only the writes that have their own session (R9).
     const hasSession = proposal.kind === 'write' && proposal.session !== undefined;
-    return this.propose(proposal, origin).catch((error: unknown) => {
-      throw hasSession ? postponedWriteError(error) : error;
-    });
+    let wasPostponed = false;
+    const run = (): Promise<Result> => {
+      const result = this.#propose(proposal, origin.signal, outcomeWaitMsOf(origin));
+      return wasPostponed && hasSession ? result.catch(throwOutcomeUnknown) : result;
+    };
+    const respond = (result: Result): Result | undefined => {
+      wasPostponed = result === postponed;
+      return unlessPostponed(result);
+    };
+    return this.#inTurn(origin, bytes, run, respond, isRetryable);
   }
 
   read(isSerializable: boolean, origin: Origin): Promise<ReadView> {
@@ -140,15 +152,16 @@ export class KeyValueFrontend implements Frontend {
       origin,
       operation.key.length,
       () => this.#get(operation, origin.signal),
-      (result) => (result === postponed ? this.get(operation, origin) : throwIfRefused(result)),
+      unlessPostponed,
     );
   }
 
+  /** @param respond returns undefined to run the request again, in the same turn of the queue */
   async #inTurn<Done, Response>(
     { signal, clusterId, client = signal, waitsForLeader = false }: Origin,
     bytes: number,
     run: () => Promise<Done>,
-    respond: (done: Done) => Response | Promise<Response>,
+    respond: (done: Done) => Response | undefined,
     isRetryable = lacksLeader,
   ): Promise<Response> {
     let endMs: number | undefined;
@@ -158,7 +171,10 @@ export class KeyValueFrontend implements Frontend {
       if (!this.#queue.tryStart()) await this.#queue.wait(client, bytes, signal);
       let failure: unknown;
       try {
-        return respond(await run());
+        for (;;) {
+          const response = respond(await run());
+          if (response !== undefined) return response;
+        }
       } catch (error) {
         failure = error;
       } finally {
@@ -225,6 +241,17 @@ export class KeyValueFrontend implements Frontend {
     const prefetched = this.#options.prefetch?.(operation);
     if (prefetched !== undefined) await prefetched;
     await this.#log.readBarrier(signal);
-    return this.#options.read(operation);
+    // One barrier can release a thousand gets, and each reads its whole value to check that it is text.
+    while (this.#readPause !== undefined) await this.#readPause;
+    const result = this.#options.read(operation);
+    this.#readBytes += checkedBytesOf(result);
+    if (this.#readBytes >= defaultSliceLimits.bytes) this.#readPause = this.#pauseReads();
+    return result;
+  }
+
+  async #pauseReads(): Promise<void> {
+    await this.#options.clock.sleep(0);
+    this.#readBytes = 0;
+    this.#readPause = undefined;
   }
 }

@@ -88,5 +88,5 @@ export const lostAfterMs = 10_000;
 /** The highest revision with which a restored cluster can begin. It leaves as many exact numbers for later writes. */
 export const restoredRevisionLimit = 2 ** 52;
 
-/** A get copies a longer value only when its client can take it, because thousands of responses can wait at once. */
+/** A response copies longer values only when its client can take them, because thousands of responses can wait at once. */
 export const copiedValueLimitBytes = 16 * 1024;

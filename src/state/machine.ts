@@ -19,7 +19,7 @@ import { commandProblem } from './command-check.js';
 import { digestOf } from './digest.js';
 import { foundersOf, type KeyValueStateOptions } from './machine-options.js';
 import type { VersionedStore } from './mvcc/store.js';
-import type { GetOperation, Result } from './operation.js';
+import { valueLengthOf, type GetOperation, type Result } from './operation.js';
 import { ruleOf } from './parts/all.js';
 import { readText } from './parts/keys.js';
 import { clearAlarm } from './parts/limits.js';
@@ -32,7 +32,7 @@ import { configureStore } from './shards/commands.js';
 import { turnIntoCopies } from './shards/leases.js';
 import type { DataOrigin, Sharding } from './shards/messages.js';
 import { withOrigin } from './shards/origin.js';
-import { isAmplified, postponedResultOf, resultBytes, slotLimitBytes, spendIfShort } from './slot-cost.js';
+import { isAmplified, postponedResultOf, slotLimitBytes, spendIfShort } from './slot-cost.js';
 import { prefetchSlot } from './slot-prefetch.js';
 import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.js';
 import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
@@ -196,7 +196,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       const work = applyEntry(context, entry, metered !== undefined && restBytes <= 0);
       const result = 'kind' in work ? work : yield* work;
       results.push(result);
-      if (metered !== undefined) restBytes -= metered.changedBytes - changedBytes + resultBytes(result);
+      if (metered !== undefined) restBytes -= metered.changedBytes - changedBytes + valueLengthOf(result);
       if (bytesWhileFull > 0) clearAlarm(state, bytesWhileFull);
     }
     this.#endSlot(slot, commands, results);

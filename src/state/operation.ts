@@ -109,7 +109,8 @@ export type SessionRefusal =
 
 export type Result =
   | WriteResult
-  | { readonly kind: 'get'; readonly value: string; readonly found: boolean }
+  /** `storedLength` is the length of a value that each use reads from the state file. */
+  | { readonly kind: 'get'; readonly value: string; readonly found: boolean; readonly storedLength?: number }
   | { readonly kind: 'session-opened'; readonly clientId: ClientId }
   | { readonly kind: 'session-closed' }
   | { readonly kind: 'version-raised'; readonly stateVersion: number }
@@ -133,6 +134,12 @@ export type Request =
   /** With a session, a write is applied at most once, however often it is sent. Without, at most once per attempt. */
   | { readonly kind: 'operation'; readonly operation: Operation; readonly session: Session | undefined }
   | SessionRequest;
+
+/** The length of the value in a result. */
+export function valueLengthOf(result: Result): number {
+  if (result.kind === 'get') return result.storedLength ?? result.value.length;
+  return result.kind === 'put-hash' ? result.previousValue.length : 0;
+}
 
 /** The result of a command that must be proposed again; see slot-cost.ts. */
 export const postponed: Result = {

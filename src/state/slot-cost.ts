@@ -47,12 +47,6 @@ export function isAmplified(entry: Entry): boolean {
   return action.kind === 'get' || endedLease(action) !== undefined;
 }
 
-/** The length of the stored value that a result holds. */
-export function resultBytes(result: Result): number {
-  if (result.kind === 'get') return result.value.length;
-  return result.kind === 'put-hash' ? result.previousValue.length : 0;
-}
-
 /** The proposer of a step between groups repeats it as long as it reports more work. */
 export const postponedResultOf = (entry: Entry): Result =>
   actionOf(entry).kind === 'shard' ? { kind: 'sharded', result: { ...noResult, hasMore: true } } : postponed;

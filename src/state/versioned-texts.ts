@@ -41,10 +41,12 @@ function readText(key: string, version: Version): Result {
 
 /** As `readText`, for a value that stays in the state file until the response is encoded. */
 function storedText(key: string, version: Version): Result {
-  if (textOf(version.value) === undefined) return notText(key);
+  const storedLength = textOf(version.value)?.length;
+  if (storedLength === undefined) return notText(key);
   return {
     kind: 'get',
     found: true,
+    storedLength,
     get value(): string {
       return textOf(version.value) ?? '';
     },

@@ -8,7 +8,7 @@ import { seededRandom } from '../../src/runtime/random.js';
 import { initialAdministration } from '../../src/state/administration.js';
 import { decodeCommand } from '../../src/state/codec/command.js';
 import { defaultRequestLimits, defaultSessionParameters } from '../../src/state/limits.js';
-import { clientId, type Command, type Request, type Result } from '../../src/state/operation.js';
+import { clientId, postponed, type Command, type Request, type Result } from '../../src/state/operation.js';
 import { ReadView } from '../../src/state/read-view.js';
 import { session } from '../support/commands.js';
 import { execute } from '../support/execute.js';
@@ -93,4 +93,15 @@ describe('KeyValueFrontend', () => {
       expect(Math.min(...offsets)).to.be.above(0);
     });
   }
+});
+
+describe('a postponed write', () => {
+  it('has an unknown outcome if it has a session and its next proposal is rejected', async () => {
+    const answers = [postponed, postponed, new LogError({ kind: 'not-leader', hint: undefined })];
+    const replica = frontendOn(() => answers.shift()!);
+    expect(await rejection(execute(replica, put(1), signal), CallError)).to.include({
+      reason: 'OUTCOME_UNKNOWN',
+    });
+    expect(answers).to.deep.equal([]);
+  });
 });

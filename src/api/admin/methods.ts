@@ -13,6 +13,7 @@ import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import type { Traits } from '../call/context.js';
 import { responseStream, unary, type Method } from '../method.js';
+import type { BackupTurns } from './backup-turns.js';
 
 const forAdmins: Traits = { permission: 'admin', toError: logCallError };
 
@@ -20,7 +21,10 @@ const checkedIds = (ids: readonly number[]): ReplicaId[] =>
   parseField(() => [...new Set(ids)].map(replicaId));
 
 /** The methods of `SnapshotService` and `MembersService`. */
-export function adminMethods(replica: Pick<ServiceBackend, 'save' | 'memberOperations'>): Method[] {
+export function adminMethods(
+  replica: Pick<ServiceBackend, 'save' | 'memberOperations'>,
+  backups?: BackupTurns,
+): Method[] {
   const operations = (): NonNullable<ServiceBackend['memberOperations']> => {
     if (replica.memberOperations !== undefined) return replica.memberOperations;
     throw new CallError({
@@ -34,8 +38,9 @@ export function adminMethods(replica: Pick<ServiceBackend, 'save' | 'memberOpera
     responseStream(
       snapshots.save,
       { ...forAdmins, recheck: 'before-response' },
-      async function* (_request, { signal }) {
-        for await (const { through, chunk } of replica.save(signal))
+      async function* (_request, call) {
+        const chunks = replica.save(call.signal);
+        for await (const { through, chunk } of backups?.run(chunks, call) ?? chunks)
           yield { through, chunk: chunkToWire(chunk) };
       },
     ),

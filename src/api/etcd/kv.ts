@@ -19,7 +19,7 @@ import {
   type TransactionOperation,
   type TransactionReply,
 } from '../../state/mvcc/transaction.js';
-import { valueBytesOf, type Version } from '../../state/mvcc/version.js';
+import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../call/task.js';
 import { checkDuplicates } from './duplicate-keys.js';
@@ -33,6 +33,7 @@ import {
   encodePut,
   encodeRange,
   encodeRangeStream,
+  putTags,
   sentWithin,
   withKeyValues,
   type EncodedReply,
@@ -43,7 +44,6 @@ import { checkOperations, checkPut } from './transaction-check.js';
 import {
   deletionTags,
   encodeDeletionReply,
-  encodePutReply,
   encodeReplyOfDeletion,
   encodeReplyOfPuts,
   encodeTransactionReply,
@@ -62,6 +62,21 @@ import {
 export type EtcdBackend = Pick<ServiceBackend, 'identity' | 'view'>;
 
 type Encoded = Uint8Array | EncodedReply;
+
+function comparedValueBytes({ compares }: Transaction, view: ReadView): number {
+  let bytes = 0;
+  for (const { target, range } of compares) if (target === 'value') bytes += liveBytesOf(view.get(range.key));
+  return bytes;
+}
+
+function valueBytesIn({ operations }: TransactionReply): number {
+  let bytes = 0;
+  for (const { versions, reply } of operations) {
+    for (const version of versions) bytes += valueBytesOf(version);
+    if (reply !== undefined) bytes += valueBytesIn(reply);
+  }
+  return bytes;
+}
 
 /** The service `etcdserverpb.KV`. Each handler checks its request, and returns a task whose response is encoded. */
 export class KeyValueApi {
@@ -168,19 +183,18 @@ export class KeyValueApi {
   }
 
   /** In the log, a put is a transaction of one operation. A request without options is decoded as that. */
-  put(request: PutRequest | Transaction): Task<Uint8Array> {
+  put(request: PutRequest | Transaction): Task<Encoded> {
     if ('compares' in request)
       return changeTask({ kind: 'transaction', transaction: request }, this.#putResponse);
     checkPut(request);
     const put = putOf(request);
     const transaction = single(put);
     if (!request.prevKv) return this.put(transaction);
-    return changeTask(
-      { kind: 'transaction', transaction },
-      (outcome) =>
-        encodePutReply(this.#headers.encodedAt(outcome.revision), this.#replaced(transaction, outcome)),
-      [oneKey(put.key)],
-    );
+    const respond = (outcome: Outcome): Promise<Encoded> =>
+      this.#encodeRunning(Promise.resolve(this.#replyOf(transaction, outcome)), (reply) =>
+        this.#withPrevious(this.#putResponse(outcome), putTags.prevKv, reply),
+      );
+    return changeTask({ kind: 'transaction', transaction }, respond, [oneKey(put.key)]);
   }
 
   readonly #putResponse = ({ revision }: Outcome): Uint8Array => encodePut(this.#headers.encodedAt(revision));
@@ -192,13 +206,8 @@ export class KeyValueApi {
     const respond = (outcome: Outcome): Encoded | Promise<Encoded> => {
       const response = encodeDeletionReply(this.#headers.encodedAt(outcome.revision), outcome.changes);
       if (!request.prevKv) return response;
-      return this.#encodeRunning(this.#longReplyOf(transaction, outcome), ({ operations }) =>
-        withKeyValues(
-          response,
-          deletionTags.prevKvs,
-          selectAll(operations[0]?.versions ?? []),
-          new TimeSlices(this.clock),
-        ),
+      return this.#encodeRunning(this.#longReplyOf(transaction, outcome), (reply) =>
+        this.#withPrevious(response, deletionTags.prevKvs, reply),
       );
     };
     return changeTask({ kind: 'transaction', transaction }, respond, request.prevKv ? [range] : noRanges);
@@ -221,9 +230,12 @@ export class KeyValueApi {
       const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
       if (ofPuts !== undefined) return ofPuts;
       if (isLoneDeletion(transaction) && reveals.length === 0) return encodeReplyOfDeletion(header, outcome);
-      return readsRanges(transaction)
-        ? this.#encodeLong(request, outcome.revision, this.#longReplyOf(transaction, outcome))
-        : encodeTransactionReply(request, header, this.#replyOf(transaction, outcome));
+      if (readsRanges(transaction))
+        return this.#encodeLong(request, outcome.revision, this.#longReplyOf(transaction, outcome));
+      const reply = this.#replyOf(transaction, outcome);
+      return valueBytesIn(reply) > copiedValueLimitBytes
+        ? this.#encodeLong(request, outcome.revision, Promise.resolve(reply))
+        : encodeTransactionReply(request, header, reply);
     };
     if (!isReadOnly(transaction)) return changeTask({ kind: 'transaction', transaction }, respond, reveals);
     const reads = [...transaction.success, ...transaction.failure].filter(
@@ -236,7 +248,7 @@ export class KeyValueApi {
       revision: reads.reduce((found, { revision = 0 }) => Math.max(found, revision), 0),
       isRange: false,
       respond: (view, revision) =>
-        readsRanges(transaction)
+        readsRanges(transaction) || comparedValueBytes(transaction, view) > copiedValueLimitBytes
           ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction)).then((encoded) =>
               sentWithin(view.memory?.keep(), encoded),
             )
@@ -271,9 +283,9 @@ export class KeyValueApi {
     return sentWithin(read, await read.during(reply.then(encode)));
   }
 
-  /** What the only operation of a transaction replaced. */
-  #replaced(transaction: Transaction, outcome: Outcome): readonly Version[] {
-    return this.#replyOf(transaction, outcome).operations[0]?.versions ?? [];
+  /** Adds to a response what the only operation of its transaction has replaced. */
+  #withPrevious(response: Uint8Array, tag: number, { operations }: TransactionReply): Promise<EncodedReply> {
+    return withKeyValues(response, tag, selectAll(operations[0]?.versions ?? []), new TimeSlices(this.clock));
   }
 
   async #longReplyOf(transaction: Transaction, outcome: Outcome): Promise<TransactionReply> {

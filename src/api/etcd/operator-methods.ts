@@ -5,6 +5,7 @@ import {
 import { logCallError } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
+import { BackupTurns } from '../admin/backup-turns.js';
 import { barrier, frontendFor, rightsOf, type Call, type CalledReplica } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { confirmRights } from '../call/permissions.js';
@@ -25,6 +26,7 @@ export function operatorMethods(
   const user: Traits = { ...traits, permission: 'user' };
   const maintenance = new MaintenanceApi(replica);
   const cluster = new ClusterApi(replica, schemes, listings);
+  const backups = new BackupTurns(clock);
   return [
     unary(maintenanceService.status, user, () => maintenance.status()),
     unary(maintenanceService.alarm, user, (request, call) =>
@@ -40,9 +42,9 @@ export function operatorMethods(
       maintenance.moveLeader(request, signal),
     ),
     unary(maintenanceService.downgrade, localAdmin, (request) => maintenance.downgrade(request)),
-    responseStream(maintenanceService.snapshot, localAdmin, async function* (_request, { signal }) {
+    responseStream(maintenanceService.snapshot, localAdmin, async function* (_request, call) {
       try {
-        yield* etcdSnapshot(replica, signal, clock);
+        yield* backups.run(etcdSnapshot(replica, call.signal, clock), call);
       } catch (error) {
         throw logCallError(error);
       }

@@ -73,11 +73,6 @@ function writeResponses(writer: Writer, request: TxnRequest | undefined, reply: 
   return writer;
 }
 
-/** Encodes a PutResponse with the version that the put replaced. */
-export const encodePutReply: (header: Uint8Array, before: readonly Version[]) => Uint8Array = Writer.encoder(
-  (writer, header, before) => writeKeyValues(writer.bytes(putTags.header, header), putTags.prevKv, before),
-);
-
 /** Encodes a DeleteRangeResponse without the deleted keys. */
 export const encodeDeletionReply: (header: Uint8Array, deleted: number) => Uint8Array = Writer.encoder(
   (writer, header, deleted) =>

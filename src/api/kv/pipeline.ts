@@ -1,5 +1,5 @@
 import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../../state/limits.js';
-import type { Operation, Result, Session } from '../../state/operation.js';
+import { valueLengthOf, type Operation, type Result, type Session } from '../../state/operation.js';
 import type {
   ReceivedFrame,
   ReceivedOperation,
@@ -51,8 +51,7 @@ const textBytes = (operation: ReceivedOperation): number => {
 
 const resultUnits = (outcome: HeldResult | Error): number => {
   if ('hold' in outcome) return outcome.hold?.bytes ?? 0;
-  if ('value' in outcome) return outcome.value.length;
-  return 'previousValue' in outcome ? outcome.previousValue.length : 0;
+  return outcome instanceof Error ? 0 : valueLengthOf(outcome);
 };
 
 /** @throws CallError if the frame is too large */

@@ -60,7 +60,7 @@ async function smallReplica() {
     for (let round = 0; round < 5; round += 1) await turns();
   }
   const list = () => start(api.range(range('k', 'l', { sortOrder: RangeRequest_SortOrder.DESCEND })));
-  return { api, lag, budget, proposals, start, pass, list };
+  return { api, pair, lag, budget, proposals, start, pass, list };
 }
 
 const bytesOf = ({ outcome }: { outcome: unknown }) => Buffer.concat([...(outcome as EncodedReply).parts]);
@@ -104,6 +104,14 @@ describe('the memory of large requests', () => {
     const lists = [reads('k', 'l'), reads('k', 'l'), reads('k', 'l')];
     const { outcome } = await start(api.txn(txn([], [...lists, puts('marker', '')]), 128));
     expect(outcome).to.include({ reason: 'OUTCOME_UNKNOWN' });
+  });
+
+  it('is not needed for the long values of single keys, which a transaction sends in parts', async () => {
+    const { api, pair, start } = await smallReplica();
+    pair.run(transaction(putting('long', 'v'.repeat(100_000))));
+    const { outcome } = await start(api.txn(txn([], [reads('long'), reads('long'), reads('long')]), 128));
+    const lengths = [...(outcome as EncodedReply).parts].map(({ length }) => length);
+    expect(lengths.filter((length) => length > 100_000)).to.have.lengthOf(3);
   });
 
   it('is not needed for a deletion that is the only operation', async () => {
