@@ -19,7 +19,7 @@ for (const engine of ['paxos', 'omnipaxos'] as const) {
       const letters = 'abcdefghijklmnopqrstuvwxyz'.split('');
       await world.run(Promise.all(letters.map((letter) => clerk.append('key', letter))));
       const values = await world.run(Promise.all(letters.map(() => clerk.get('key'))));
-      for (const value of values) expect(value?.split('').sort()).to.deep.equal(letters);
+      for (const value of values) expect(value.split('').sort()).to.deep.equal(letters);
       expect(postponedCount).to.be.above(0);
     });
 

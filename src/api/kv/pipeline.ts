@@ -22,7 +22,7 @@ export type HeldResult = Result & {
 };
 
 export function releaseResult(outcome: HeldResult | Error): void {
-  if ('hold' in outcome) outcome.hold?.release();
+  if ('hold' in outcome) outcome.hold.release();
 }
 
 /** Observes the operations within streams. */
@@ -50,7 +50,7 @@ const textBytes = (operation: ReceivedOperation): number => {
 };
 
 const resultUnits = (outcome: HeldResult | Error): number => {
-  if ('hold' in outcome) return outcome.hold?.bytes ?? 0;
+  if ('hold' in outcome) return outcome.hold.bytes;
   return outcome instanceof Error ? 0 : valueLengthOf(outcome);
 };
 

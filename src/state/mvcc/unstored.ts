@@ -10,7 +10,7 @@ export class Unstored {
   readonly adopted: Version[] = [];
   /** The first revisions of the chunks whose counters an erasure has changed. */
   readonly recounted = new Set<number>();
-  /** Approximate memory, plus the stored values that the commit must copy. */
+  /** Approximate memory, plus what the commit copies: stored values, and each key for the index and for its lease. */
   bytes = 0;
   /** A further change of a key counts as a part of one, because its commit needs no further page of the index. */
   changeCount = 0;
@@ -22,6 +22,7 @@ export class Unstored {
   add(change: Version, superseded: Version | undefined): void {
     this.#firstRevision = Math.min(this.#firstRevision, change.modRevision);
     this.changeCount += (superseded?.modRevision ?? -1) >= this.#firstRevision ? repeatedChange : 1;
+    this.bytes += change.key.length * (change.lease === undefined ? 1 : 2);
     this.bytes +=
       memoryBytesOf(change) +
       (change.valueBytes ?? 0) +
