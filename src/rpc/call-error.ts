@@ -97,3 +97,10 @@ export function toCallError(cause: unknown): CallError {
     message: `internal error: ${errorMessage(cause)}`,
   });
 }
+
+export const clientCancelled = (): CallError =>
+  new CallError({
+    code: 'CANCELLED',
+    reason: 'UNKNOWN',
+    message: 'the client cancelled the stream or disconnected',
+  });

@@ -8,7 +8,7 @@ import {
 } from '../grpc-server/call.js';
 import type { MessagePart } from '../grpc-server/message-parts.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
-import { CallError, toCallError } from './call-error.js';
+import { clientCancelled, toCallError, type CallError } from './call-error.js';
 import { checkedDecoder, MalformedRequest } from './decoding.js';
 import type { Server } from './server.js';
 import { leaderTrailers, toCallStatus } from './status.js';
@@ -179,13 +179,6 @@ export interface StreamHandler<Request> {
 
 /** Sends one reply. `onSent` is called when the transport has accepted the reply under its flow control. */
 export type SendReply<Reply> = (reply: Reply, onSent?: () => void) => void;
-
-export const clientCancelled = (): CallError =>
-  new CallError({
-    code: 'CANCELLED',
-    reason: 'UNKNOWN',
-    message: 'the client cancelled the stream or disconnected',
-  });
 
 /** What a stream sends next. Undefined withdraws a reply that has become obsolete while it waited for a slow client. */
 export type Streamed = Uint8Array | MessagePart | undefined;

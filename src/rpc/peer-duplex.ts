@@ -4,10 +4,10 @@ import type { ReplicaId } from '../replicated-log/ids.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Duplex, DuplexEvents, OpenDuplex } from './call.js';
-import { toCallError, type CallError } from './call-error.js';
+import { toCallError, type CallError, clientCancelled } from './call-error.js';
 import { openByteStream } from './byte-stream.js';
 import { checkedDecoder } from './decoding.js';
-import { clientCancelled, mountStream } from './handlers.js';
+import { mountStream } from './handlers.js';
 import { countMalformed, decodeRequest, recordRefusal, translateRefusal, type Codec } from './peer-method.js';
 import type { Server } from './server.js';
 

@@ -1,5 +1,5 @@
-import { toCallError } from '../../rpc/call-error.js';
-import { clientCancelled, type SendReply } from '../../rpc/handlers.js';
+import { toCallError, clientCancelled } from '../../rpc/call-error.js';
+import type { SendReply } from '../../rpc/handlers.js';
 import type { EncodeStreamed } from '../call/context.js';
 
 /** Sends within a series. Resolves when the connection has taken the bytes, and rejects if `encode` throws or the stream closes. */

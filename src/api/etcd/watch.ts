@@ -4,8 +4,8 @@ import {
   type WatchRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import { CallError } from '../../rpc/call-error.js';
-import { clientCancelled, type SendReply } from '../../rpc/handlers.js';
+import { CallError, clientCancelled } from '../../rpc/call-error.js';
+import type { SendReply } from '../../rpc/handlers.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';

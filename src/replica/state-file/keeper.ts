@@ -99,7 +99,9 @@ export class StateKeeper {
     const store = this.options.state.versions;
     if (store !== undefined && store.unstored === undefined)
       return bytesOf(store) > congestionFactor * this.#commitBytes() && this.isInCharge;
-    return this.#waitingCommits() > congestionFactor || this.#deletionCount() >= deletionsLimit;
+    // Sessions and leases make commits larger, but take the same memory, so they must not multiply the limit.
+    const limitBytes = Math.max((congestionFactor * this.options.memoryBytes) / 2, this.#commitBytes());
+    return (store?.unstored?.bytes ?? 0) > limitBytes || this.#deletionCount() >= deletionsLimit;
   }
 
   get isCongested(): boolean {

@@ -171,11 +171,14 @@ export class VersionReader {
    * The newest version of each key of a range, now or at a position, or only its key if that is deleted. A step of other work also has no
    * version, and its key can follow again. A caller that stops at any item can continue with the key of that item.
    */
-  *newest(range: KeyRange, at?: Position): Generator<readonly [key: string, version: Version | undefined]> {
+  *newest(
+    range: KeyRange,
+    at?: Position,
+  ): Generator<readonly [key: string, version: Version | undefined, isOtherWork: boolean]> {
     let lastKey: string | undefined;
     for (const head of this.#heads(range)) {
       const key = head?.key ?? (lastKey === undefined ? range.key : `${lastKey}\0`);
-      yield [key, live(this.#resolve(head, at))];
+      yield [key, live(this.#resolve(head, at)), head === undefined];
       lastKey = head?.key ?? lastKey;
     }
   }

@@ -106,9 +106,10 @@ export class PieceReader {
     // A watch can start at the base, so its changes move too.
     const at = { revision: Math.max(0, base - 1) };
     if (cursor.key >= end) return true;
-    for (const [key, newest] of store.reader.newest(keyRangeOf({ start: cursor.key, end }))) {
+    for (const [key, newest, isOtherWork] of store.reader.newest(keyRangeOf({ start: cursor.key, end }))) {
       cursor.key = key;
       if (this.isSliceOver()) return false;
+      if (isOtherWork) continue;
       const found = newest ? live(store.reader.visibleAt(at, newest)) : store.get(key, at);
       if (!(found ? this.#take(store, found) : this.#fits(cost.item))) return false;
     }

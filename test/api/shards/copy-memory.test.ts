@@ -114,7 +114,9 @@ describe('the memory for the responses of other groups', () => {
     const held = new HeldResponses();
     const response = Buffer.alloc(mebibyte);
     const admitted = (hold: Hold) =>
-      Array.from({ length: 140 }, () => new Cancellation()).filter((call) => held.admit(call, hold, response));
+      Array.from({ length: 140 }, () => new Cancellation()).filter((call) =>
+        held.admit(call, hold, response),
+      );
     const writes = admitted(Hold.WRITE);
     expect(admitted(Hold.READ)).to.have.lengthOf(16);
     expect(writes.findIndex(({ aborted }) => !aborted)).to.equal(140 - 128);

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { Phase } from '../../../gen/synod/shard/v1/state.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seededRandom } from '../../../src/runtime/random.js';
@@ -8,6 +9,8 @@ import { ReadAhead } from '../../../src/state/mvcc/disk/read-ahead.js';
 import { oneKey } from '../../../src/state/mvcc/key-range.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import { MemoryBudget } from '../../../src/state/request-memory.js';
+import { cursorAt } from '../../../src/state/shards/move-steps.js';
+import { PieceReader, type NextPiece } from '../../../src/state/shards/pieces.js';
 import { range } from '../../api/etcd/etcd-client.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { seed } from '../../support/run-settings.js';
@@ -35,6 +38,22 @@ describe('long keys with a common start', () => {
   it('are not read for the range of one of them', () => {
     expect([...pair.store.range(oneKey(keys[7]!))].length).to.equal(1);
     expect(rows.take()).to.equal(1);
+  });
+
+  it('are not read for the range of their start, whose scan would continue at another key after a pause', () => {
+    expect([...pair.store.reader.newest(oneKey('k'.repeat(1900)))].length).to.equal(0);
+  });
+
+  it('are moved once each if a piece begins at one of them', () => {
+    const move = { number: 1, start: 'a', end: 'l', source: 1, target: 2 };
+    const holding = { ...move, move: 1, base: pair.store.revision, phase: Phase.FROZEN, expectedAt: 0 };
+    const source = { store: pair.store, requests: pair.state.requests, sharding: { holdings: [holding] } };
+    const finish = new PieceReader(move, cursorAt(keys[7]!), () => false).readSlice(source as never);
+    const { piece } = (finish as () => NextPiece)();
+    expect(piece.versions.slice(0, 2).map(({ key }) => String(key).slice(-4))).to.deep.equal([
+      '1007',
+      '1008',
+    ]);
   });
 
   it('are sorted in short steps, and not again after a commit', async () => {

@@ -73,7 +73,8 @@ export class KeyIndex {
    * @param end undefined for all keys from `first` on
    */
   *pages(first: string, end: string | undefined): Generator<readonly IndexRow[]> {
-    if (first.length > startBytes && end === `${first}\0`) {
+    // The range of one key must have no steps of other work, because a caller could not continue it after one.
+    if (first.length >= startBytes && end === `${first}\0`) {
       const entry = this.get(first);
       if (entry !== undefined) yield [entry];
       return;
