@@ -27,8 +27,12 @@ export interface GatewayCallOptions {
 
 const noBytes: Buffer = Buffer.alloc(0);
 
-/** While all unread responses exceed this, a line that arrives in parts is written in several chunks. */
+const alwaysGatheredBytes = 4 * 1024 * 1024;
 const gatheredLimitBytes = 32 * 1024 * 1024;
+
+/** Whether a message that arrives in parts can still be written as one chunk. A long one shares a limit with all unread responses. */
+const mayGather = ({ messageBytes, offset }: MessagePart, unreadBytes: number): boolean =>
+  messageBytes <= alwaysGatheredBytes || unreadBytes + messageBytes - offset < gatheredLimitBytes;
 
 /** A line whose message arrives in parts. */
 interface OpenLine {
@@ -212,7 +216,7 @@ export class GatewayCall implements ServerCall, FlowControl {
     if (isLastPart(part)) {
       line.gathered.push(Buffer.from(`${line.converter.finish()}}\n`));
       this.#line = undefined;
-    } else if (!line.isPartlyWritten && unreadResponses.totalBytes < gatheredLimitBytes) {
+    } else if (!line.isPartlyWritten && mayGather(part, unreadResponses.totalBytes)) {
       line.gatheredBytes += json.length;
       unreadResponses.set(this.exchange, line.gatheredBytes);
       return;

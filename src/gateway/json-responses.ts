@@ -1,4 +1,4 @@
-import { fromBinary, toJsonString, type DescField, type DescMessage } from '@bufbuild/protobuf';
+import { fromBinary, ScalarType, toJsonString, type DescField, type DescMessage } from '@bufbuild/protobuf';
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import type { MessageInParts } from '../grpc-server/call.js';
 
@@ -84,18 +84,25 @@ export class FieldConverter {
       const value = reader.varint();
       const field = this.type.fields.find(({ number }) => number === tag >>> 3);
       if (field?.message !== undefined) {
-        const last = this.#last;
-        if (field === last) yield ',';
-        else
-          yield `${closing(last)}${last ? ',' : '{'}"${field.name}":${field.fieldKind === 'list' ? '[' : ''}`;
-        this.#last = field;
+        yield this.#opening(field);
         yield* piecesOf(field.message, reader, Number(value));
+      } else if (field?.fieldKind === 'list' && field.scalar === ScalarType.BYTES) {
+        yield* reader.load(Number(value));
+        yield `${this.#opening(field)}"${Buffer.from(reader.bytes(Number(value))).toString('base64')}"`;
       } else if ((tag & 7) === varintType) this.#scalars.uint32(tag).uint64(value);
       else {
         yield* reader.load(Number(value));
         this.#scalars.uint32(tag).bytes(reader.bytes(Number(value)));
       }
     }
+  }
+
+  /** Returns what precedes the next value of a field. */
+  #opening(field: DescField): string {
+    const last = this.#last;
+    this.#last = field;
+    if (field === last) return ',';
+    return `${closing(last)}${last ? ',' : '{'}"${field.name}":${field.fieldKind === 'list' ? '[' : ''}`;
   }
 
   /** Returns the end of the JSON, after the last field. */

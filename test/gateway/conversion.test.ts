@@ -100,6 +100,18 @@ describe('the JSON gateway', () => {
     }
   });
 
+  it('converts the keys of a large lease in parts', () => {
+    const { output } = routes.get('/v3/lease/timetolive')!;
+    const json = {
+      header: { revision: '5' },
+      TTL: '9',
+      keys: Array.from({ length: 3000 }, (_, at) => btoa(`${at}`.padEnd(100, '\xff'))),
+    };
+    const parts = [...responseToJson(output, toBinary(output, fromJson(output, json)))];
+    expect(JSON.parse(parts.join(''))).to.deep.equal(json);
+    expect(Math.max(...parts.map(({ length }) => length))).to.be.below(70_000);
+  });
+
   it('aborts the clients that have been stalled for the longest time when they hold too much', () => {
     const aborted: number[] = [];
     const holders = [0, 1, 2, 3].map((index) => ({ abort: () => aborted.push(index) }));

@@ -127,8 +127,8 @@ function checkedResponses(
         checkClient(call);
         throw authEnabled();
       }
-      // A token may expire during a long response.
-      if (isFirst && access.dependsOnLog(call)) checkClient(call);
+      // The call can have waited for its first response. A token may expire during the later ones.
+      if (isFirst) checkClient(call);
       isFirst = false;
       yield response;
     }

@@ -3,6 +3,7 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import { readsRanges } from '../../state/long-reads.js';
 import { isLoneDeletion } from '../../state/mvcc/transaction.js';
 import { MemoryTaken, rangeOperationsOf, type RequestMemory } from '../../state/request-memory.js';
+import { servesTransaction } from '../../state/shards/ownership.js';
 import { barrier } from './call.js';
 import { whenPermitted } from './permissions.js';
 import type { Attempt, Task, TaskStep } from './task.js';
@@ -18,16 +19,18 @@ export function checkMemory(next: TaskStep): TaskStep {
   };
   // A replica that is behind would count too few keys, and every replica would then run out of memory.
   return (attempt) =>
-    holdsDeletedKeys(attempt.task)
+    holdsDeletedKeys(attempt)
       ? barrier(attempt.call, attempt.tasks.replica).then(() => whenPermitted(attempt, check))
       : check(attempt);
 }
 
-/** Whether a write deletes a range whose keys are all in memory at once, as tombstones or for the response. */
-function holdsDeletedKeys(task: Task<unknown>): boolean {
+/** Whether a write deletes a range of this group whose keys are all in memory at once, as tombstones or for the response. */
+function holdsDeletedKeys<Response>({ task, tasks }: Attempt<Response>): boolean {
   if (task.kind !== 'change' || task.operation.kind !== 'transaction') return false;
   const { transaction } = task.operation;
   if (!readsRanges(transaction) || (isLoneDeletion(transaction) && task.reveals.length === 0)) return false;
+  const { sharding } = tasks.replica.administration;
+  if (sharding !== undefined && !servesTransaction(sharding, transaction)) return false;
   return [...rangeOperationsOf(transaction)].some(({ kind }) => kind === 'delete');
 }
 
