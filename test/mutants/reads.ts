@@ -11,9 +11,8 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replica/frontend.js',
-        find: `await this.#log.readBarrier(signal);
-        return this.#options.read(operation);`,
-        replace: 'return this.#options.read(operation);',
+        find: 'await this.#log.readBarrier(signal);',
+        replace: '',
       },
     ],
   },

@@ -12,6 +12,8 @@ export interface Instance {
   proposing: Cancellation | undefined;
   /** The highest round that a proposer of this process has used for this slot (R4). */
   usedRound: number;
+  /** The longest value that a peer has asked this replica to accept, even in vain. */
+  offeredBytes: number;
   /** Whether the record of the decision is on disk. */
   isDecisionDurable: boolean;
 }
@@ -20,6 +22,7 @@ const newInstance = (): Instance => ({
   acceptor: initialAcceptorState,
   proposing: undefined,
   usedRound: 0,
+  offeredBytes: 0,
   isDecisionDurable: false,
 });
 

@@ -190,7 +190,7 @@ export class PaxosPeer {
     // Earlier proposers of this slot may have used rounds that the local acceptor never promised (R4).
     const above = Math.max(this.#rounds.base, instance.usedRound, instance.acceptor.promised?.round ?? 0);
     const early = this.#nextSlot.take(slot);
-    propose(this.#proposerContext, { slot, epoch, value, above, early, preparesNext }, proposing).then(
+    propose(this.#proposerContext, { slot, epoch, value, above, early, preparesNext, instance }, proposing).then(
       () => (instance.proposing = undefined),
       // A proposer rejects only on an invariant violation or a journal failure.
       (error: unknown) => this.#fail(error),
@@ -392,6 +392,8 @@ export class PaxosPeer {
     this.#accept(header, { proposals, values: [body.value] });
     for (const decision of chosen) this.#decisions.storeChosen(decision);
     const reply = this.#acceptor.acceptAndPrepare(body);
+    const instance = this.#instances.find(body.slot);
+    if (instance !== undefined) instance.offeredBytes = Math.max(instance.offeredBytes, body.value.length);
     this.#reportOvertaken();
     return this.registry.envelope(header.from, await reply);
   }

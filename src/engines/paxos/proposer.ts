@@ -12,6 +12,7 @@ import type { Trace } from '../../runtime/events.js';
 import type { Random } from '../../runtime/random.js';
 import type { Journal } from '../../storage/journal.js';
 import type { EarlyPrepare } from './early-prepare.js';
+import type { Instance } from './instances.js';
 import { checkFreshBallot } from './invariants.js';
 import { claimsOfReply, type MessageChecks } from './message-checks.js';
 import type {
@@ -89,6 +90,7 @@ export interface Proposal {
   readonly early: EarlyPrepare | undefined;
   /** Whether the Prepare of the next instance travels with Accept. */
   readonly preparesNext: boolean;
+  readonly instance: Pick<Instance, 'offeredBytes'>;
 }
 
 interface SentAccept extends Accept {
@@ -136,6 +138,8 @@ export async function propose(
     }
     const beganMs = context.clock.now();
     const outcome = await runRound(context, { ...proposal, early }, ballot, attempts, signal);
+    // A promise with a large value arrives too late for a proposer that does not expect its size.
+    attempts.bytes = Math.max(attempts.bytes, proposal.instance.offeredBytes);
     let collidedForMs = 0;
     context.trace('round', { slot, round: ballot.round, outcome: outcome.phase });
     if (isAborted(signal)) return;
