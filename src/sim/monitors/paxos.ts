@@ -146,7 +146,8 @@ export class PaxosMonitor implements VotingMonitor {
     const voted = this.#votesUnder(slot, ballot);
     voted.voters.add(me);
     if (value === undefined) return;
-    voted.value ??= value;
+    // The copy lets tests see that a replica releases its buffers.
+    voted.value ??= new Uint8Array(value);
     if (sameBytes(voted.value, value)) return;
     this.#options.reportViolation(
       'one value a ballot',
