@@ -38,7 +38,8 @@ SLOW_TESTS = $(addprefix scenarios/,durability/points durability/state-file dura
   api/shards/backup.real api/shards/restore.real replica/impossible-messages.real server/join.real cli/check/command.real cli/sim/worker-pool.real \
   page/diagrams page/shards interop/etcd-runbooks interop/install differential/migrate processes/members page/replica \
   differential/snapshots interop/etcd-command linux/deploy/deploy server/layout.real client/restored-cluster.real \
-  processes/primary-backup-dev replica/directory/identity.real server/archive/restore.real page/usage
+  processes/primary-backup-dev replica/directory/identity.real server/archive/restore.real page/usage \
+  compatibility/conversion.real processes/backlog
 LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts \
   $(shell printf '%%/%s.test.ts\n' $(SLOW_TESTS) | awk -v seed='$(SYNOD_SEED)' '(NR + int(seed / 1000)) % 5'))
 

@@ -190,7 +190,11 @@ export class PaxosPeer {
     // Earlier proposers of this slot may have used rounds that the local acceptor never promised (R4).
     const above = Math.max(this.#rounds.base, instance.usedRound, instance.acceptor.promised?.round ?? 0);
     const early = this.#nextSlot.take(slot);
-    propose(this.#proposerContext, { slot, epoch, value, above, early, preparesNext, instance }, proposing).then(
+    propose(
+      this.#proposerContext,
+      { slot, epoch, value, above, early, preparesNext, instance },
+      proposing,
+    ).then(
       () => (instance.proposing = undefined),
       // A proposer rejects only on an invariant violation or a journal failure.
       (error: unknown) => this.#fail(error),
