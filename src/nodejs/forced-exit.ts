@@ -40,6 +40,15 @@ export function abandonWork(): void {
 
 /** Kills this process if it does not end soon after SIGTERM, or after it has begun to exit. */
 export function guardExit(): void {
+  process.once('exit', watchExit);
+  try {
+    watchSignal();
+  } catch {
+    // The system allows no further thread, and a replica can serve without this one.
+  }
+}
+
+function watchSignal(): void {
   const worker = new Worker(signalWatcher, {
     eval: true,
     execArgv: ['--expose-internals'],
@@ -48,7 +57,6 @@ export function guardExit(): void {
     resourceLimits: { codeRangeSizeMb: 4, maxYoungGenerationSizeMb: 1 },
   });
   worker.on('error', ignoreFailure).unref();
-  process.once('exit', watchExit);
 }
 
 /** An exit stops the workers first, so only another process can watch it. */
