@@ -137,6 +137,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/internals/testing.md': [
     { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* passing/ },
     { command: /^make (test|interop)/, notRun: 'CI consists of these' },
+    { command: 'make stress', notRun: 'a seed takes minutes; CI runs a short one' },
     { command: 'make compat', notRun: 'it builds each release; make test-real runs its short form' },
     { command: 'make apps', notRun: 'it downloads the applications' },
     shortSim,
