@@ -140,7 +140,7 @@ export const apiMutants: readonly Mutant[] = [
     engine,
     enablesAuth: true,
     edits: [
-      { file: 'api/call/identify.js', find: 'isFirst && access.dependsOnLog(call)', replace: 'false' },
+      { file: 'api/call/identify.js', find: 'if (isFirst)', replace: 'if (false)' },
       { file: 'api/call/identify.js', find: '!wasChecked && access.isOn', replace: 'false' },
     ],
   },
