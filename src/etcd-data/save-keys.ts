@@ -4,8 +4,8 @@
  */
 
 import { createHash } from 'node:crypto';
-import type { FileHandle } from 'node:fs/promises';
 import type { Clock } from '../runtime/clock.js';
+import type { OpenFile } from '../runtime/files.js';
 import { TimeSlices, type Sliced } from '../runtime/time-slices.js';
 import { valueBytesOf } from '../state/mvcc/version.js';
 import type { SavedKeys } from '../state/snapshot/saved-keys.js';
@@ -77,12 +77,12 @@ function* gaps(order: Uint32Array, revisions: Numbers, sizes: Numbers): Generato
   }
 }
 
-async function writeAt(handle: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
+async function writeAt(handle: OpenFile, bytes: Uint8Array, offset: number): Promise<void> {
   for (let done = 0; done < bytes.length;)
     done += (await handle.write(bytes, done, bytes.length - done, offset + done)).bytesWritten;
 }
 
-async function appendHash(handle: FileHandle, onActivity?: () => void): Promise<void> {
+async function appendHash(handle: OpenFile, onActivity?: () => void): Promise<void> {
   const [file, hash] = [await readable(handle), createHash('sha256')];
   for (let offset = 0; offset < file.bytes; offset += hashedPartBytes)
     hash.update(await file.read(offset, hashedPartBytes).finally(onActivity));
@@ -92,7 +92,7 @@ async function appendHash(handle: FileHandle, onActivity?: () => void): Promise<
 /** As `saveAsEtcd`, in up to 48 bytes of memory for each key. */
 export async function saveKeysAsEtcd(
   keys: SavedKeys,
-  { path, signal, onActivity }: EtcdOutput,
+  { path, signal, onActivity, files }: EtcdOutput,
   clock: Clock,
 ): Promise<number> {
   const [revisions, sizes] = [new Numbers(), new Numbers()];
@@ -109,7 +109,7 @@ export async function saveKeysAsEtcd(
     for (const [entry, offset] of valueOffsetsIn(page))
       if (entry instanceof Gap) offsets[entry.position] = offset;
   };
-  async function write(handle: FileHandle): Promise<void> {
+  async function write(handle: OpenFile): Promise<void> {
     for await (const { bytes } of boltFile(state, () => gaps(order, revisions, sizes), slices, onPage)) {
       signal.throwIfAborted();
       await handle.appendFile(bytes);
@@ -127,5 +127,5 @@ export async function saveKeysAsEtcd(
     if (position !== order.length) throw new RangeError('two reads of the same revision differ');
     await appendHash(handle, onActivity);
   }
-  return writeVerified(path, write, (file) => verifySaved(file, state, signal, onActivity));
+  return writeVerified(path, write, (file) => verifySaved(file, state, signal, onActivity), files);
 }

@@ -1,5 +1,5 @@
-import type { FileHandle } from 'node:fs/promises';
 import type { Clock } from '../runtime/clock.js';
+import type { Files, OpenFile } from '../runtime/files.js';
 import { initialCounters } from '../state/mvcc/store.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import type { ReadableFile } from './bolt-reader.js';
@@ -9,6 +9,8 @@ import { writeVerified } from './file.js';
 
 export interface EtcdOutput {
   readonly path: string;
+  /** Default: those of the operating system. */
+  readonly files?: Files;
   readonly signal: AbortSignal;
   /** Called with the number of bytes written so far. */
   readonly onProgress?: (bytes: number) => void;
@@ -19,10 +21,10 @@ export interface EtcdOutput {
 /** Writes a state in etcd's format, reads all of it back, and returns the size of the file. */
 export function saveAsEtcd(
   state: StateView,
-  { path, signal, onProgress, onActivity }: EtcdOutput,
+  { path, signal, onProgress, onActivity, files }: EtcdOutput,
   clock: Clock,
 ): Promise<number> {
-  async function write(handle: FileHandle): Promise<void> {
+  async function write(handle: OpenFile): Promise<void> {
     let writtenBytes = 0;
     for await (const { bytes } of etcdFile(state, clock)) {
       signal.throwIfAborted();
@@ -31,7 +33,7 @@ export function saveAsEtcd(
       onProgress?.((writtenBytes += bytes.length));
     }
   }
-  return writeVerified(path, write, (file) => verifySaved(file, state, signal, onActivity));
+  return writeVerified(path, write, (file) => verifySaved(file, state, signal, onActivity), files);
 }
 
 /** Reads all of a file, and returns its size. */

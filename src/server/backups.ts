@@ -1,10 +1,8 @@
-import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EtcdDatabase } from '../etcd-data/database.js';
 import { partialSuffix, withFile } from '../etcd-data/file.js';
 import { saveAsEtcd, type EtcdOutput } from '../etcd-data/save.js';
 import { saveKeysAsEtcd } from '../etcd-data/save-keys.js';
-import { realClock } from '../nodejs/clock.js';
 import { directoryMode } from '../nodejs/directory.js';
 import type { Replica } from '../replica/replica.js';
 import { errorMessage } from '../runtime/errors.js';
@@ -13,6 +11,7 @@ import { rootGroup } from '../state/shards/map.js';
 import { Archiver } from './archive/archiver.js';
 import { listFiles, ownerOf, pathOf, suffixes, type NamedFile } from './archive/names.js';
 import { readSegment } from './archive/segment.js';
+import { realHost } from './backup-host.js';
 import { BackupWatch } from './backup-watch.js';
 
 export interface BackupOptions {
@@ -46,13 +45,14 @@ export class Backups {
       'keysToSave' | 'stateToSave' | 'group' | 'identity' | 'registry' | 'serving' | 'view'
     >,
     private readonly logger: Logger,
+    private readonly host = realHost,
   ) {
     const { clusterId, replica: id } = replica.identity;
     const owner = (this.#owner = ownerOf(clusterId, id));
     const { directory, archive } = options;
-    this.watch = new BackupWatch(realClock, logger);
+    this.watch = new BackupWatch(this.host.clock, logger);
     this.archiver = archive
-      ? new Archiver({ directory, owner, replica, logger, watch: this.watch, isActive: this.#isActive })
+      ? new Archiver({ host, directory, owner, replica, logger, watch: this.watch, isActive: this.#isActive })
       : undefined;
   }
 
@@ -72,20 +72,20 @@ export class Backups {
     void this.watch.run(signal);
     // A replica that restarts often must not replace all of its backups. The first attempt reports an unusable directory.
     const times = (await this.#list(suffixes.backup).catch(() => [])).map(({ timeMs }) => timeMs);
-    this.lastMs = times.findLast((timeMs) => timeMs <= Date.now()) ?? 0;
+    this.lastMs = times.findLast((timeMs) => timeMs <= this.host.wallClockMs()) ?? 0;
     // The archiver asks for the first backup when its chain has begun.
-    const lastMs = archiver && this.lastMs === 0 ? Date.now() : this.lastMs;
-    let dueMs = realClock.now() + lastMs + options.intervalMs - Date.now();
+    const lastMs = archiver && this.lastMs === 0 ? this.host.wallClockMs() : this.lastMs;
+    let dueMs = this.host.clock.now() + lastMs + options.intervalMs - this.host.wallClockMs();
     const archiving = archiver?.run(signal);
     for (let retryMs = 0; !signal.aborted;) {
-      const startMs = realClock.now();
+      const startMs = this.host.clock.now();
       if (this.#isActive() && (startMs >= dueMs || (archiver?.needsBackup === true && startMs >= retryMs))) {
         const hasSucceeded = await this.#attempt(signal);
         dueMs = startMs + Math.min(options.intervalMs, hasSucceeded ? Infinity : retryLimitMs);
         retryMs = hasSucceeded ? 0 : dueMs;
       }
-      const waitMs = archiver ? pollMs : Math.max(pollMs, dueMs - realClock.now());
-      await realClock.sleep(Math.min(retryLimitMs, waitMs), signal);
+      const waitMs = archiver ? pollMs : Math.max(pollMs, dueMs - this.host.clock.now());
+      await this.host.clock.sleep(Math.min(retryLimitMs, waitMs), signal);
     }
     await archiving;
   }
@@ -107,20 +107,21 @@ export class Backups {
 
   async #prepareDirectory(): Promise<void> {
     const { directory } = this.options;
-    await mkdir(directory, { recursive: true, mode: directoryMode });
-    for (const { path } of await this.#list(suffixes.backup + partialSuffix)) await rm(path, { force: true });
+    await this.host.files.mkdir(directory, { recursive: true, mode: directoryMode });
+    for (const { path } of await this.#list(suffixes.backup + partialSuffix))
+      await this.host.files.rm(path, { force: true });
     // A killed replica of an earlier release can have left the keys of all groups here.
-    await rm(join(directory, `.${this.#owner}scratch`), { recursive: true, force: true });
+    await this.host.files.rm(join(directory, `.${this.#owner}scratch`), { recursive: true, force: true });
   }
 
   async #save(signal: AbortSignal): Promise<void> {
     const { directory } = this.options;
     await this.watch.track(() => this.#prepareDirectory());
     const archived = await this.archiver?.beginFile();
-    const timeMs = archived?.timeMs ?? Date.now();
+    const timeMs = archived?.timeMs ?? this.host.wallClockMs();
     const earlier = await this.#list(suffixes.backup);
     const path = pathOf(directory, this.#owner, timeMs, suffixes.backup);
-    const saved = await this.#write({ path, signal });
+    const saved = await this.#write({ path, signal, files: this.host.files });
     this.lastMs = timeMs;
     archived?.onSaved();
     await this.watch.track(() => this.#removeOld(earlier, timeMs));
@@ -131,7 +132,7 @@ export class Backups {
   async #removeOld(earlier: NamedFile[], timeMs: number): Promise<void> {
     const { keep } = this.options;
     for (const old of earlier.reverse().slice(keep - 1))
-      if (!(await this.#isOfPredecessor(old.path))) await rm(old.path, { force: true });
+      if (!(await this.#isOfPredecessor(old.path))) await this.host.files.rm(old.path, { force: true });
     await this.#removeRevisionsBefore(earlier[keep - 2]?.timeMs ?? (keep === 1 ? timeMs : 0));
   }
 
@@ -140,7 +141,8 @@ export class Backups {
     for (const file of await this.#list(suffixes.revisions)) {
       if (file.timeMs >= timeMs) return;
       const { incarnation = this.replica.registry.incarnation } = (await readSegment(file, 0)).opening ?? {};
-      if (incarnation === this.replica.registry.incarnation) await rm(file.path, { force: true });
+      if (incarnation === this.replica.registry.incarnation)
+        await this.host.files.rm(file.path, { force: true });
     }
   }
 
@@ -150,8 +152,8 @@ export class Backups {
     const state = keys?.rest() ?? (await replica.stateToSave(output.signal));
     const bytes = await this.watch.track((onActivity) =>
       keys
-        ? saveKeysAsEtcd(keys, { ...output, onActivity }, realClock)
-        : saveAsEtcd(state, { ...output, onActivity }, realClock),
+        ? saveKeysAsEtcd(keys, { ...output, onActivity }, this.host.clock)
+        : saveAsEtcd(state, { ...output, onActivity }, this.host.clock),
     );
     return { bytes, revision: state.store.counters.revision };
   }
@@ -162,8 +164,10 @@ export class Backups {
    */
   async #isOfPredecessor(path: string): Promise<boolean> {
     const { me, incarnation } = this.replica.registry;
-    const header = await withFile(path, async (file) =>
-      (await EtcdDatabase.open(file, false)).ownHeader(),
+    const header = await withFile(
+      path,
+      async (file) => (await EtcdDatabase.open(file, false)).ownHeader(),
+      this.host.files,
     ).catch((error: unknown) => {
       if (error instanceof Error && 'errno' in error) throw error;
       return undefined;
@@ -174,7 +178,7 @@ export class Backups {
 
   /** The files of this replica, oldest first. */
   async #list(suffix: string): Promise<NamedFile[]> {
-    const files = await this.watch.track(() => listFiles(this.options.directory, suffix));
+    const files = await this.watch.track(() => listFiles(this.options.directory, suffix, this.host.files));
     return files.filter(({ owner }) => owner === this.#owner);
   }
 }

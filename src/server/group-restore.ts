@@ -97,7 +97,7 @@ export async function loadGroup(
   scratch: StateFileOptions,
 ): Promise<LoadedGroup> {
   const { path, group, newerPaths = [], opened = await openSavedFile(path) } = options;
-  const files = [opened, ...(await Promise.all(newerPaths.map(openSavedFile)))];
+  const files = [opened, ...(await Promise.all(newerPaths.map((newer) => openSavedFile(newer))))];
   const origin = clusterIdOf(files);
   const layout = group === undefined ? undefined : checkedLayout(files, group, path);
   const isRestored = selection(files, layout, group);

@@ -1,9 +1,10 @@
 import { basename, dirname, resolve } from 'node:path';
 import { isBoltFile } from '../etcd-data/bolt-reader.js';
 import { EtcdDatabase } from '../etcd-data/database.js';
-import { withFile } from '../etcd-data/file.js';
+import { nodeFiles, withFile } from '../etcd-data/file.js';
 import { ownBucket } from '../etcd-data/messages.js';
 import { nodeDisk } from '../nodejs/disk.js';
+import type { Files } from '../runtime/files.js';
 import type { Administration } from '../state/administration.js';
 import { decodeAdministration } from '../state/codec/administration-wire.js';
 import type { ImportedLease } from '../state/import-steps.js';
@@ -100,7 +101,7 @@ async function openingOfEtcd(database: EtcdDatabase): Promise<Opening> {
   return openingOf(chunks());
 }
 
-async function openOfEtcd(path: string, database: EtcdDatabase): Promise<Content> {
+async function openOfEtcd(path: string, database: EtcdDatabase, files: Files): Promise<Content> {
   const { header, administration } = await openingOfEtcd(database);
   const { layout } = administration;
   let revision = await database.compactRevision();
@@ -111,7 +112,8 @@ async function openOfEtcd(path: string, database: EtcdDatabase): Promise<Content
     ...{ sharding: undefined, layout, revision, clusterId: header?.clusterId ?? '' },
     auth: await database.auth(),
     leases: await database.leases(),
-    readChanges: (use) => withFile(path, async (file) => use((await EtcdDatabase.open(file)).changes())),
+    readChanges: (use) =>
+      withFile(path, async (file) => use((await EtcdDatabase.open(file)).changes()), files),
   };
 }
 
@@ -123,10 +125,15 @@ export const savedAdministration = (path: string): Promise<Administration> =>
   });
 
 /** @throws SnapshotError */
-export async function openSavedFile(path: string): Promise<SavedFile> {
+export async function openSavedFile(path: string, files = nodeFiles): Promise<SavedFile> {
   const content = await explained(path, () =>
-    withFile(path, async (file) =>
-      (await isBoltFile(file)) ? openOfEtcd(path, await EtcdDatabase.open(file, false)) : openOwn(path),
+    withFile(
+      path,
+      async (file) =>
+        (await isBoltFile(file))
+          ? openOfEtcd(path, await EtcdDatabase.open(file, false), files)
+          : openOwn(path),
+      files,
     ),
   );
   return { ...content, path, readChanges: (use) => explained(path, () => content.readChanges(use)) };

@@ -1,6 +1,7 @@
-import { mkdir, open, rm, type FileHandle } from 'node:fs/promises';
 import { Opening } from '../../../gen/synod/archive/v1/archive.js';
 import { directoryMode } from '../../nodejs/directory.js';
+import type { OpenFile } from '../../runtime/files.js';
+import type { BackupHost } from '../backup-host.js';
 import { pathOf, suffixes } from './names.js';
 import { archiveFormat, encodeRecord } from './records.js';
 
@@ -8,6 +9,7 @@ import { archiveFormat, encodeRecord } from './records.js';
 const fileLimitBytes = 64 * 2 ** 20;
 
 export interface ChainStart extends Omit<Opening, 'format'> {
+  readonly host: BackupHost;
   readonly directory: string;
   readonly owner: string;
   /** In the name of the last file. The names must rise even if the clock is set back. */
@@ -16,7 +18,7 @@ export interface ChainStart extends Omit<Opening, 'format'> {
 
 /** Appends records to the files of one chain. A start begins a new file, so it need not repair one. Calls must not overlap. */
 export class Appender {
-  #handle: FileHandle | undefined;
+  #handle: OpenFile | undefined;
   #fileBytes = 0;
   #through: number;
   lastMs: number;
@@ -46,22 +48,23 @@ export class Appender {
 
   /** Returns the time in the name of the new file. */
   async beginFile(): Promise<number> {
-    const { directory, owner } = this.start;
+    const { directory, owner, host } = this.start;
+    const { files } = host;
     await this.close();
-    await mkdir(directory, { recursive: true, mode: directoryMode });
-    this.lastMs = Math.max(Date.now(), this.lastMs + 1);
+    await files.mkdir(directory, { recursive: true, mode: directoryMode });
+    this.lastMs = Math.max(host.wallClockMs(), this.lastMs + 1);
     const path = pathOf(directory, owner, this.lastMs, suffixes.revisions);
     const opening = { ...this.start, format: archiveFormat, afterRevision: this.#through };
     const record = encodeRecord(Opening.encode(opening).finish());
-    this.#handle = await open(path, 'ax', 0o600);
+    this.#handle = await files.open(path, 'ax', 0o600);
     try {
       await this.#handle.appendFile(record);
       await this.#handle.sync();
-      const parent = await open(directory);
+      const parent = await files.open(directory);
       await parent.sync().finally(() => parent.close());
     } catch (error) {
       await this.close();
-      await rm(path, { force: true });
+      await files.rm(path, { force: true });
       throw error;
     }
     this.#fileBytes = record.length;

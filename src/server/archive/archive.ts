@@ -1,5 +1,7 @@
 import { basename } from 'node:path';
+import { nodeFiles } from '../../etcd-data/file.js';
 import { errorMessage } from '../../runtime/errors.js';
+import type { Files } from '../../runtime/files.js';
 import { openSavedFile, type SavedFile } from '../saved-file.js';
 import { SnapshotError } from '../snapshot-load.js';
 import { listFiles, pathOf, suffixes, type NamedFile } from './names.js';
@@ -79,6 +81,7 @@ export class Archive {
 
   private constructor(
     readonly directory: string,
+    readonly files: Files,
     readonly backups: readonly NamedFile[],
     segments: readonly Segment[],
   ) {
@@ -94,10 +97,11 @@ export class Archive {
   }
 
   /** Verifies the files of revisions. A backup is verified when it is needed. */
-  static async open(directory: string): Promise<Archive> {
+  static async open(directory: string, files = nodeFiles): Promise<Archive> {
     const segments: Segment[] = [];
-    for (const file of await listFiles(directory, suffixes.revisions)) segments.push(await readSegment(file));
-    return new Archive(directory, await listFiles(directory, suffixes.backup), segments);
+    for (const file of await listFiles(directory, suffixes.revisions, files))
+      segments.push(await readSegment(file));
+    return new Archive(directory, files, await listFiles(directory, suffixes.backup, files), segments);
   }
 
   get highestRevision(): number {
@@ -107,7 +111,7 @@ export class Archive {
   /** Returns undefined, and records the problem, if the backup is damaged. */
   verified(path: string): Promise<SavedFile | undefined> {
     const verify = async (): Promise<SavedFile> => {
-      const file = await openSavedFile(path);
+      const file = await openSavedFile(path, this.files);
       // This checks the hash of the whole file.
       await file.readChanges(() => Promise.resolve());
       return file;

@@ -3,14 +3,13 @@
  * slow or full it falls behind, and if the history is compacted meanwhile, it begins a new chain with a new backup.
  */
 
-import { randomUUID } from 'node:crypto';
-import { realClock } from '../../nodejs/clock.js';
 import type { ChangeFollower } from '../../replica/change-follower.js';
 import type { Replica } from '../../replica/replica.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { rootGroup } from '../../state/shards/map.js';
+import type { BackupHost } from '../backup-host.js';
 import type { BackupWatch } from '../backup-watch.js';
 import { Appender } from './appender.js';
 import { listFiles, suffixes } from './names.js';
@@ -28,6 +27,7 @@ const frameLimitBytes = 4 * 2 ** 20;
 const waitingLimitBytes = 4 * frameLimitBytes;
 
 export interface ArchiverOptions {
+  readonly host: BackupHost;
   readonly directory: string;
   readonly owner: string;
   readonly replica: Pick<Replica, 'group' | 'identity' | 'registry' | 'view'>;
@@ -48,6 +48,7 @@ class Run {
   constructor(
     afterRevision: number,
     private readonly replica: ArchiverOptions['replica'],
+    private readonly host: BackupHost,
   ) {
     this.pending = new PendingFrame(afterRevision, () => replica.view());
   }
@@ -64,8 +65,8 @@ class Run {
   closeFrame(isForced = false): void {
     if (this.hasJoined) return;
     const [timeMs, isCurrent] = [
-      Date.now(),
-      !this.isPaused && realClock.now() - this.confirmedMs <= currentForMs,
+      this.host.wallClockMs(),
+      !this.isPaused && this.host.clock.now() - this.confirmedMs <= currentForMs,
     ];
     const record = this.pending.take(timeMs, isCurrent, isForced);
     if (record)
@@ -75,14 +76,16 @@ class Run {
 
 export class Archiver {
   /** Unix time to which the archive can restore; that of the start until it has written a frame. */
-  lastMs = Date.now();
+  lastMs: number;
   /** Whether the present chain lacks its first backup. */
   needsBackup = false;
   #appender: Appender | undefined;
   #queue: Promise<unknown> = Promise.resolve();
   #warnedMs = -Infinity;
 
-  constructor(private readonly options: ArchiverOptions) {}
+  constructor(private readonly options: ArchiverOptions) {
+    this.lastMs = options.host.wallClockMs();
+  }
 
   /**
    * Must precede a backup, which takes the returned time for its name. The file of that name then has every later revision.
@@ -104,13 +107,13 @@ export class Archiver {
       } catch (error) {
         this.#warn(error, signal);
       }
-      await realClock.sleep(retryMs, signal);
+      await this.options.host.clock.sleep(retryMs, signal);
     }
   }
 
   /** Returns true if the history has lost a change before it was archived. */
   async #follow(hasGap: boolean, signal: AbortSignal): Promise<boolean> {
-    const { replica, logger } = this.options;
+    const { replica, logger, host } = this.options;
     const { last, lastMs, hasBackup } = await this.#lastSegment();
     const continued = hasGap ? undefined : last;
     const gap = new AbortController();
@@ -130,9 +133,9 @@ export class Archiver {
     );
     if (follower === undefined) return false;
     const { afterRevision } = follower;
-    const current = (run = new Run(afterRevision, replica));
+    const current = (run = new Run(afterRevision, replica, host));
     const appender = new Appender({
-      ...{ ...this.options, lastMs, afterRevision, chain: continued?.opening?.chain ?? randomUUID() },
+      ...{ ...this.options, lastMs, afterRevision, chain: continued?.opening?.chain ?? host.random.hex(32) },
       ...{ clusterId: replica.identity.clusterId, incarnation: replica.registry.incarnation },
     });
     const isOver = (): boolean => gap.signal.aborted || current.hasJoined || signal.aborted;
@@ -168,8 +171,8 @@ export class Archiver {
   ): Promise<void> {
     let isConfirming = false;
     const confirm = async (): Promise<void> => {
-      const startMs = realClock.now();
-      const endLeases = await run.pending.compareLeases(new TimeSlices(realClock));
+      const startMs = this.options.host.clock.now();
+      const endLeases = await run.pending.compareLeases(new TimeSlices(this.options.host.clock));
       await follower.confirm((revision) => {
         endLeases();
         run.pending.through = Math.max(run.pending.through, revision);
@@ -179,14 +182,17 @@ export class Archiver {
     };
     for (let nextMs = 0; !isOver();) {
       run.closeFrame();
-      if (!isConfirming && realClock.now() >= nextMs) {
-        [isConfirming, nextMs] = [true, realClock.now() + confirmationIntervalMs - frameIntervalMs / 2];
+      if (!isConfirming && this.options.host.clock.now() >= nextMs) {
+        [isConfirming, nextMs] = [
+          true,
+          this.options.host.clock.now() + confirmationIntervalMs - frameIntervalMs / 2,
+        ];
         // Without a majority, the frames only cease to be current.
         void confirm()
           .catch(() => undefined)
           .then(() => (isConfirming = false));
       }
-      await realClock.sleep(frameIntervalMs, signal);
+      await this.options.host.clock.sleep(frameIntervalMs, signal);
     }
   }
 
@@ -209,7 +215,7 @@ export class Archiver {
           );
       } catch (error) {
         this.#warn(error, signal);
-        await realClock.sleep(retryMs, signal);
+        await this.options.host.clock.sleep(retryMs, signal);
         continue;
       }
       run.waiting.splice(0, frames.length);
@@ -219,7 +225,8 @@ export class Archiver {
         [run.isPaused, run.confirmedMs] = [false, -Infinity];
         follower.resume();
       }
-      if (!isLast && run.waiting.length === 0) await realClock.sleep(frameIntervalMs / 2, signal);
+      if (!isLast && run.waiting.length === 0)
+        await this.options.host.clock.sleep(frameIntervalMs / 2, signal);
     }
   }
 
@@ -229,9 +236,9 @@ export class Archiver {
     readonly lastMs: number;
     readonly hasBackup: boolean;
   }> {
-    const { directory, owner, replica } = this.options;
+    const { directory, owner, replica, host } = this.options;
     const own = async (suffix: string): ReturnType<typeof listFiles> =>
-      (await listFiles(directory, suffix).catch(() => [])).filter((file) => file.owner === owner);
+      (await listFiles(directory, suffix, host.files).catch(() => [])).filter((file) => file.owner === owner);
     const [files, backups] = [await own(suffixes.revisions), await own(suffixes.backup)];
     const lastMs = Math.max(files.at(-1)?.timeMs ?? 0, backups.at(-1)?.timeMs ?? 0);
     let last: Segment | undefined;
@@ -253,8 +260,8 @@ export class Archiver {
   }
 
   #warn(error: unknown, signal: AbortSignal): void {
-    if (signal.aborted || realClock.now() - this.#warnedMs < warningIntervalMs) return;
-    this.#warnedMs = realClock.now();
+    if (signal.aborted || this.options.host.clock.now() - this.#warnedMs < warningIntervalMs) return;
+    this.#warnedMs = this.options.host.clock.now();
     this.options.logger.error('archive-failed', 'cannot write the archive', { error: errorMessage(error) });
   }
 }

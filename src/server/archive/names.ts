@@ -1,5 +1,6 @@
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { nodeFiles } from '../../etcd-data/file.js';
+import type { Files } from '../../runtime/files.js';
 
 export const suffixes = { backup: '.db', revisions: '.revisions' } as const;
 
@@ -14,18 +15,20 @@ export const pathOf = (directory: string, owner: string, timeMs: number, suffix:
   join(directory, owner + stampOf(timeMs) + suffix);
 
 export interface NamedFile {
+  /** The file system that has the path. */
+  readonly files: Files;
   readonly path: string;
   readonly owner: string;
   readonly timeMs: number;
 }
 
 /** The files of each replica, oldest first. */
-export async function listFiles(directory: string, suffix: string): Promise<NamedFile[]> {
-  return (await readdir(directory)).sort().flatMap((name) => {
+export async function listFiles(directory: string, suffix: string, files = nodeFiles): Promise<NamedFile[]> {
+  return (await files.readdir(directory)).sort().flatMap((name) => {
     const [, owner = '', stamp = ''] = /^(synod-.*-\d+-)(\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z)/.exec(name) ?? [];
     const timeMs = Date.parse(stamp.replace(/T(\d\d)(\d\d)/, 'T$1:$2:'));
     return !Number.isNaN(timeMs) && name === owner + stampOf(timeMs) + suffix
-      ? { path: join(directory, name), owner, timeMs }
+      ? { files, path: join(directory, name), owner, timeMs }
       : [];
   });
 }

@@ -3,9 +3,9 @@
  * CRC-32 of both, and the CRC-32 of these three. The last checksum distinguishes a damaged length from a write that a crash has cut short.
  */
 
-import { open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { readable } from '../../etcd-data/file.js';
+import type { NamedFile } from './names.js';
 
 const at = { headBytes: 0, bodyBytes: 4, contentCrc: 8, ownCrc: 12, content: 16 } as const;
 const blockBytes = 1024 * 1024;
@@ -29,10 +29,11 @@ export class DamagedRecord extends Error {
 }
 
 /** Ends before a record that is incomplete. @throws DamagedRecord */
-export async function* recordsIn(
-  path: string,
-): AsyncGenerator<{ readonly head: Buffer; readonly body: Buffer }> {
-  const handle = await open(path);
+export async function* recordsIn({
+  files,
+  path,
+}: Pick<NamedFile, 'files' | 'path'>): AsyncGenerator<{ readonly head: Buffer; readonly body: Buffer }> {
+  const handle = await files.open(path);
   try {
     const file = await readable(handle);
     let [offset, block]: [number, Buffer] = [0, Buffer.alloc(0)];

@@ -14,10 +14,11 @@ async function* recordsThrough(
   segments: readonly Segment[],
   last: FrameTime,
 ): AsyncGenerator<{ readonly frame: Frame; readonly body: Buffer }> {
-  for (const { path, frames } of segments) {
+  for (const segment of segments) {
+    const { frames } = segment;
     // The first record is the opening. Those after the verified ones are damaged, or were appended since.
     let index = -1;
-    for await (const { head, body } of frames.length === 0 ? [] : recordsIn(path)) {
+    for await (const { head, body } of frames.length === 0 ? [] : recordsIn(segment)) {
       if (index >= 0) yield { frame: Frame.decode(head), body };
       if (frames[index] === last) return;
       if ((index += 1) === frames.length) break;

@@ -21,7 +21,7 @@ export async function readSegment(file: NamedFile, frameLimit = Infinity): Promi
   let opening: Opening | undefined;
   let problem: string | undefined;
   try {
-    for await (const { head } of recordsIn(file.path)) {
+    for await (const { head } of recordsIn(file)) {
       if (opening === undefined) {
         const read = Opening.decode(head);
         if (read.format !== archiveFormat)

@@ -7,6 +7,7 @@ import { Appender } from '../../../src/server/archive/appender.js';
 import { Archive, type Target } from '../../../src/server/archive/archive.js';
 import { listFiles, ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
 import { encodeRecord } from '../../../src/server/archive/records.js';
+import { realHost } from '../../../src/server/backup-host.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { DrivenState, putting, transaction } from '../../state/driven-state.js';
 
@@ -28,6 +29,7 @@ describe('the files of an archive', () => {
   let appender: Appender;
   const appenderAfter = (afterRevision: number, lastMs: number) =>
     new Appender({
+      host: realHost,
       ...{ directory: directory.path, owner, lastMs, afterRevision },
       ...{ clusterId: 'cluster', incarnation: 'first', chain: 'chain' },
     });
