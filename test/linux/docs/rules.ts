@@ -35,11 +35,13 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'sim --seeds', replace: { '100': '1' } },
     { command: 'make test', notRun: 'CI runs it' },
     { command: './synod top', append: '--count 1' },
-    { command: 'backups', notRun: 'docs/archive.md has the same commands' },
+    { command: 'backups', notRun: 'docs/backup.md has the same commands' },
   ],
   'docs/usage.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
-  'docs/archive.md': [
+  'docs/backup.md': [
     { command: 'synod serve', replace: backups, ready: listening, after: 'serving 7101' },
+    { command: 'snapshot save', before: 'synod put color red' },
+    { command: 'synod dev', ready, after: 'etcdctl --endpoints 127.0.0.1:7501 get color | grep -x red' },
     {
       command: 'synod undo',
       before: [
@@ -51,7 +53,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       prints: /^restore "config\/a"$/m,
     },
     { command: 'backup list', replace: backups, prints: /^FROM/m },
-    { command: 'snapshot restore', replace: { ...backups, "'10m ago'": '"$t"' }, prints: /^keys +1$/m },
+    { command: '--at ', replace: { ...backups, "'10m ago'": '"$t"' }, prints: /^keys +2$/m },
   ],
   'docs/tutorial.md': tutorial,
   'docs/moving-from-etcd.md': [
@@ -67,13 +69,6 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       command: 'etcd --data-dir restored',
       ready: listening,
       after: 'serving 2379 && etcdctl get app/a | grep -x b',
-    },
-  ],
-  'docs/upgrade.md': [
-    {
-      command: 'synod dev',
-      ready,
-      after: 'etcdctl --endpoints 127.0.0.1:7501 get config/color | grep -x red',
     },
   ],
   'docs/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
