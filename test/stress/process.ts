@@ -19,13 +19,20 @@ export class SynodProcess {
     private readonly logPath: string,
   ) {
     const log = openSync(logPath, 'a');
-    this.#child = spawn(process.execPath, [join(checkout, 'build/src/cli/main.js'), ...words], {
+    const memoryLog = openSync(logPath.replace(/log$/, 'memory'), 'a');
+    const program = [
+      '--import',
+      import.meta.resolve('./memory-log.js'),
+      join(checkout, 'build/src/cli/main.js'),
+    ];
+    this.#child = spawn(process.execPath, [...program, ...words], {
       // Ctrl-C then reaches only the test, which ends the replicas without reporting their exit.
       detached: true,
-      stdio: ['ignore', log, log],
+      stdio: ['ignore', log, log, memoryLog],
       env: { NODE_OPTIONS: `--max-old-space-size=${heapBytes / mebibyte}` },
     });
     closeSync(log);
+    closeSync(memoryLog);
     this.exited = new Promise((resolve) =>
       this.#child.once('exit', (code, signal) => resolve(code ?? String(signal))),
     );
