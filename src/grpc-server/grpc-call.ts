@@ -21,6 +21,7 @@ import {
   writeUint32,
 } from './frames.js';
 import { HeldData } from './held-data.js';
+import type { HeldRequests } from './held-requests.js';
 import { encodeFields } from './hpack.js';
 import { isLastPart, type MessagePart } from './message-parts.js';
 import { CallError, MessageReader, messagePrefixBytes, type Encoding } from './message-reader.js';
@@ -45,6 +46,7 @@ export interface CallHead {
 
 export interface CallOptions {
   readonly deadlines: Deadlines;
+  readonly heldRequests: HeldRequests;
   readonly receiveLimitBytes: number;
   /** Called with what a handler throws. */
   readonly onHandlerError: (error: unknown, path: string) => void;
@@ -261,6 +263,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
         statusCode.resourceExhausted,
         'too much incomplete request data on this connection',
       );
+    this.options.heldRequests.set(this, bytes);
   }
 
   receiveEnd(): void {
@@ -452,9 +455,11 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   protected onEnded(): void {
     if (this.startMs !== undefined) this.head.handler.observer?.onEnd(this.code, this.startMs, this);
     if (this.deadline !== undefined) this.options.deadlines.remove(this, this.deadline);
+    if (this.heldBytes > 0) this.options.heldRequests.delete(this);
     this.host.requestBytes -= this.heldBytes;
     this.heldBytes = 0;
     this.message = undefined;
+    this.reader = undefined;
     this.held = undefined;
     const { onCancel } = this;
     this.onCancel = undefined;

@@ -5,6 +5,7 @@ import { Deadlines } from './deadlines.js';
 import { withFault } from './fault.js';
 import { maxStreamId } from './frames.js';
 import { GrpcCall, type CallHead, type CallOptions } from './grpc-call.js';
+import { HeldRequests } from './held-requests.js';
 import { Http2Exchange, isPathOf, type HttpApi } from './http-exchange.js';
 import type { HttpRequest } from './http-request.js';
 import { forbidding, type AcceptHttp1 } from './http1.js';
@@ -24,6 +25,8 @@ export interface GrpcServerOptions extends Partial<ConnectionLimits> {
   readonly maxTotalCallBytes?: number;
   /** Replies of all connections that clients have not taken. Beyond it, each connection may hold little. */
   readonly maxBacklogBytes?: number;
+  /** Incomplete and paused requests of all connections. Beyond it, the calls that have stalled longest fail. */
+  readonly maxTotalRequestBytes?: number;
   readonly injectFault?: InjectFault;
   /** Called when a connection ends because of its client, with the reason. */
   readonly onConnectionError?: (error: Error) => void;
@@ -80,6 +83,7 @@ export class GrpcServer {
     this.backlog = new Backlog(options.maxBacklogBytes ?? 256 * mebibyte);
     this.callOptions = {
       deadlines: new Deadlines(),
+      heldRequests: new HeldRequests(options.maxTotalRequestBytes ?? 256 * mebibyte),
       receiveLimitBytes: options.receiveLimitBytes,
       onHandlerError: (error, path) => options.onHandlerError?.(error, path),
     };

@@ -19,6 +19,8 @@ import { probe } from './connect.js';
 import { limitHandshakes } from './handshake-limit.js';
 import { http1Server } from './http1-server.js';
 
+export const defaultPoolBytes = 256 * 2 ** 20;
+
 /** A live listener on this machine accepts a connection within this time. */
 const probeLimitMs = 1000;
 
@@ -94,13 +96,20 @@ export class Server {
   #isClosed = false;
   #observerFor: ObserverFor | undefined;
 
-  /** @param guard restricts the handler of each method */
+  /**
+   * @param guard restricts the handler of each method
+   * @param poolBytes the limit for open calls, that for incomplete requests and that for unread responses, each of all connections
+   */
   constructor(
     injectFault?: InjectFault,
     private readonly guard?: (path: string, handler: MethodHandler) => MethodHandler,
+    poolBytes = defaultPoolBytes,
   ) {
     this.#grpc = new GrpcServer({
       receiveLimitBytes,
+      maxTotalCallBytes: poolBytes,
+      maxTotalRequestBytes: poolBytes,
+      maxBacklogBytes: poolBytes,
       ...(injectFault && { injectFault }),
     });
   }

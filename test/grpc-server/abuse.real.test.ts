@@ -132,6 +132,20 @@ describe('a client that abuses a connection', () => {
     );
   });
 
+  it('cannot do so with many connections, nor keep others from sending', async () => {
+    const server = echoServer({ ...limits, maxTotalRequestBytes: 200_000 });
+    const part = Buffer.concat([Buffer.from([0]), uint32(1_000_000), Buffer.alloc(16_000)]);
+    const stalled = Array.from({ length: 12 }, () => new FrameClient(server));
+    for (const client of stalled)
+      client.send(requestHeaders(1, '/echo/unary'), frame(frameType.data, 0, 1, part));
+    const active = new FrameClient(server);
+    active.send(unaryRequest(1, '/echo/unary', Buffer.alloc(60_000)));
+    expect(await active.statusOf(1)).to.include({ 'grpc-status': '0' });
+    const isEnded = stalled.map(({ frames }) => frames.some(({ type }) => type === frameType.headers));
+    expect(isEnded).to.deep.equal(stalled.map((_, index) => index < 4));
+    expect(await stalled[0]!.statusOf(1)).to.include({ 'grpc-status': '8' });
+  });
+
   const slowReaders: Readonly<Record<string, readonly Buffer[]>> = {
     'opens no window': [preface, settings(setting.initialWindowSize, 0)],
     'opens no window of the connection': [preface, settings(setting.initialWindowSize, 2 ** 31 - 1)],

@@ -1,6 +1,7 @@
 import type { ServerInterceptor } from '@grpc/grpc-js';
 import type { InjectFault, MethodHandler } from '../../grpc-server/call.js';
-import { Server } from '../../rpc/server.js';
+import { usableHeapBytes } from '../../nodejs/memory.js';
+import { defaultPoolBytes, Server } from '../../rpc/server.js';
 import type { Given } from '../members.js';
 
 /** Options that apply to the calls that a server receives. */
@@ -22,10 +23,13 @@ export const hasInterceptors = ({ serverInterceptors = [] }: Given<IncomingCallO
 /** Returns a function that creates servers. Loads the adapter for interceptors, and the code of all messages, only if it is needed. */
 export async function serverFactory(options: Given<IncomingCallOptions>): Promise<(guard?: Guard) => Server> {
   const { injectFault, serverInterceptors = [] } = options;
-  if (!hasInterceptors(options)) return (guard) => new Server(injectFault, guard);
+  const poolBytes = Math.min(defaultPoolBytes, usableHeapBytes() / 4);
+  if (!hasInterceptors(options)) return (guard) => new Server(injectFault, guard, poolBytes);
   const { intercepted } = await import('./handler.js');
   return (guard) =>
-    new Server(injectFault, (path, handler) =>
-      intercepted(path, guard?.(path, handler) ?? handler, serverInterceptors),
+    new Server(
+      injectFault,
+      (path, handler) => intercepted(path, guard?.(path, handler) ?? handler, serverInterceptors),
+      poolBytes,
     );
 }
