@@ -1,7 +1,7 @@
 import { InterceptingCall, status, type Interceptor, type MethodDefinition } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { join } from 'node:path';
-import type { ExchangeRequest } from '../../gen/synod/group/v1/group.js';
+import type { ExchangeRequest, ExchangeResponse } from '../../gen/synod/group/v1/group.js';
 import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
 import {
   Clerk,
@@ -37,6 +37,8 @@ export class Groups {
   credentials: ClientCredentials = {};
   /** Whether a frame between two groups breaks its stream. */
   isLost: (from: number, to: number, frame?: ExchangeRequest) => boolean = () => false;
+  /** The length of all responses between groups. */
+  responseBytes = 0;
   /** Called when a replica has applied a command that it has proposed, with a name such as `shard-freeze`. */
   onStep: (group: number, step: string) => void = () => undefined;
   readonly #running = new Map<string, RunningReplica>();
@@ -215,7 +217,9 @@ export class Groups {
         start: (metadata, _listener, next) =>
           next(metadata, {
             // grpc-js holds back the status until each message is passed on.
-            onReceiveMessage: (message, pass) => {
+            onReceiveMessage: (message: Partial<ExchangeResponse>, pass) => {
+              for (const { response } of to > 0 ? (message.results ?? []) : [])
+                this.responseBytes += response.length;
               unless(to > 0 && this.isLost(to, from), () => undefined);
               pass(isBroken ? { results: [], leader: '' } : message);
             },

@@ -6,8 +6,8 @@ import type { LeaseId } from '../../state/mvcc/version.js';
 import type { User } from '../access/policy.js';
 import type { KeysOfLease, Rights } from '../access/rights.js';
 import { barrier, rightsOf, type Call, type CalledReplica } from './call.js';
-import { closedForImport } from './errors.js';
-import type { Attempt, Task, TaskStep } from './task.js';
+import { closedForImport, GroupUnavailable } from './errors.js';
+import type { Attempt, OtherGroups, Task, TaskStep } from './task.js';
 
 /**
  * Checks the keys and leases of a task against the local state, which can be behind (R23). A denial is therefore final only after a
@@ -120,7 +120,25 @@ function leasesToList(task: Task<unknown>, call: Call): LeaseId[] | undefined {
   return ids.length === 0 || rights.user().write.covers(everyKey) ? undefined : ids;
 }
 
-/** Fetches the keys that leases have in all groups, and confirms a renewal in a state version that gives it no fence. */
+/** The result holds only for the present permissions of the user, because the groups return one key outside them. */
+async function keysInAllGroups(
+  groups: OtherGroups,
+  ids: readonly LeaseId[],
+  call: Call,
+): Promise<KeysOfLease> {
+  const checked = rightsOf(call)?.user().write;
+  const outside = new Map<LeaseId, string | undefined>();
+  if (checked !== undefined)
+    for (const id of new Set(ids)) outside.set(id, await groups.leases.keyOutside(id, checked, call.signal));
+  return (id, permitted) => {
+    if (checked?.equals(permitted) !== true)
+      throw new GroupUnavailable('the permissions have changed meanwhile');
+    const key = outside.get(id);
+    return key === undefined ? [] : [key];
+  };
+}
+
+/** Checks the keys that leases have in all groups, and confirms a renewal in a state version that gives it no fence. */
 async function prepareLeases<Response>(
   attempt: Attempt<Response>,
   ids: readonly LeaseId[] | undefined,
@@ -132,9 +150,7 @@ async function prepareLeases<Response>(
   if (reading !== undefined) await reading;
   if (ids !== undefined && groups !== undefined) {
     await barrier(call, replica);
-    const keys = new Map<LeaseId, Iterable<string>>();
-    for (const id of new Set(ids)) keys.set(id, await groups.leases.keysOf(id, call.signal));
-    attempt.keysOfLease = (id) => keys.get(id) ?? [];
+    attempt.keysOfLease = await keysInAllGroups(groups, ids, call);
   }
   if (isUnfenced) await confirmRights(call, replica, (rights) => checkTask(rights, attempt));
 }

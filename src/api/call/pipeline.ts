@@ -20,6 +20,7 @@ import { decode } from './decode.js';
 import { FinalError } from './errors.js';
 import { handle } from './handle.js';
 import { identify } from './identify.js';
+import { limitLongRequests } from './long-requests.js';
 import { checkMemory } from './memory.js';
 import { checkPermissions } from './permissions.js';
 import { requireLeader } from './require-leader.js';
@@ -38,13 +39,16 @@ function stagesOfCall(method: Method, access: AccessControl | undefined): Handle
   return identify(method, access, requireLeader(method, decode(method, routeCall(method, method.handler))));
 }
 
-const stagesOfTask: TaskStep = checkAvailability(checkPermissions(countTraffic(checkMemory(route(handle)))));
+const stagesOfTask: TaskStep = checkAvailability(
+  limitLongRequests(checkPermissions(countTraffic(checkMemory(route(handle))))),
+);
 
 export function taskRunner(replica: CalledReplica, groups?: OtherGroups): TaskRunner {
   const tasks: TaskRunner = {
     replica,
     groups,
     traffic: new Set(),
+    longRequestBytes: 0,
     run(task, call, detour) {
       try {
         return stagesOfTask({

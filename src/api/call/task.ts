@@ -1,6 +1,7 @@
 import { invalidArgument } from '../../replica/call-errors.js';
 import type { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { KeySet } from '../../state/auth/key-set.js';
 import type { EncodedStoreOperation } from '../../state/codec/encoded-write.js';
 import { encodeStoreOperation } from '../../state/codec/store-wire.js';
 import type { WriteRequest } from '../../state/codec/wire.js';
@@ -105,6 +106,8 @@ export interface TaskRunner {
   readonly groups: OtherGroups | undefined;
   /** Each counts the tasks for as long as it is in this set. */
   readonly traffic: Set<TrafficCount>;
+  /** See `limitLongRequests`. */
+  longRequestBytes: number;
   /** @param detour without it, a task for another group is rejected */
   run<Response>(task: Task<Response>, call: Call, detour?: Detour<Response>): Promise<Response>;
 }
@@ -144,7 +147,7 @@ export interface OtherGroups {
   /** Closes the revision that a task names (S19). Returns undefined if this group has reached it. */
   closeNamed(task: Task<unknown>, signal: CancelSignal): Promise<void> | undefined;
   readonly leases: {
-    keysOf(id: LeaseId, signal: CancelSignal): Promise<Iterable<string>>;
+    keyOutside(id: LeaseId, permitted: KeySet, signal: CancelSignal): Promise<string | undefined>;
     withLeases<Response>(
       transaction: Transaction,
       write: () => Promise<Response>,

@@ -1,9 +1,10 @@
-import { Report, SpanResponse, UsagePart, type Level } from '../../../gen/synod/group/v1/group.js';
+import { Report, SpanResponse, Spans, UsagePart, type Level } from '../../../gen/synod/group/v1/group.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { Coordinator } from '../../replica/shards/coordinator.js';
 import { LoadMeter } from '../../replica/shards/load-meter.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
+import { shareOf } from '../../state/shards/leases.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { Planner } from '../../state/shards/planner.js';
 import { internalCall } from '../call/call.js';
@@ -80,6 +81,10 @@ export function queryExecutor(
         }).finish();
       case 'renewal':
         return renew(query.value);
+      case 'spansOfLease': {
+        const lease = (await replica.frontend.read(false, { signal })).leases.get(query.value);
+        return Spans.encode({ spans: lease ? [...shareOf(lease).spans] : [] }).finish();
+      }
       case 'level':
         return Report.encode(await level(query.value)).finish();
       case 'sample':

@@ -1,7 +1,11 @@
 import { LeaseService as service, type LeaseTimeToLiveRequest } from '../../../gen/etcdserverpb/rpc.js';
+import { Spans, type SpanRequest } from '../../../gen/synod/group/v1/group.js';
 import type { LeaseStep, Place, ShardCommand } from '../../../gen/synod/shard/v1/state.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
+import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { KeySet } from '../../state/auth/key-set.js';
+import { oneKey } from '../../state/mvcc/key-range.js';
 import type { Lease, Leases } from '../../state/mvcc/leases.js';
 import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
@@ -11,6 +15,7 @@ import { mapOf } from '../../state/shards/map-versions.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { acceptsKey, footprintOf } from '../../state/shards/ownership.js';
 import { partAt, pauseAfterMs } from '../../state/shards/search.js';
+import { keyRangeOf, spanOf, type Span } from '../../state/shards/spans.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { unchanged } from '../call/task.js';
 import { keysIn, timeToLiveTags } from '../etcd/lease-keys.js';
@@ -62,18 +67,47 @@ export class SharedLeases {
     throw new GroupUnavailable('too many leases are ending');
   }
 
-  /** The keys of a lease in all groups. In group 1, a read barrier must precede it. */
-  async keysOf(id: LeaseId, signal: CancelSignal): Promise<Iterable<string>> {
+  /** The keys of a lease in all groups. In group 1, a read barrier must precede it. @param permitted keys that may be left out */
+  async keysOf(id: LeaseId, signal: CancelSignal, permitted?: KeySet): Promise<Iterable<string>> {
     const { queries } = this;
-    if (this.local.number !== rootGroup) {
+    const spans = await this.#spansOf(id, signal);
+    if (spans === undefined) {
       const response = await this.timeToLiveAtRoot({ ID: BigInt(id), keys: true }, signal);
       return keysIn([response], timeToLiveTags.keys, 'latin1');
     }
-    const lease = this.#leases()?.get(id);
-    const kind = { $case: 'keysOfLease', value: id } as const;
-    const ask = (span: Place): Promise<Buffer> =>
-      queries.ask(span.group, { $case: 'span', value: { span, revision: 0, kind } }, signal);
-    return keysIn(await queries.visit(lease ? shareOf(lease).spans : [], ask, signal), spanTags.keys, 'utf8');
+    const ask = (span: Place): Promise<Buffer> => {
+      const value: SpanRequest = {
+        span,
+        revision: 0,
+        kind: { $case: 'keysOfLease', value: id },
+        permitted: permitted && { spans: Array.from(permitted.within(keyRangeOf(span)), spanOf) },
+      };
+      return queries.ask(span.group, { $case: 'span', value }, signal);
+    };
+    return keysIn(await queries.visit(spans, ask, signal), spanTags.keys, 'utf8');
+  }
+
+  /** Returns a key of a lease that is not permitted, if any group has one. */
+  async keyOutside(id: LeaseId, permitted: KeySet, signal: CancelSignal): Promise<string | undefined> {
+    for (const key of await this.keysOf(id, signal, permitted))
+      if (!permitted.covers(oneKey(key))) return key;
+    return undefined;
+  }
+
+  /** Returns undefined if group 1 runs an earlier release, which does not know the request. */
+  async #spansOf(id: LeaseId, signal: CancelSignal): Promise<readonly Span[] | undefined> {
+    const { queries } = this;
+    if (this.local.number === rootGroup) {
+      const lease = this.#leases()?.get(id);
+      return lease ? shareOf(lease).spans : [];
+    }
+    const ask = (): Promise<Buffer> => queries.ask(rootGroup, { $case: 'spansOfLease', value: id }, signal);
+    try {
+      return Spans.decode(await queries.router.atRoot(ask, signal)).spans;
+    } catch (error) {
+      if (error instanceof CallError && error.reason === 'BAD_REQUEST') return undefined;
+      throw error;
+    }
   }
 
   /** Returns the encoded response of group 1. */

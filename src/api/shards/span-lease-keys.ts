@@ -1,9 +1,10 @@
 import type { MessageInParts } from '../../grpc-server/call.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Sliced, Steps } from '../../runtime/time-slices.js';
+import { KeySet } from '../../state/auth/key-set.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
-import { includes, type Span } from '../../state/shards/spans.js';
+import { endless, includes, keyRangeOf, type Span } from '../../state/shards/spans.js';
 import { keyParts } from '../etcd/lease-keys.js';
 
 export const spanTags = tagsOf('synod.group.v1.SpanResponse', { keys: 4 });
@@ -27,4 +28,20 @@ export function* encodeLeasedKeys(view: ReadView, id: LeaseId, span: Span): Slic
     yield;
   }
   return { length: parts.reduce((sum, { length }) => sum + length, 0), parts };
+}
+
+/** As `encodeLeasedKeys`, with only one key that is not permitted, if there is any. */
+export function* encodeKeyOutside(
+  view: ReadView,
+  id: LeaseId,
+  span: Span,
+  permitted: readonly Span[],
+): Sliced<MessageInParts> {
+  // Keys beyond the span can be stale copies from a move. The end "\0" has no key before it, and would stand for an unlimited range.
+  const ignored = [{ start: '', end: span.start }, ...permitted, { start: span.end, end: endless }].filter(
+    ({ start, end }) => start < end && end !== '\0',
+  );
+  const key = yield* view.leaseReads.keyOutside(id, new KeySet(ignored.map(keyRangeOf)));
+  const encoded = encodeKeys(key === undefined ? [] : [key]);
+  return { length: encoded.length, parts: [encoded] };
 }

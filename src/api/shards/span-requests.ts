@@ -27,7 +27,7 @@ import { BackupViews } from './backup-views.js';
 import { checkServed } from './placement.js';
 import { noResponse } from './queries.js';
 import { SpanChanges } from './span-changes.js';
-import { encodeLeasedKeys } from './span-lease-keys.js';
+import { encodeKeyOutside, encodeLeasedKeys } from './span-lease-keys.js';
 
 const pageBytes = 1024 * 1024;
 const versionOverheadBytes = 512;
@@ -55,7 +55,7 @@ export class SpanRequests {
   }
 
   async #execute(
-    { span, revision, kind, backup }: SpanRequest,
+    { span, revision, kind, backup, permitted }: SpanRequest,
     signal: CancelSignal,
     memory: RequestMemory | undefined,
   ): Promise<Uint8Array | MessageInParts> {
@@ -104,7 +104,10 @@ export class SpanRequests {
           if (signal.aborted) throw new GroupUnavailable('the request was cancelled');
           // The keys can have moved during a wait.
           checkServed(this.local.sharding, span);
-          return encodeLeasedKeys(this.tasks.replica.view(), kind.value, span);
+          const current = this.tasks.replica.view();
+          return permitted
+            ? encodeKeyOutside(current, kind.value, span, permitted.spans)
+            : encodeLeasedKeys(current, kind.value, span);
         });
       case 'endLease':
         return respond({ revision: await this.#endLease(kind.value, span) });

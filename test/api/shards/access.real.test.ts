@@ -43,6 +43,12 @@ describe('access to a cluster with shards', () => {
       const root = await loggedIn(second, 'root');
       const { ID } = await root(LeaseService.leaseGrant, { TTL: 600n, ID: 0n });
       await callAt(third, token)(KVService.put, put('shop/leased', '', { lease: ID }));
+      const longKey = 'shop/'.padEnd(500_000, 'k');
+      await root(KVService.put, put(longKey, '', { lease: ID }));
+      groups.responseBytes = 0;
+      for (const address of [first, second, third])
+        await callAt(address, token)(KVService.put, put('shop/leased', '', { lease: ID }));
+      expect(groups.responseBytes, 'a check fetches no permitted key').to.be.below(longKey.length);
       await root(KVService.put, put('secret', '', { lease: ID }));
       for (const shop of [first, third].map((address) => callAt(address, token)))
         for (const call of [

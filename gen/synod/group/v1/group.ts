@@ -128,6 +128,9 @@ export interface GroupRequest {
     /** The next two return a UsagePart. The second is also sent within a group, with or without shards. */
     { $case: "space"; value: UsageQuery }
     | { $case: "traffic"; value: UsageQuery }
+    | //
+    /** Returns the Spans in which a lease can have keys. Only group 1 knows them. */
+    { $case: "spansOfLease"; value: string }
     | undefined;
 }
 
@@ -189,7 +192,11 @@ export interface SpanRequest {
     { $case: "events"; value: SpanRequest_Events }
     | undefined;
   /** With a probe. Earlier releases ignore it. */
-  backup?: RunningBackup | undefined;
+  backup?:
+    | RunningBackup
+    | undefined;
+  /** With keys_of_lease: one key outside these is enough. Earlier releases ignore it, and return all keys. */
+  permitted?: Spans | undefined;
 }
 
 export interface SpanRequest_Changes {
@@ -205,6 +212,10 @@ export interface SpanRequest_Events {
   cursor: RevisionCursor | undefined;
   hasPrevious: boolean;
   hasValues: boolean;
+}
+
+export interface Spans {
+  spans: Span[];
 }
 
 /** RunningBackup asks a replica to serve pages at the revision despite compactions, for about 30 s. */
@@ -793,6 +804,9 @@ export const GroupRequest: MessageFns<GroupRequest> = {
       case "traffic":
         UsageQuery.encode(message.kind.value, writer.uint32(98).fork()).join();
         break;
+      case "spansOfLease":
+        writer.uint32(104).int64(message.kind.value);
+        break;
     }
     return writer;
   },
@@ -904,6 +918,14 @@ export const GroupRequest: MessageFns<GroupRequest> = {
             }
 
             message.kind = { $case: "traffic", value: UsageQuery.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.kind = { $case: "spansOfLease", value: reader.int64().toString() };
             continue;
           }
         }
@@ -1179,7 +1201,7 @@ export const UsagePart: MessageFns<UsagePart> = {
 };
 
 function createBaseSpanRequest(): SpanRequest {
-  return { span: undefined, revision: 0, kind: undefined, backup: undefined };
+  return { span: undefined, revision: 0, kind: undefined, backup: undefined, permitted: undefined };
 }
 
 export const SpanRequest: MessageFns<SpanRequest> = {
@@ -1215,6 +1237,9 @@ export const SpanRequest: MessageFns<SpanRequest> = {
     }
     if (message.backup !== undefined) {
       RunningBackup.encode(message.backup, writer.uint32(122).fork()).join();
+    }
+    if (message.permitted !== undefined) {
+      Spans.encode(message.permitted, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -1310,6 +1335,14 @@ export const SpanRequest: MessageFns<SpanRequest> = {
             }
 
             message.backup = RunningBackup.decode(reader, reader.uint32());
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.permitted = Spans.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -1457,6 +1490,52 @@ export const SpanRequest_Events: MessageFns<SpanRequest_Events> = {
             }
 
             message.hasValues = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpans(): Spans {
+  return { spans: [] };
+}
+
+export const Spans: MessageFns<Spans> = {
+  encode(message: Spans, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.spans) {
+      Span.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Spans {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpans();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.spans.push(Span.decode(reader, reader.uint32()));
             continue;
           }
         }

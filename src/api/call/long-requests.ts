@@ -1,0 +1,41 @@
+import { tooBusy } from '../../replica/request-queue.js';
+import type { Attempt, TaskStep } from './task.js';
+
+/** Shorter requests are bounded by their number, so renewals and small writes pass while long ones are rejected. */
+const longRequestBytes = 1024;
+/** Admits a few requests of the largest size, however small the heap is. */
+const leastLimitBytes = 24 * 2 ** 20;
+
+/**
+ * The stage that bounds the long requests in progress, whether they wait for the log, for a leader or for another group. A write is held
+ * four times meanwhile: as received, decoded, encoded, and as a command. The limits of the queues count it once, and ignore the heap.
+ */
+export function limitLongRequests(next: TaskStep): TaskStep {
+  return (attempt) => {
+    const bytes = lengthOf(attempt);
+    return bytes < longRequestBytes ? next(attempt) : runCounted(attempt, bytes, next);
+  };
+}
+
+function lengthOf<Response>({ task, call }: Attempt<Response>): number {
+  // The requests of a stream are not the message of their call.
+  const isTextWrite = task.kind === 'text' && task.request.kind === 'write';
+  return isTextWrite ? task.request.write.fields.length : call.message.length;
+}
+
+async function runCounted<Response>(
+  attempt: Attempt<Response>,
+  bytes: number,
+  next: TaskStep,
+): Promise<Response> {
+  const { tasks } = attempt;
+  const totalBytes = tasks.longRequestBytes + bytes;
+  if (totalBytes > leastLimitBytes && 4 * totalBytes > tasks.replica.view().copyMemory().limitBytes)
+    throw tooBusy;
+  tasks.longRequestBytes = totalBytes;
+  try {
+    return await next(attempt);
+  } finally {
+    tasks.longRequestBytes -= bytes;
+  }
+}
