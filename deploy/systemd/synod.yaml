@@ -6,6 +6,10 @@ listen: 0.0.0.0:7101
 peer-listen: 0.0.0.0:7201
 data-dir: /var/lib/synod/data
 
+# Create the directory first: install -d --owner synod --mode 700 /var/backups/synod
+# backup-dir: /var/backups/synod
+# backup-archive: true
+
 tls-cert: /etc/synod/tls/server.crt
 tls-key: /etc/synod/tls/server.key
 tls-ca: /etc/synod/tls/ca.crt

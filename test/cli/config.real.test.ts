@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { serveParser, withConfigFile } from '../../src/cli/config/file.js';
 import { serveOptions } from '../../src/cli/serve/flags.js';
@@ -34,6 +35,44 @@ describe('a configuration file', () => {
     expect(checked.exitCode).to.equal(64);
     expect(await runCommandLine(['serve', '--config', file])).to.deep.equal(checked);
   }
+
+  it('is invalid with a backup directory that cannot be created, and the check creates none', async () => {
+    const { exitCode, stderr } = await check(`${alone}backup-dir: ${file}/backups`);
+    expect(stderr).to.include('cannot be written: not a directory');
+    expect(exitCode).to.equal(64);
+    const missing = join(authority.directory, 'missing');
+    expect((await check(`${alone}backup-dir: ${missing}/backups`)).exitCode).to.equal(0);
+    expect(existsSync(missing)).to.equal(false);
+  });
+
+  it('is invalid with a backup directory that is read-only under its systemd unit', async () => {
+    const units = join(authority.directory, 'units');
+    const manual = join(authority.directory, 'manual');
+    const other = `${manual} 2`;
+    mkdirSync(join(units, 'synod.service.d'), { recursive: true });
+    const shipped = readFileSync('deploy/systemd/synod.service', 'utf8')
+      .replace('User=synod', `User=${userInfo().username}`)
+      .replaceAll('/var/backups/synod', manual);
+    const problemOf = async (directory: string) => (await check(`${alone}backup-dir: ${directory}`)).stderr;
+    process.env['SYSTEMD_UNIT_PATH'] = units;
+    try {
+      writeFileSync(join(units, 'synod.service'), shipped);
+      expect(await problemOf(other), 'the unit has another file').to.equal('');
+      writeFileSync(join(units, 'synod.service'), shipped.replace('/etc/synod/synod.yaml', file));
+      expect(await problemOf(manual)).to.include('install -d');
+      for (const directory of [manual, other]) mkdirSync(directory);
+      expect(await problemOf(`${manual}/below`)).to.equal('');
+      expect(await problemOf(other)).to.include('is read-only under synod.service');
+      writeFileSync(
+        join(units, 'synod.service.d/override.conf'),
+        `[Service]\nReadWritePaths=\nReadWritePaths="-${other}"`,
+      );
+      expect(await problemOf(other)).to.equal('');
+      expect(await problemOf(manual)).to.include('is read-only');
+    } finally {
+      delete process.env['SYSTEMD_UNIT_PATH'];
+    }
+  });
 
   it('means the same as the flags', async () => {
     const text = `{ peers: [1=a:1, 2=b:2], cluster-id: 007, log-limit-bytes: 1MiB, insecure: true,

@@ -7,12 +7,13 @@ import { exitCodes, type ExitCode } from '../errors.js';
 import { serverOf, type ServeFlags } from '../serve/command.js';
 import { startFailure } from '../serve/failure.js';
 import { printJson, type Terminal } from '../terminal.js';
+import { checkBackupDirectory } from './backup-directory.js';
 import { serveParser, withConfigFile } from './file.js';
 import { configSchema } from './settings.js';
 
 /**
- * Checks a configuration, and the certificates and the access file that it names. Uses neither ports nor the data directory, so
- * that it can run beside the replica.
+ * Checks a configuration, and the certificates, the access file and the backup directory that it names. Uses neither ports nor the data
+ * directory, so that it can run beside the replica.
  * @param serveFlags flags that `serve` gets in addition to the file
  * @throws CommandFailure
  */
@@ -31,6 +32,7 @@ export async function checkConfigCommand(
   } catch (error) {
     throw startFailure(error);
   }
+  if ('backups' in config && config.backups) await checkBackupDirectory(config.backups.directory, file);
   const { listen, peerListen } = listenAddresses(config.listeners);
   if (json) printJson(terminal, { file, listen, peerListen });
   else terminal.out(`${file} is valid: ${name}, clients on ${listen}, peers on ${peerListen}\n`);
