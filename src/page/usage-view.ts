@@ -36,7 +36,12 @@ export async function spaceView(
     .catch(failed);
   const { keys = 0, bytes = 0, historyBytes = 0 } = total ?? {};
   return {
-    prefixes: prefixes.map((row) => ({ ...row, prefix: toBinaryString(row.prefix) })),
+    prefixes: prefixes.map((row) => ({
+      prefix: toBinaryString(row.prefix),
+      keys: row.keys,
+      bytes: row.bytes,
+      historyBytes: row.historyBytes,
+    })),
     total: { prefix: '', keys, bytes, historyBytes },
     silentGroups,
   };
@@ -50,6 +55,11 @@ export async function trafficView(
   const { prefixes, clients, silentReplicas } = await table
     .call(service.traffic, requestOf(body, 8), context)
     .catch(failed);
-  const viewOf = (row: Rates): RatesView => ({ ...row, name: toBinaryString(row.name) });
+  const viewOf = ({ name, reads, writes, bytes }: Rates): RatesView => ({
+    name: toBinaryString(name),
+    reads,
+    writes,
+    bytes,
+  });
   return { prefixes: prefixes.map(viewOf), clients: clients.map(viewOf), silentReplicas };
 }

@@ -11,6 +11,7 @@ import { callAt, enableAuth, loggedIn } from '../support/users.js';
 interface Row {
   readonly prefix: string;
   readonly client: string;
+  readonly dominantKey?: { readonly key: string };
   readonly keys: number;
   readonly bytes: number;
   readonly historyBytes: number;
@@ -82,6 +83,26 @@ describe('synod du and synod top', () => {
       expect(await synod(groups, 'du', '--limit', '1')).to.include('total, with smaller prefixes');
       await groups.stop(3);
       expect(await synod(groups, 'du')).to.match(/3 +122B +1005B +total\n.*group 3 does not respond/);
+    }));
+
+  it('name a key that dominates its folder', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      await groups.allow('t/');
+      await groups.join(2);
+      await groups.move('t/a/', 2);
+      const client = etcdAt(groups)(1);
+      for (const folder of ['t/a/', 't/b/'])
+        await Promise.all(
+          Array.from({ length: 200 }, (_, index) => client.put(put(`${folder}${index}`, 'x'))),
+        );
+      for (let round = 0; round < 10; round += 1) await client.put(put('t/a/150x', 'x'.repeat(1016)));
+      expect((await json(groups, 'du', 't/')).prefixes.map(({ dominantKey }) => dominantKey)).to.deep.equal([
+        { key: 't/a/150x', bytes: 1024, historyBytes: 9216 },
+        undefined,
+      ]);
+      expect(await synod(groups, 'du', 't/')).to.match(/"t\/a\/"\n +1KiB +9KiB +of which key "t\/a\/150x"\n/);
+      const { prefixes } = await sampled(groups, [() => client.put(put('t/b/7', ''))], 1);
+      expect(prefixes[0]!.dominantKey?.key).to.equal('t/b/7');
     }));
 
   it('count the requests at every replica of every group once', () =>

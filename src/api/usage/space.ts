@@ -1,5 +1,5 @@
 import { UsagePart, type UsageQuery } from '../../../gen/synod/group/v1/group.js';
-import type { SpaceResponse } from '../../../gen/synod/usage/v1/usage.js';
+import type { KeySpace, SpaceResponse } from '../../../gen/synod/usage/v1/usage.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
@@ -8,12 +8,29 @@ import { StoreRefused } from '../../state/read-view.js';
 import { isReadable } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { partsIn, type Span } from '../../state/shards/spans.js';
+import type { KeyAmounts } from '../../state/usage/heavy-keys.js';
+import { dominantShare } from '../../state/usage/prefixes.js';
 import { addSpace, spaceSums, type SpaceSums } from '../../state/usage/space.js';
 import { isOutage } from '../shards/group-stream.js';
 import type { GroupQueries } from '../shards/queries.js';
 
-const toWire = (sums: SpaceSums, limit?: number): SpaceResponse => ({
-  prefixes: sums.largest(limit).map(([prefix, row]) => ({ prefix: fromBinaryString(prefix), ...row })),
+const keyToWire = ({ key, amounts }: KeyAmounts<'bytes' | 'historyBytes'>): KeySpace => ({
+  key: fromBinaryString(key),
+  bytes: amounts.bytes,
+  historyBytes: amounts.historyBytes,
+});
+
+const keyFromWire = ({ key, bytes, historyBytes }: KeySpace): KeyAmounts<keyof SpaceSums['total']> => ({
+  key: toBinaryString(key),
+  amounts: { keys: 0, bytes, historyBytes },
+});
+
+/** @param aboveShare is 0 for a part, whose leading key can dominate the sum of all parts */
+const toWire = (sums: SpaceSums, aboveShare: number, limit?: number): SpaceResponse => ({
+  prefixes: sums.largest(limit).map(([prefix, row]) => {
+    const leading = sums.leadingKey(prefix, aboveShare);
+    return { prefix: fromBinaryString(prefix), ...row, dominantKey: leading && keyToWire(leading) };
+  }),
   total: { prefix: Buffer.alloc(0), ...sums.total },
   silentGroups: [],
 });
@@ -43,7 +60,7 @@ export async function spaceOfGroup(
   const next = await view
     .runningRead()
     .through(addSpace(sums, store, { ...query, spans }, query, local.clock));
-  return { space: toWire(sums), traffic: undefined, nextKey: next?.key, nextRevision: next?.revision };
+  return { space: toWire(sums, 0), traffic: undefined, nextKey: next?.key, nextRevision: next?.revision };
 }
 
 export async function spaceOfCluster(
@@ -59,7 +76,10 @@ export async function spaceOfCluster(
       const part = UsagePart.decode(await queries.ask(group, { $case: 'space', value }, signal));
       const { space, nextKey: key, nextRevision: revision = 0 }: UsagePart = part;
       sums.merge(
-        space?.prefixes.map((row) => [toBinaryString(row.prefix), row] as const) ?? [],
+        space?.prefixes.map(
+          (row) =>
+            [toBinaryString(row.prefix), row, row.dominantKey && keyFromWire(row.dominantKey)] as const,
+        ) ?? [],
         space?.total,
       );
       value = key === undefined ? undefined : { ...first, key, revision };
@@ -75,5 +95,8 @@ export async function spaceOfCluster(
       }),
     ),
   ]);
-  return { ...toWire(sums, limit), silentGroups: silentGroups.sort((one, other) => one - other) };
+  return {
+    ...toWire(sums, dominantShare, limit),
+    silentGroups: silentGroups.sort((one, other) => one - other),
+  };
 }

@@ -7,8 +7,7 @@ export const rateSums = (): RateSums =>
   new Sums(
     { reads: 0, writes: 0, bytes: 0 },
     ['reads', 'writes', 'bytes'],
-    (row, total) =>
-      (row.reads + row.writes) / (total.reads + total.writes || 1) + row.bytes / (total.bytes || 1),
+    [(row) => row.reads + row.writes, (row) => row.bytes],
   );
 
 /** The requests of one period for some keys. */
@@ -27,7 +26,7 @@ export class TrafficCount {
   add(key: string, user: string, host: string, amounts: RateSums['total']): void {
     const { query } = this;
     if (!query.spans.some((span) => includes(span, key))) return;
-    this.prefixes.add(folderOf(key, query), amounts);
+    this.prefixes.add(folderOf(key, query), amounts, key);
     if ((query.user ?? user) === user) this.clients.add(user === '' ? host : `${user}@${host}`, amounts);
   }
 }

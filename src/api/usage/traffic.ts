@@ -1,10 +1,12 @@
 import { UsagePart, type UsageQuery } from '../../../gen/synod/group/v1/group.js';
-import type { Rates, TrafficResponse } from '../../../gen/synod/usage/v1/usage.js';
+import type { KeyRates, TrafficResponse } from '../../../gen/synod/usage/v1/usage.js';
 import { CallError } from '../../rpc/call-error.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { mapOf } from '../../state/shards/map-versions.js';
+import type { KeyAmounts } from '../../state/usage/heavy-keys.js';
+import { dominantShare } from '../../state/usage/prefixes.js';
 import type { TaskRunner } from '../call/task.js';
 import type { GroupQueries } from '../shards/queries.js';
 import { rateSums, TrafficCount, type RateSums } from './traffic-count.js';
@@ -15,14 +17,32 @@ const countsLimit = 16;
 /** What a replica reports of each table. */
 const rowsLimit = 1000;
 
-function toWire(prefixes: RateSums, clients: RateSums, limit: number, factor: number): TrafficResponse {
-  const rates = (name: Buffer, { reads, writes, bytes }: RateSums['total']): Rates => ({
-    ...{ name, reads: factor * reads, writes: factor * writes, bytes: factor * bytes },
+const keyFromWire = ({ key, ...amounts }: KeyRates): KeyAmounts<keyof RateSums['total']> => ({
+  key: toBinaryString(key),
+  amounts,
+});
+
+/** @param aboveShare is 0 for a replica, whose leading key can dominate the sum of all replicas */
+function toWire(
+  prefixes: RateSums,
+  clients: RateSums,
+  limit: number,
+  factor: number,
+  aboveShare: number,
+): TrafficResponse {
+  const rates = ({ reads, writes, bytes }: RateSums['total']): RateSums['total'] => ({
+    reads: factor * reads,
+    writes: factor * writes,
+    bytes: factor * bytes,
   });
   return {
-    prefixes: prefixes.largest(limit).map(([name, row]) => rates(fromBinaryString(name), row)),
-    clients: clients.largest(limit).map(([name, row]) => rates(Buffer.from(name), row)),
-    total: rates(Buffer.alloc(0), prefixes.total),
+    prefixes: prefixes.largest(limit).map(([name, row]) => {
+      const leading = prefixes.leadingKey(name, aboveShare);
+      const dominantKey = leading && { key: fromBinaryString(leading.key), ...rates(leading.amounts) };
+      return { name: fromBinaryString(name), ...rates(row), dominantKey };
+    }),
+    clients: clients.largest(limit).map(([name, row]) => ({ name: Buffer.from(name), ...rates(row) })),
+    total: { name: Buffer.alloc(0), ...rates(prefixes.total) },
     silentReplicas: [],
   };
 }
@@ -44,7 +64,7 @@ export async function trafficOfReplica(
   await clock.sleep(periodMs, signal);
   traffic.delete(count);
   const factor = 1000 / Math.max(periodMs, clock.now() - startMs);
-  return { space: undefined, traffic: toWire(count.prefixes, count.clients, rowsLimit, factor) };
+  return { space: undefined, traffic: toWire(count.prefixes, count.clients, rowsLimit, factor, 0) };
 }
 
 export async function trafficOfCluster(
@@ -65,7 +85,9 @@ export async function trafficOfCluster(
   const add = (bytes: Uint8Array): void => {
     const { traffic } = UsagePart.decode(bytes);
     prefixes.merge(
-      traffic?.prefixes.map((row) => [toBinaryString(row.name), row] as const) ?? [],
+      traffic?.prefixes.map(
+        (row) => [toBinaryString(row.name), row, row.dominantKey && keyFromWire(row.dominantKey)] as const,
+      ) ?? [],
       traffic?.total,
     );
     clients.merge(traffic?.clients.map((row) => [row.name.toString(), row] as const) ?? [], traffic?.total);
@@ -79,5 +101,5 @@ export async function trafficOfCluster(
         .then(add, () => silentReplicas.push(peer.address)),
     ),
   ]);
-  return { ...toWire(prefixes, clients, limit, 1), silentReplicas: silentReplicas.sort() };
+  return { ...toWire(prefixes, clients, limit, 1, dominantShare), silentReplicas: silentReplicas.sort() };
 }

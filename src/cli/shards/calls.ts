@@ -16,6 +16,12 @@ export const refused = (message: string): CommandFailure => new CommandFailure({
 export const keyText = (key: Buffer): string =>
   isUtf8(key) ? printable(JSON.stringify(key.toString())) : `0x${key.toString('hex')}`;
 
+/** A key in JSON. */
+export const keyFields = (key: Buffer): object => ({
+  key: key.toString(),
+  ...(!isUtf8(key) && { keyBase64: key.toString('base64') }),
+});
+
 const withoutShards = (): CommandFailure =>
   refused('this cluster has no shards: they need a voting engine, and replicas of this release');
 

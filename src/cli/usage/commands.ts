@@ -1,6 +1,8 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import {
   UsageServiceService as service,
+  type KeyRates,
+  type KeySpace,
   type PrefixSpace,
   type Rates,
   type SpaceRequest,
@@ -13,7 +15,7 @@ import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { callAnyReplica, refusedByCluster } from '../member/calls.js';
-import { keyText, refused } from '../shards/calls.js';
+import { keyFields, keyText, refused } from '../shards/calls.js';
 import { silenceText } from '../shards/silence.js';
 import { watchStatus, type Frame } from '../status/watch.js';
 import { printResult, type Terminal } from '../terminal.js';
@@ -62,19 +64,35 @@ function table(heading: readonly string[], rows: readonly (readonly string[])[])
 
 const noSpace: PrefixSpace = { prefix: Buffer.alloc(0), keys: 0, bytes: 0, historyBytes: 0 };
 
+const dominantText = (key: Buffer): string => `  of which key ${keyText(key)}`;
+
+/** The only key of a folder hides among no others, and its line would repeat the figures. */
+function largeKeyOf({ dominantKey, keys, bytes, historyBytes }: PrefixSpace): KeySpace | undefined {
+  const isAlone = keys === 1 && dominantKey?.bytes === bytes && dominantKey.historyBytes === historyBytes;
+  return isAlone ? undefined : dominantKey;
+}
+
 export async function duCommand(prefix: string, flags: UsageFlags, terminal: Terminal): Promise<ExitCode> {
   const { prefixes, total = noSpace, silentGroups } = await call(service.space, prefix, flags, terminal);
   const figures = ({ keys, bytes, historyBytes }: PrefixSpace): object => ({ keys, bytes, historyBytes });
   const row = ({ keys, bytes, historyBytes }: PrefixSpace, name: string): string[] => [
     ...[`${keys}`, formatSize(bytes), formatSize(historyBytes), name],
   ];
+  const rowsOf = (one: PrefixSpace): string[][] => {
+    const own = row(one, keyText(one.prefix));
+    const large = largeKeyOf(one);
+    if (large === undefined) return [own];
+    return [own, ['', formatSize(large.bytes), formatSize(large.historyBytes), dominantText(large.key)]];
+  };
+  const jsonOf = (one: PrefixSpace): object => {
+    const large = largeKeyOf(one);
+    const dominantKey = large && { ...large, ...keyFields(large.key) };
+    return { ...prefixField(one.prefix), ...figures(one), dominantKey };
+  };
   const isCut =
     prefixes.reduce((sum, { bytes, historyBytes }) => sum + bytes + historyBytes, 0) <
     total.bytes + total.historyBytes;
-  const rows = [
-    ...prefixes.map((one) => row(one, keyText(one.prefix))),
-    row(total, isCut ? 'total, with smaller prefixes' : 'total'),
-  ];
+  const rows = [...prefixes.flatMap(rowsOf), row(total, isCut ? 'total, with smaller prefixes' : 'total')];
   if (!flags.json)
     for (const group of silentGroups)
       terminal.note(`warning: keys are missing, because ${silenceText(group)}`);
@@ -82,7 +100,7 @@ export async function duCommand(prefix: string, flags: UsageFlags, terminal: Ter
     terminal,
     flags,
     {
-      prefixes: prefixes.map((one) => ({ ...prefixField(one.prefix), ...figures(one) })),
+      prefixes: prefixes.map(jsonOf),
       total: figures(total),
       silentGroups,
     },
@@ -91,6 +109,10 @@ export async function duCommand(prefix: string, flags: UsageFlags, terminal: Ter
 }
 
 const noRates: Rates = { name: Buffer.alloc(0), reads: 0, writes: 0, bytes: 0 };
+
+/** A list of a folder counts for the name of the folder, which is no key. */
+const busyKeyOf = ({ name, dominantKey }: Rates): KeyRates | undefined =>
+  dominantKey?.key.equals(name) ? undefined : dominantKey;
 
 async function trafficFrame(prefix: string, flags: UsageFlags, terminal: Terminal): Promise<Frame> {
   const {
@@ -103,21 +125,28 @@ async function trafficFrame(prefix: string, flags: UsageFlags, terminal: Termina
     reads,
     writes,
     bytes,
-  }: Rates): Record<`${'reads' | 'writes' | 'bytes'}PerSecond`, number> => ({
+  }: Rates | KeyRates): Record<`${'reads' | 'writes' | 'bytes'}PerSecond`, number> => ({
     readsPerSecond: Math.round(reads),
     writesPerSecond: Math.round(writes),
     bytesPerSecond: Math.round(bytes),
   });
-  const row = (rates: Rates, name: string): string[] => {
+  const row = (rates: Rates | KeyRates, name: string): string[] => {
     const { readsPerSecond, writesPerSecond, bytesPerSecond } = figures(rates);
     return [`${readsPerSecond}`, `${writesPerSecond}`, formatSize(bytesPerSecond), name];
   };
+  const rowsOf = (one: Rates): string[][] => {
+    const own = row(one, keyText(one.name));
+    const busy = busyKeyOf(one);
+    return busy === undefined ? [own] : [own, row(busy, dominantText(busy.key))];
+  };
+  const jsonOf = (one: Rates): object => {
+    const busy = busyKeyOf(one);
+    const dominantKey = busy && { ...keyFields(busy.key), ...figures(busy) };
+    return { ...prefixField(one.name), ...figures(one), dominantKey };
+  };
   const heading = ['READS/S', 'WRITES/S', 'BYTES/S'];
   const lines = [
-    ...table(
-      [...heading, 'PREFIX'],
-      [...prefixes.map((one) => row(one, keyText(one.name))), row(total, 'total')],
-    ),
+    ...table([...heading, 'PREFIX'], [...prefixes.flatMap(rowsOf), row(total, 'total')]),
     '',
     ...table(
       [...heading, 'CLIENT'],
@@ -126,7 +155,7 @@ async function trafficFrame(prefix: string, flags: UsageFlags, terminal: Termina
     ...silentReplicas.map((address) => `The requests at ${printable(address)} are missing.`),
   ];
   const json = {
-    prefixes: prefixes.map((one) => ({ ...prefixField(one.name), ...figures(one) })),
+    prefixes: prefixes.map(jsonOf),
     clients: clients.map((one) => ({ client: one.name.toString(), ...figures(one) })),
     total: figures(total),
     silentReplicas,

@@ -1,3 +1,5 @@
+import { HeavyKeys, type Amounts, type KeyAmounts } from './heavy-keys.js';
+
 /** How keys are added up. */
 export interface Grouping {
   readonly prefix: string;
@@ -27,47 +29,81 @@ export function folderOf(key: string, { prefix, depth }: Grouping): string {
 
 const rowsLimit = 20_000;
 
+/** A key with a larger share of its folder dominates it. */
+export const dominantShare = 0.5;
+
+interface Row<Field extends string> {
+  readonly amounts: Amounts<Field>;
+  /** One for each measure. */
+  readonly heavyKeys: readonly HeavyKeys<Field>[];
+}
+
 /** Sums by name, in bounded memory. Beyond 20,000 names, the smaller half is forgotten, except in the total. */
 export class Sums<Field extends string> {
-  readonly total: Record<Field, number>;
-  #rows = new Map<string, Record<Field, number>>();
+  readonly total: Amounts<Field>;
+  #rows = new Map<string, Row<Field>>();
 
+  /** @param measures the weight of a row is the sum of its shares of the total by each of them */
   constructor(
-    private readonly zero: Readonly<Record<Field, number>>,
+    private readonly zero: Readonly<Amounts<Field>>,
     private readonly fields: readonly Field[],
-    private readonly weightOf: (row: Record<Field, number>, total: Record<Field, number>) => number,
+    private readonly measures: readonly ((amounts: Amounts<Field>) => number)[],
   ) {
     this.total = { ...zero };
   }
 
-  add(name: string, amounts: Readonly<Record<Field, number>>): void {
-    let row = this.#rows.get(name);
-    if (row === undefined) {
-      if (this.#rows.size === rowsLimit) this.#rows = new Map(this.largest(rowsLimit / 2));
-      row = { ...this.zero };
-      // A slice of a string keeps the whole string in memory, so the name is copied.
-      this.#rows.set(structuredClone(name), row);
-    }
+  /** @param key to which the amounts belong, as a binary string */
+  add(name: string, amounts: Readonly<Amounts<Field>>, key?: string): void {
+    const row = this.#rowOf(name);
     for (const field of this.fields) {
-      row[field] += amounts[field];
+      row.amounts[field] += amounts[field];
       this.total[field] += amounts[field];
     }
+    if (key !== undefined) for (const heavy of row.heavyKeys) heavy.add(key, amounts);
   }
 
   /** Adds the rows and the total of other sums, whose rows can be incomplete. */
   merge(
-    rows: Iterable<readonly [string, Readonly<Record<Field, number>>]>,
-    total: Readonly<Record<Field, number>> = this.zero,
+    rows: Iterable<
+      readonly [name: string, amounts: Readonly<Amounts<Field>>, leading?: KeyAmounts<Field> | undefined]
+    >,
+    total: Readonly<Amounts<Field>> = this.zero,
   ): void {
     const before = { ...this.total };
-    for (const [name, amounts] of rows) this.add(name, amounts);
+    for (const [name, amounts, leading] of rows) {
+      this.add(name, amounts);
+      if (leading) for (const heavy of this.#rowOf(name).heavyKeys) heavy.add(leading.key, leading.amounts);
+    }
     for (const field of this.fields) this.total[field] = before[field] + total[field];
   }
 
-  largest(count = rowsLimit): [name: string, row: Record<Field, number>][] {
-    const { total, weightOf } = this;
-    return [...this.#rows]
-      .sort(([, one], [, other]) => weightOf(other, total) - weightOf(one, total))
-      .slice(0, count);
+  largest(count = rowsLimit): [name: string, row: Amounts<Field>][] {
+    return this.#largestRows(count).map(([name, { amounts }]) => [name, amounts]);
+  }
+
+  /** Returns the key with the largest share of a row by any measure, if that exceeds `aboveShare`. */
+  leadingKey(name: string, aboveShare = dominantShare): KeyAmounts<Field> | undefined {
+    const row = this.#rows.get(name);
+    return row?.heavyKeys
+      .flatMap((heavy) => heavy.shares(row.amounts))
+      .sort((one, other) => other.share - one.share)
+      .find(({ share }) => share > aboveShare);
+  }
+
+  #rowOf(name: string): Row<Field> {
+    const known = this.#rows.get(name);
+    if (known !== undefined) return known;
+    if (this.#rows.size === rowsLimit) this.#rows = new Map(this.#largestRows(rowsLimit / 2));
+    const heavyKeys = this.measures.map((measure) => new HeavyKeys(this.fields, measure));
+    const row = { amounts: { ...this.zero }, heavyKeys };
+    // A slice of a string keeps the whole string in memory, so the name is copied.
+    this.#rows.set(structuredClone(name), row);
+    return row;
+  }
+
+  #largestRows(count: number): [string, Row<Field>][] {
+    const weightOf = ({ amounts }: Row<Field>): number =>
+      this.measures.reduce((sum, measure) => sum + measure(amounts) / (measure(this.total) || 1), 0);
+    return [...this.#rows].sort(([, one], [, other]) => weightOf(other) - weightOf(one)).slice(0, count);
   }
 }

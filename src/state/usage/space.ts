@@ -11,7 +11,7 @@ export const spaceSums = (): SpaceSums =>
   new Sums(
     { keys: 0, bytes: 0, historyBytes: 0 },
     ['keys', 'bytes', 'historyBytes'],
-    (row) => row.bytes + row.historyBytes,
+    [(row) => row.bytes + row.historyBytes],
   );
 
 /** The keys are read first, and then the history. */
@@ -40,6 +40,8 @@ export async function addSpace(
   const [view, slices, endMs] = [store.view(), new TimeSlices(clock), clock.now() + pageLimitMs];
   const { reader, revision } = view;
   const pause = (): Promise<boolean> => slices.pause().then(() => clock.now() >= endMs);
+  const add = (key: string, amounts: SpaceSums['total']): void =>
+    sums.add(folderOf(key, grouping), amounts, key);
   let isLate = false;
   for (const { start, end } of spans.filter((span) => span.end > cursor.key))
     for (const version of reader.liveSteps(
@@ -48,7 +50,7 @@ export async function addSpace(
     )) {
       if (version !== undefined) {
         if (isLate) return { ...cursor, key: version.key };
-        sums.add(folderOf(version.key, grouping), { keys: 1, bytes: liveBytesOf(version), historyBytes: 0 });
+        add(version.key, { keys: 1, bytes: liveBytesOf(version), historyBytes: 0 });
       }
       if (slices.isOver()) isLate = await pause();
     }
@@ -58,11 +60,7 @@ export async function addSpace(
     if (isLate && modRevision > lastRevision) return { key: endless, revision: modRevision };
     lastRevision = modRevision;
     if (endsVersion(change) && spans.some((span) => includes(span, key)) && !reader.isErased(change))
-      sums.add(folderOf(key, grouping), {
-        keys: 0,
-        bytes: 0,
-        historyBytes: liveBytesOf(reader.before(change)),
-      });
+      add(key, { keys: 0, bytes: 0, historyBytes: liveBytesOf(reader.before(change)) });
     if (slices.isOver()) isLate = await pause();
   }
   return undefined;

@@ -42,7 +42,7 @@ describe('the space by prefix', () => {
     const beforeBytes = heapBytes();
     for (let index = 0; index < 200; index += 1) {
       const key = `folder-of-tenant-${index}/`.padEnd(500_000);
-      sums.add(folderOf(key, { prefix: '', depth: 1 }), { keys: 1, bytes: 1, historyBytes: 0 });
+      sums.add(folderOf(key, { prefix: '', depth: 1 }), { keys: 1, bytes: 1, historyBytes: 0 }, key);
     }
     expect(heapBytes() - beforeBytes).to.be.below(10_000_000);
     expect(sums.largest()).to.have.length(200);
@@ -54,6 +54,21 @@ describe('the space by prefix', () => {
       sums.add(`${index}`, { keys: 1, bytes: index === 7 ? 9 : 1, historyBytes: 0 });
     expect([sums.largest(1)[0]![0], sums.total.keys]).to.deep.equal(['7', 50_000]);
     expect(sums.largest(Infinity).length).to.be.at.most(20_000);
+  });
+
+  it('finds a key with most of its folder among the writes of others, and never overstates it', () => {
+    const random = seededRandom(1);
+    const sums = spaceSums();
+    let hotBytes = 0;
+    for (let index = 0; index < 20_000; index += 1) {
+      const isHot = index > 3000 && random.between(0, 1) < 0.7;
+      if (isHot) hotBytes += 10;
+      sums.add('a/', { keys: 0, bytes: 0, historyBytes: 10 }, isHot ? 'a/hot' : `a/${index}`);
+      sums.add('b/', { keys: 0, bytes: 0, historyBytes: 10 }, `b/${index % 2}`);
+    }
+    expect(sums.leadingKey('a/')?.key).to.equal('a/hot');
+    expect(sums.leadingKey('a/')?.amounts.historyBytes).to.be.within(0.99 * hotBytes, hotBytes);
+    expect(sums.leadingKey('b/')).to.equal(undefined);
   });
 
   it('is the same in many parts as in one, and reads no value of a state file', async () => {

@@ -50,6 +50,15 @@ export interface PrefixSpace {
   bytes: number;
   /** Of the earlier versions that are not compacted. */
   historyBytes: number;
+  /** A key with more than half of the bytes, including the history. */
+  dominantKey?: KeySpace | undefined;
+}
+
+/** The figures of KeySpace are lower bounds. */
+export interface KeySpace {
+  key: Buffer;
+  bytes: number;
+  historyBytes: number;
 }
 
 export interface TrafficRequest {
@@ -78,6 +87,16 @@ export interface Rates {
   reads: number;
   writes: number;
   /** Of the requests and their responses. */
+  bytes: number;
+  /** A key with more than half of the requests or of the bytes of a prefix. */
+  dominantKey?: KeyRates | undefined;
+}
+
+/** The figures of KeyRates are lower bounds. */
+export interface KeyRates {
+  key: Buffer;
+  reads: number;
+  writes: number;
   bytes: number;
 }
 
@@ -232,7 +251,7 @@ export const SpaceResponse: MessageFns<SpaceResponse> = {
 };
 
 function createBasePrefixSpace(): PrefixSpace {
-  return { prefix: Buffer.alloc(0), keys: 0, bytes: 0, historyBytes: 0 };
+  return { prefix: Buffer.alloc(0), keys: 0, bytes: 0, historyBytes: 0, dominantKey: undefined };
 }
 
 export const PrefixSpace: MessageFns<PrefixSpace> = {
@@ -248,6 +267,9 @@ export const PrefixSpace: MessageFns<PrefixSpace> = {
     }
     if (message.historyBytes !== 0) {
       writer.uint32(32).uint64(message.historyBytes);
+    }
+    if (message.dominantKey !== undefined) {
+      KeySpace.encode(message.dominantKey, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -291,6 +313,82 @@ export const PrefixSpace: MessageFns<PrefixSpace> = {
           }
           case 4: {
             if (tag !== 32) {
+              break;
+            }
+
+            message.historyBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.dominantKey = KeySpace.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKeySpace(): KeySpace {
+  return { key: Buffer.alloc(0), bytes: 0, historyBytes: 0 };
+}
+
+export const KeySpace: MessageFns<KeySpace> = {
+  encode(message: KeySpace, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(16).uint64(message.bytes);
+    }
+    if (message.historyBytes !== 0) {
+      writer.uint32(24).uint64(message.historyBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeySpace {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeySpace();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
               break;
             }
 
@@ -458,7 +556,7 @@ export const TrafficResponse: MessageFns<TrafficResponse> = {
 };
 
 function createBaseRates(): Rates {
-  return { name: Buffer.alloc(0), reads: 0, writes: 0, bytes: 0 };
+  return { name: Buffer.alloc(0), reads: 0, writes: 0, bytes: 0, dominantKey: undefined };
 }
 
 export const Rates: MessageFns<Rates> = {
@@ -474,6 +572,9 @@ export const Rates: MessageFns<Rates> = {
     }
     if (message.bytes !== 0) {
       writer.uint32(33).double(message.bytes);
+    }
+    if (message.dominantKey !== undefined) {
+      KeyRates.encode(message.dominantKey, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -497,6 +598,93 @@ export const Rates: MessageFns<Rates> = {
             }
 
             message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.reads = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.writes = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.bytes = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.dominantKey = KeyRates.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKeyRates(): KeyRates {
+  return { key: Buffer.alloc(0), reads: 0, writes: 0, bytes: 0 };
+}
+
+export const KeyRates: MessageFns<KeyRates> = {
+  encode(message: KeyRates, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.reads !== 0) {
+      writer.uint32(17).double(message.reads);
+    }
+    if (message.writes !== 0) {
+      writer.uint32(25).double(message.writes);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(33).double(message.bytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeyRates {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeyRates();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = Buffer.from(reader.bytes());
             continue;
           }
           case 2: {
