@@ -102,12 +102,16 @@ const authBuckets = ({ isEnabled, revision, users, roles }: Auth): Record<string
 
 /** A snapshot in Synod's format without what the other buckets hold, and without sessions, which no restore keeps. */
 function* ownEntries(state: StateView, { limits }: StoreView): Generator<Entry> {
-  const { layout } = state.administration;
+  const { layout, parentHistoryId } = state.administration;
   const rest = createSnapshot({
     ...state,
     store: new VersionedTexts(emptyStore(limits)).snapshot(),
-    sessions: new Sessions(state.sessionParameters).view(),
-    administration: layout ? { ...initialAdministration, layout } : initialAdministration,
+    // The counters name the history.
+    sessions: new Sessions(state.sessionParameters, state.sessions).view(),
+    administration:
+      (layout ?? parentHistoryId)
+        ? { ...initialAdministration, layout, parentHistoryId }
+        : initialAdministration,
   });
   let number = 0;
   for (const value of rest.chunks()) yield { key: bigEndian((number += 1)), value };

@@ -43,7 +43,9 @@ export async function loadDatabase(
     for await (const { value } of database.bolt.entries(ownBucket)) builder.take(value);
     builder.finish();
     builder.install();
+    const { history } = state;
     state.beginCluster();
+    state.recordParent(history);
   }
   const apply = importerInto(state, onStep);
   await apply({ kind: 'begin', compactRevision: await database.compactRevision() });

@@ -3,6 +3,7 @@ import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import { encodeCommand } from '../state/codec/command.js';
 import { utf8Of } from '../state/codec/write-decoder.js';
+import type { HistoryName } from '../state/history-id.js';
 import type { RequestLimits } from '../state/limits.js';
 import type { LeaseCommand } from '../state/operation.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
@@ -332,6 +333,10 @@ export class Replica<Opened extends Engine = Engine> {
 
   get administration(): ReadView['administration'] {
     return this.#state.administration;
+  }
+
+  get history(): HistoryName {
+    return this.#state.history;
   }
 
   view(): ReadView {

@@ -71,6 +71,10 @@ export interface ReplicaStatus {
   readonly engine: AnyEngineName;
   /** For primary/backup, the incarnation of the view service; empty before the first view. */
   readonly clusterId: string;
+  /** Names the sequence of revisions. Absent before the first session or write, and in groups other than group 1. */
+  readonly historyId?: string | undefined;
+  /** Of the history from which the cluster was restored, if that is known. */
+  readonly parentHistoryId?: string | undefined;
   readonly incarnation: string;
   readonly serving: boolean;
   readonly log: LogStatus;
@@ -137,6 +141,8 @@ export function replicaStatus(sources: StatusSources): ReplicaStatus {
     peerAddress: registry.addressOf(registry.me),
     engine: sources.engine,
     clusterId: registry.clusterId,
+    historyId: state.history.id || undefined,
+    parentHistoryId: state.history.parentId || undefined,
     incarnation: registry.incarnation,
     serving: sources.serving,
     log: log.status(),

@@ -8,7 +8,7 @@ import type { Replica } from '../replica/replica.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import { rootGroup } from '../state/shards/map.js';
-import { Archiver } from './archive/archiver.js';
+import { Archiver, type ArchiverOptions } from './archive/archiver.js';
 import { listFiles, ownerOf, pathOf, suffixes, type NamedFile } from './archive/names.js';
 import { readSegment } from './archive/segment.js';
 import { realHost } from './backup-host.js';
@@ -40,10 +40,8 @@ export class Backups {
 
   constructor(
     readonly options: Required<BackupOptions>,
-    private readonly replica: Pick<
-      Replica,
-      'keysToSave' | 'stateToSave' | 'group' | 'identity' | 'registry' | 'serving' | 'view'
-    >,
+    private readonly replica: ArchiverOptions['replica'] &
+      Pick<Replica, 'keysToSave' | 'stateToSave' | 'serving'>,
     private readonly logger: Logger,
     private readonly host = realHost,
   ) {

@@ -125,9 +125,6 @@ export async function loadGroup(
   // A lease that has ended since one of the files was saved expires again.
   const hasAllLeases = (group ?? rootGroup) === rootGroup;
   const leases = new Map(files.flatMap((file) => file.leases.map(({ id, ttlSeconds }) => [id, ttlSeconds])));
-  // An archive can miss a lease that has lasted for less than a second.
-  for (const id of usedLeases)
-    if (!leases.has(id) && state.versions?.leases.keys(id).next().done === false) leases.set(id, 1);
   const restoredLeases = [...leases]
     .filter(([id]) => hasAllLeases || usedLeases.has(id))
     .sort(([one], [other]) => Number(BigInt(one) - BigInt(other)))
@@ -135,6 +132,7 @@ export async function loadGroup(
   for (const action of leasesInSteps(restoredLeases)) await apply(action);
   const { auth } = newestBy(files, (file) => file.auth.revision) ?? state.administration;
   await apply({ kind: 'finish', auth });
+  state.recordParent(opened.history);
 
   const place = (clusterId: string, restore: string): void => {
     const saved = files.map((file) => `${file.sharding?.group ?? 0} ${file.revision}`).sort();

@@ -51,6 +51,8 @@ export const statusToWire = (
     peerAddress: status.peerAddress,
     engine: status.engine,
     clusterId: status.clusterId,
+    historyId: status.historyId,
+    parentHistoryId: status.parentHistoryId,
     incarnation: status.incarnation,
     version,
     serving: status.serving,

@@ -7,6 +7,7 @@ import { nodeDisk } from '../nodejs/disk.js';
 import type { Files } from '../runtime/files.js';
 import type { Administration } from '../state/administration.js';
 import { decodeAdministration } from '../state/codec/administration-wire.js';
+import { historyOf, type HistoryName } from '../state/history-id.js';
 import type { ImportedLease } from '../state/import-steps.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
@@ -25,10 +26,15 @@ export interface SavedFile extends SavedPart, Pick<Administration, 'auth' | 'lay
   readonly path: string;
   /** Of group 1, or of a cluster without shards. Empty if the file does not record it. */
   readonly clusterId: string;
+  readonly history: HistoryName;
   readonly leases: readonly ImportedLease[];
   /** Reads and verifies the whole file. The last change of each key is its present version. @throws SnapshotError */
   readonly readChanges: (use: (changes: AsyncIterable<ImportedChange>) => Promise<void>) => Promise<void>;
 }
+
+/** The revision whose keys a file has. A backup of several groups names the next one; see api/shards/backup.ts. */
+export const heldRevision = ({ revision, layout }: SavedFile): number =>
+  layout === undefined ? revision : revision - 1;
 
 interface Opening {
   readonly header: SnapshotHeader | undefined;
@@ -88,6 +94,7 @@ async function openOwn(path: string): Promise<Content> {
   return {
     ...{ sharding, layout, auth, leases, revision: header.revisions.revision },
     clusterId: sharding?.rootClusterId ?? header.clusterId ?? '',
+    history: historyOf(header, administration),
     readChanges: (use) => use(presentKeys(path)),
   };
 }
@@ -110,6 +117,7 @@ async function openOfEtcd(path: string, database: EtcdDatabase, files: Files): P
     for await (const { modRevision } of database.changes()) revision = Math.max(revision, modRevision);
   return {
     ...{ sharding: undefined, layout, revision, clusterId: header?.clusterId ?? '' },
+    history: historyOf(header, administration),
     auth: await database.auth(),
     leases: await database.leases(),
     readChanges: (use) =>
@@ -118,11 +126,18 @@ async function openOfEtcd(path: string, database: EtcdDatabase, files: Files): P
 }
 
 /** Reads only the start of a file, and verifies nothing. */
-export const savedAdministration = (path: string): Promise<Administration> =>
-  withFile(path, async (file) => {
-    const database = (await isBoltFile(file)) ? await EtcdDatabase.open(file, false) : undefined;
-    return (await (database ? openingOfEtcd(database) : openingOf(chunksOf(path)))).administration;
-  });
+export const savedOpening = (path: string, files = nodeFiles): Promise<Opening> =>
+  withFile(
+    path,
+    async (file) => {
+      const database = (await isBoltFile(file)) ? await EtcdDatabase.open(file, false) : undefined;
+      return database ? openingOfEtcd(database) : openingOf(chunksOf(path));
+    },
+    files,
+  );
+
+export const savedAdministration = async (path: string): Promise<Administration> =>
+  (await savedOpening(path)).administration;
 
 /** @throws SnapshotError */
 export async function openSavedFile(path: string, files = nodeFiles): Promise<SavedFile> {

@@ -234,7 +234,9 @@ async function restoreWith(
     throw new SnapshotError(`${options.path} holds an unfinished migration`);
   const { dataDirectory, clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
   checkBump(bumpRevision, revisionOf(state));
+  const { history } = state;
   state.beginCluster(bumpRevision);
+  state.recordParent(history);
   const clusterId = restoredClusterId(
     `${digest}${clusterToken}${options.group ?? ''}`,
     members,

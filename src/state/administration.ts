@@ -27,6 +27,8 @@ export interface Administration {
   readonly sharding?: Sharding | undefined;
   /** Absent unless the cluster was restored from a file. */
   readonly origin?: DataOrigin | undefined;
+  /** Absent unless the cluster was restored from a known history; see history-id.ts. */
+  readonly parentHistoryId?: string | undefined;
   /** Only in a backup of several groups. */
   readonly layout?: ShardMap | undefined;
 }

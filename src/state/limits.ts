@@ -90,3 +90,6 @@ export const restoredRevisionLimit = 2 ** 52;
 
 /** A response copies longer values only when its client can take them, because thousands of responses can wait at once. */
 export const copiedValueLimitBytes = 16 * 1024;
+
+/** A restore gives it to a lease that has keys and whose TTL is not recorded. It leaves an operator a day to decide about those keys. */
+export const unknownLeaseTtlSeconds = 86_400;

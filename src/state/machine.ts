@@ -17,6 +17,7 @@ import type { Administration, Login } from './administration.js';
 import { CheckpointSchedule } from './checkpoint-schedule.js';
 import { commandProblem } from './command-check.js';
 import { digestOf } from './digest.js';
+import { historyOf, type HistoryName } from './history-id.js';
 import { foundersOf, type KeyValueStateOptions } from './machine-options.js';
 import type { VersionedStore } from './mvcc/store.js';
 import { valueLengthOf, type GetOperation, type Result } from './operation.js';
@@ -124,6 +125,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   get administration(): Administration {
     return this.#state.administration;
+  }
+
+  get history(): HistoryName {
+    return historyOf(this.#state.sessions, this.#state.administration);
   }
 
   get isBetweenSlots(): boolean {
@@ -315,6 +320,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
         this.#clusterId,
       );
     this.#state.limits = inheritedLimits;
+  }
+
+  /** For a restore. A saved state without an id had no write since its own restore, so its parent counts. The change is not in the log. */
+  recordParent(saved: HistoryName): void {
+    const parentHistoryId = saved.id || saved.parentId || undefined;
+    if (this.version.hasParentHistory)
+      this.#state.administration = { ...this.administration, parentHistoryId };
   }
 
   /** After `beginCluster`, for keys that were imported from several files, or for one group. The change is not in the log. */

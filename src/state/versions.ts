@@ -51,6 +51,8 @@ export interface StateVersion {
   readonly boundsSlots: boolean;
   /** An import applies a revision that is longer than a step in parts, instead of collecting it in memory. */
   readonly importsInParts: boolean;
+  /** A restored state names the history from which it was restored. */
+  readonly hasParentHistory: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -86,6 +88,7 @@ const initial: StateVersion = {
   hasVacantGroups: false,
   boundsSlots: false,
   importsInParts: false,
+  hasParentHistory: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -171,6 +174,7 @@ const withBoundedSlots: StateVersion = {
   ...withErasures,
   number: 15,
   importsInParts: true,
+  hasParentHistory: true,
   boundsSlots: true,
 };
 

@@ -55,6 +55,8 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     serving: message.serving,
     engine: message.engine,
     clusterId: message.clusterId,
+    historyId: message.historyId ?? null,
+    parentHistoryId: message.parentHistoryId ?? null,
     incarnation: message.incarnation,
     version: message.version,
     min: slots?.min ?? 0,

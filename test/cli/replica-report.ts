@@ -35,6 +35,8 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
   held: 2,
   sessions: 5,
   repliesBytes: 10,
+  historyId: null,
+  parentHistoryId: null,
   nextClientId: 6,
   queuedCommands: 0,
   queuedBytes: 0,

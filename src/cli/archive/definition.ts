@@ -6,6 +6,9 @@ import { parseTime } from './time.js';
 
 export const parseRevision = integer(1, Number.MAX_SAFE_INTEGER);
 
+export const historyOption = (): Option =>
+  new Option('--history <id>', 'for an archive with several histories: one that `synod backup list` shows');
+
 const parseTarget = (text: string): Target =>
   /^\d+$/.test(text) ? { revision: integer(0, Number.MAX_SAFE_INTEGER)(text) } : { timeMs: parseTime(text) };
 

@@ -3,6 +3,7 @@ import { printable } from '../../runtime/printable.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';
+import { historyLines } from './histories.js';
 import { openArchive } from './moment.js';
 import { formatTime, localZone } from './time.js';
 
@@ -20,12 +21,13 @@ export async function listCommand(
   const backups = [];
   for (const { path, timeMs } of archive.backups) {
     if (!flags.json) terminal.progress(`checking ${basename(path)}`);
-    const { revision } = (await archive.verified(path)) ?? {};
-    if (revision !== undefined) backups.push({ file: basename(path), timeMs, revision });
+    const { revision, history } = (await archive.verified(path)) ?? {};
+    if (revision !== undefined)
+      backups.push({ file: basename(path), timeMs, revision, historyId: history?.id || null });
   }
   terminal.progress('');
-  const [spans, { problems }] = [await archive.spans(), archive];
-  const spanRows = spans.flatMap(({ clusterId, fromRevision, toRevision, periods }) =>
+  const [spans, { problems, histories }] = [await archive.spans(), archive];
+  const spanRows = spans.flatMap(({ clusterId, historyId, fromRevision, toRevision, periods }) =>
     (periods.length > 0 ? periods : [undefined]).map((period, index) => {
       // A time that is copied from here must be within its period.
       const [fromMs, toMs] = [
@@ -36,26 +38,35 @@ export async function listCommand(
         period && (fromMs <= toMs ? [fromMs, toMs] : [period.fromMs, period.toMs]).map(formatTime);
       return [
         ...(times ?? ['-', '-']),
-        ...(index > 0 ? [] : [`${fromRevision} to ${toRevision}`, printable(clusterId).slice(0, 8)]),
+        ...(index > 0
+          ? []
+          : [`${fromRevision} to ${toRevision}`, printable(clusterId).slice(0, 8), printable(historyId)]),
       ];
     }),
   );
-  const backupRows = backups.map(({ file, timeMs, revision }) => [
+  const backupRows = backups.map(({ file, timeMs, revision, historyId }) => [
     formatTime(wholeSeconds(timeMs, Math.floor)),
     `${revision}`,
     printable(file),
+    historyId ?? '-',
   ]);
   const lines = [
     ...(spans.length === 0
       ? ['No span of time can be restored; that needs --backup-archive.']
-      : alignColumns([[`FROM (${localZone()})`, 'TO', 'REVISIONS', 'CLUSTER'], ...spanRows])),
+      : alignColumns([[`FROM (${localZone()})`, 'TO', 'REVISIONS', 'CLUSTER', 'HISTORY'], ...spanRows])),
     '',
+    ...(histories.length === 0 ? [] : [...historyLines(histories), '']),
     ...(backups.length === 0
       ? ['There is no intact backup.']
-      : alignColumns([['BACKUP', 'REVISION', 'FILE'], ...backupRows])),
+      : alignColumns([['BACKUP', 'REVISION', 'FILE', 'HISTORY'], ...backupRows])),
     ...(problems.length === 0 ? [] : ['', ...problems.map((problem) => `Damage: ${printable(problem)}`)]),
   ];
   const json = {
+    histories: histories.map(({ id, parentId, clusterId }) => ({
+      id,
+      parentId: parentId || null,
+      clusterId,
+    })),
     spans: spans.map((span) => ({
       ...span,
       periods: span.periods.map(({ fromMs, toMs }) => ({ from: isoOf(fromMs), to: isoOf(toMs) })),

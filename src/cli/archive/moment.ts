@@ -1,6 +1,14 @@
-import { Archive, type Moment, type RestorableSpan, type Target } from '../../server/archive/archive.js';
+import {
+  Archive,
+  type FindOptions,
+  type Moment,
+  type RestorableSpan,
+  type Target,
+} from '../../server/archive/archive.js';
+import { SeveralHistories } from '../../server/archive/histories.js';
 import { storageFailure } from '../errors.js';
 import { fileFailure, requireDirectory } from '../snapshot/commands.js';
+import { historyNeeded, namedHistory } from './histories.js';
 import { formatTime, localZone } from './time.js';
 
 /** @throws CommandFailure */
@@ -32,9 +40,16 @@ function nearestText(spans: readonly RestorableSpan[], target: Target): string |
 }
 
 /** @throws CommandFailure that names the nearest moment that can be restored */
-export async function findMoment(archive: Archive, target: Target): Promise<Moment> {
+export async function findMoment(
+  whole: Archive,
+  target: Target,
+  options: FindOptions & { readonly history?: string | undefined } = {},
+): Promise<Moment> {
+  const archive = options.history === undefined ? whole : whole.of(namedHistory(whole, options.history));
   const { directory, problems } = archive;
-  const moment = await archive.find(target).catch((error: unknown) => {
+  const moment = await archive.find(target, options).catch((error: unknown) => {
+    if (error instanceof SeveralHistories)
+      throw historyNeeded(`several histories in ${directory} have that moment`, error.histories);
     throw fileFailure(error, directory);
   });
   if (moment !== undefined) return moment;

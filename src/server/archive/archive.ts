@@ -2,11 +2,13 @@ import { basename } from 'node:path';
 import { nodeFiles } from '../../etcd-data/file.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Files } from '../../runtime/files.js';
-import { openSavedFile, type SavedFile } from '../saved-file.js';
-import { SnapshotError } from '../snapshot-load.js';
+import { heldRevision, openSavedFile, savedOpening, type SavedFile } from '../saved-file.js';
+import { wasOnTime, type ReplayRange } from './frames.js';
+import { historiesOf, SeveralHistories, type ArchivedHistory, type Stretch } from './histories.js';
 import { listFiles, pathOf, suffixes, type NamedFile } from './names.js';
-import { replayed } from './replay.js';
+import { replayed, type Uncertainty } from './replay.js';
 import { readSegment, type FrameTime, type Segment } from './segment.js';
+import type { GapEnd } from './users-at.js';
 
 /** Frames that are further apart belong to different spans: the replica was down or behind in between. */
 const spanGapMs = 5000;
@@ -16,6 +18,7 @@ export type Target = { readonly timeMs: number } | { readonly revision: number }
 /** Every revision in it can be restored. */
 export interface RestorableSpan {
   readonly clusterId: string;
+  readonly historyId: string;
   readonly fromRevision: number;
   readonly toRevision: number;
   /** The periods within it to which the archive can assign revisions. */
@@ -27,10 +30,16 @@ export interface Moment {
   /** Undefined if the replica was behind when it archived the revision. */
   readonly timeMs: number | undefined;
   readonly file: SavedFile;
+  readonly history: ArchivedHistory;
+  readonly uncertainty: Uncertainty;
 }
 
-/** Files that continue each other without a gap. */
-type Stretch = readonly Segment[];
+export interface FindOptions {
+  /** Chooses the users if they are uncertain. */
+  readonly users?: GapEnd | undefined;
+  /** If several histories have the moment, the first of these among them is taken. */
+  readonly preferred?: readonly ArchivedHistory[];
+}
 
 function stretchesOf(segments: readonly Segment[]): Stretch[] {
   const stretches: Segment[][] = [];
@@ -72,40 +81,75 @@ function frameFor(frames: readonly FrameTime[], target: Target): FrameTime | und
   });
 }
 
+/** Replicas apply a revision at slightly different times, and one that was up to date knows more about users and leases. */
+function isBetter(range: ReplayRange, other: ReplayRange | undefined): boolean {
+  if (other === undefined) return true;
+  if (range.revision !== other.revision) return range.revision > other.revision;
+  return range.backup.revision < range.revision && wasOnTime(range) && !wasOnTime(other);
+}
+
+/** @throws SeveralHistories */
+function onlyHistory(ranges: ReadonlyMap<ArchivedHistory, ReplayRange>): ArchivedHistory | undefined {
+  // A group is an empty cluster of its own until it joins.
+  const written = [...ranges].flatMap(([history, { revision }]) => (revision > 1 ? history : []));
+  const candidates = written.length > 0 ? written : [...ranges.keys()];
+  if (candidates.length > 1) throw new SeveralHistories(candidates);
+  return candidates[0];
+}
+
+function problemsOf(segments: readonly Segment[], stretches: readonly Stretch[]): string[] {
+  const problems = segments.flatMap(({ path, problem }) => (problem ? `${basename(path)}: ${problem}` : []));
+  for (const [index, [first]] of stretches.entries()) {
+    const before = stretches[index - 1]?.at(-1);
+    if (first?.opening && before?.opening?.chain === first.opening.chain && before.problem === undefined)
+      problems.push(
+        `revisions ${before.through + 1} to ${first.opening.afterRevision} are missing before ${basename(first.path)}`,
+      );
+  }
+  return problems;
+}
+
+/** The incarnations that the backup of a file records; none if it is missing or damaged. */
+async function savedMembers(directory: string, { owner, timeMs, files }: Segment): Promise<string[]> {
+  const path = pathOf(directory, owner, timeMs, suffixes.backup);
+  const opening = await savedOpening(path, files).catch(() => undefined);
+  return opening?.header?.membership.replicas.flatMap((replica) => replica.directory ?? []) ?? [];
+}
+
 /** The backups and the files of revisions in a directory, of any replicas and clusters. */
 export class Archive {
-  /** Of the files that have been read so far. */
-  readonly problems: string[];
-  readonly #stretches: readonly Stretch[];
-  readonly #opened = new Map<string, Promise<SavedFile | undefined>>();
-
+  /** @param problems of the files that have been read so far */
   private constructor(
     readonly directory: string,
     readonly files: Files,
     readonly backups: readonly NamedFile[],
-    segments: readonly Segment[],
-  ) {
-    this.#stretches = stretchesOf(segments);
-    this.problems = segments.flatMap(({ path, problem }) => (problem ? `${basename(path)}: ${problem}` : []));
-    for (const [index, [first]] of this.#stretches.entries()) {
-      const before = this.#stretches[index - 1]?.at(-1);
-      if (first?.opening && before?.opening?.chain === first.opening.chain && before.problem === undefined)
-        this.problems.push(
-          `revisions ${before.through + 1} to ${first.opening.afterRevision} are missing before ${basename(first.path)}`,
-        );
-    }
-  }
+    readonly histories: readonly ArchivedHistory[],
+    readonly problems: string[],
+    private readonly opened = new Map<string, Promise<SavedFile | undefined>>(),
+  ) {}
 
   /** Verifies the files of revisions. A backup is verified when it is needed. */
   static async open(directory: string, files = nodeFiles): Promise<Archive> {
     const segments: Segment[] = [];
     for (const file of await listFiles(directory, suffixes.revisions, files))
       segments.push(await readSegment(file));
-    return new Archive(directory, files, await listFiles(directory, suffixes.backup, files), segments);
+    const backups = await listFiles(directory, suffixes.backup, files);
+    const stretches = stretchesOf(segments);
+    const histories = await historiesOf(stretches, (segment) => savedMembers(directory, segment));
+    return new Archive(directory, files, backups, histories, problemsOf(segments, stretches));
+  }
+
+  /** Has only the revisions of one history, but the backups and the problems of the whole directory. */
+  of(history: ArchivedHistory): Archive {
+    return new Archive(this.directory, this.files, this.backups, [history], this.problems, this.opened);
+  }
+
+  get stretches(): Stretch[] {
+    return this.histories.flatMap(({ stretches }) => stretches);
   }
 
   get highestRevision(): number {
-    return Math.max(0, ...this.#stretches.map(endOf));
+    return Math.max(0, ...this.stretches.map(endOf));
   }
 
   /** Returns undefined, and records the problem, if the backup is damaged. */
@@ -114,18 +158,18 @@ export class Archive {
       const file = await openSavedFile(path, this.files);
       // This checks the hash of the whole file.
       await file.readChanges(() => Promise.resolve());
-      return file;
+      return { ...file, revision: heldRevision(file) };
     };
     const opened =
-      this.#opened.get(path) ??
+      this.opened.get(path) ??
       verify().catch((error: unknown) => void this.problems.push(errorMessage(error)));
-    this.#opened.set(path, opened);
+    this.opened.set(path, opened);
     return opened;
   }
 
   async spans(): Promise<RestorableSpan[]> {
     const spans: RestorableSpan[] = [];
-    for (const stretch of this.#stretches)
+    for (const stretch of this.stretches)
       for (const [index, segment] of stretch.entries()) {
         const { revision } = (await this.#backupOf(segment)) ?? {};
         const rest = stretch.slice(index);
@@ -133,6 +177,7 @@ export class Archive {
         const periods = periodsOf(framesOf(rest).filter(({ through }) => through >= revision));
         spans.push({
           clusterId: segment.opening?.clusterId ?? '',
+          historyId: this.histories.find(({ stretches }) => stretches.includes(stretch))?.id ?? '',
           fromRevision: revision,
           toRevision: endOf(rest),
           periods,
@@ -142,38 +187,43 @@ export class Archive {
     return spans.sort((one, other) => one.fromRevision - other.fromRevision);
   }
 
-  /** Returns undefined if no intact files cover the target. @throws SnapshotError if those of several clusters do */
-  async find(target: Target): Promise<Moment | undefined> {
-    const moments: Moment[] = [];
-    for (const stretch of this.#stretches)
-      moments.push(...[(await this.#findIn(stretch, target)) ?? []].flat());
-    // A group is an empty cluster of its own until it joins.
-    const clusters = new Set(moments.flatMap(({ revision, file }) => (revision > 1 ? file.clusterId : [])));
-    if (clusters.size > 1)
-      throw new SnapshotError(
-        `${this.directory} has files of the clusters ${[...clusters].join(' and ')} for that moment; give each cluster its own directory`,
-      );
-    // Replicas apply a revision at slightly different times.
-    return moments.sort((one, other) => other.revision - one.revision)[0];
+  /** Returns undefined if no intact files cover the target. @throws SeveralHistories */
+  async find(target: Target, { users, preferred = [] }: FindOptions = {}): Promise<Moment | undefined> {
+    const ranges = new Map<ArchivedHistory, ReplayRange>();
+    for (const history of this.histories)
+      for (const stretch of history.stretches) {
+        const range = await this.#findIn(stretch, target);
+        if (range !== undefined && isBetter(range, ranges.get(history))) ranges.set(history, range);
+      }
+    const history = preferred.find((each) => ranges.has(each)) ?? onlyHistory(ranges);
+    const range = history && ranges.get(history);
+    if (history === undefined || range === undefined) return undefined;
+    const { revision, last } = range;
+    const { file, uncertainty } = await replayed(range, users);
+    const timeMs = last.isCurrent ? last.timeMs : undefined;
+    return { revision, timeMs, history, uncertainty, file: { ...file, history } };
   }
 
-  async #findIn(stretch: Stretch, target: Target): Promise<Moment | undefined> {
-    for (let index = stretch.length - 1; index >= 0; index -= 1) {
-      const [segment, rest] = [stretch[index], stretch.slice(index)];
-      if (segment === undefined || !this.#hasBackup(segment)) continue;
-      const frame = frameFor(framesOf(rest), target);
-      const revision = 'revision' in target ? target.revision : frame?.through;
-      if (frame === undefined || revision === undefined || revision < (segment.opening?.afterRevision ?? 0))
+  async #findIn(stretch: Stretch, target: Target): Promise<ReplayRange | undefined> {
+    const isTime = 'timeMs' in target;
+    let range: ReplayRange | undefined;
+    const based = stretch.filter((segment) => this.#hasBackup(segment));
+    // A backup at the revision itself is the last resort, because its users and leases can be from long after the write.
+    const late = based.filter(({ opening }) => !isTime && opening?.afterRevision === target.revision);
+    const early = based.filter((segment) => !late.includes(segment));
+    for (const segment of [...early.toReversed(), ...late]) {
+      if (range !== undefined && late.includes(segment)) break;
+      const segments = stretch.slice(stretch.indexOf(segment));
+      const last = frameFor(framesOf(segments), target);
+      const revision = isTime ? last?.through : target.revision;
+      if (last === undefined || revision === undefined || revision < (segment.opening?.afterRevision ?? 0))
         continue;
       const backup = await this.#backupOf(segment);
-      if (backup !== undefined && backup.revision <= revision)
-        return {
-          revision,
-          timeMs: frame.isCurrent ? frame.timeMs : undefined,
-          file: await replayed(backup, rest, frame, revision),
-        };
+      if (backup === undefined || backup.revision > revision) continue;
+      range = { backup, segments, last, revision, isTime };
+      if (isTime || backup.revision < revision) break;
     }
-    return undefined;
+    return range;
   }
 
   #hasBackup({ owner, timeMs }: Segment): boolean {

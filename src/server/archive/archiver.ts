@@ -12,6 +12,7 @@ import { rootGroup } from '../../state/shards/map.js';
 import type { BackupHost } from '../backup-host.js';
 import type { BackupWatch } from '../backup-watch.js';
 import { Appender } from './appender.js';
+import { Journal, type JournalSource } from './journal.js';
 import { listFiles, suffixes } from './names.js';
 import { PendingFrame } from './pending.js';
 import { readSegment, type Segment } from './segment.js';
@@ -30,7 +31,7 @@ export interface ArchiverOptions {
   readonly host: BackupHost;
   readonly directory: string;
   readonly owner: string;
-  readonly replica: Pick<Replica, 'group' | 'identity' | 'registry' | 'view'>;
+  readonly replica: JournalSource & Pick<Replica, 'identity' | 'registry' | 'history' | 'frontend'>;
   readonly logger: Logger;
   readonly watch: BackupWatch;
   /** Whether this replica saves the backups of the cluster now. */
@@ -49,8 +50,9 @@ class Run {
     afterRevision: number,
     private readonly replica: ArchiverOptions['replica'],
     private readonly host: BackupHost,
+    journal: Journal,
   ) {
-    this.pending = new PendingFrame(afterRevision, () => replica.view());
+    this.pending = new PendingFrame(afterRevision, journal);
   }
 
   get isFull(): boolean {
@@ -82,8 +84,10 @@ export class Archiver {
   #appender: Appender | undefined;
   #queue: Promise<unknown> = Promise.resolve();
   #warnedMs = -Infinity;
+  readonly #journal: Journal;
 
   constructor(private readonly options: ArchiverOptions) {
+    this.#journal = new Journal(options.replica);
     this.lastMs = options.host.wallClockMs();
   }
 
@@ -101,6 +105,7 @@ export class Archiver {
 
   /** Resolves after the signal has aborted. */
   async run(signal: AbortSignal): Promise<void> {
+    this.#journal.start();
     for (let hasGap = false; !signal.aborted;) {
       try {
         if (this.options.isActive() && (hasGap = await this.#follow(hasGap, signal))) continue;
@@ -114,6 +119,7 @@ export class Archiver {
   /** Returns true if the history has lost a change before it was archived. */
   async #follow(hasGap: boolean, signal: AbortSignal): Promise<boolean> {
     const { replica, logger, host } = this.options;
+    await this.#nameHistory(signal);
     const { last, lastMs, hasBackup } = await this.#lastSegment();
     const continued = hasGap ? undefined : last;
     const gap = new AbortController();
@@ -133,10 +139,13 @@ export class Archiver {
     );
     if (follower === undefined) return false;
     const { afterRevision } = follower;
-    const current = (run = new Run(afterRevision, replica, host));
+    this.#journal.beginReading();
+    const current = (run = new Run(afterRevision, replica, host, this.#journal));
     const appender = new Appender({
       ...{ ...this.options, lastMs, afterRevision, chain: continued?.opening?.chain ?? host.random.hex(32) },
       ...{ clusterId: replica.identity.clusterId, incarnation: replica.registry.incarnation },
+      historyId: replica.history.id,
+      parentHistoryId: replica.history.parentId,
     });
     const isOver = (): boolean => gap.signal.aborted || current.hasJoined || signal.aborted;
     if (!gap.signal.aborted)
@@ -162,6 +171,15 @@ export class Archiver {
     return gap.signal.aborted;
   }
 
+  /** The first session gives a history its id. @throws CallError */
+  async #nameHistory(signal: AbortSignal): Promise<void> {
+    const { history, frontend } = this.options.replica;
+    if (history.id !== '') return;
+    const result = await frontend.propose({ kind: 'open-session' }, { signal });
+    if (result.kind === 'session-opened')
+      await frontend.propose({ kind: 'close-session', clientId: result.clientId }, { signal });
+  }
+
   /** Frames are closed here, so that their times do not depend on the disk. */
   async #keepConfirming(
     run: Run,
@@ -172,10 +190,9 @@ export class Archiver {
     let isConfirming = false;
     const confirm = async (): Promise<void> => {
       const startMs = this.options.host.clock.now();
-      const endLeases = await run.pending.compareLeases(new TimeSlices(this.options.host.clock));
+      const onConfirmed = await run.pending.compareLeases(new TimeSlices(this.options.host.clock));
       await follower.confirm((revision) => {
-        endLeases();
-        run.pending.through = Math.max(run.pending.through, revision);
+        onConfirmed(revision);
         run.confirmedMs = startMs;
         if (!run.isFull) run.closeFrame(true);
       });

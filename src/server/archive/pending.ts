@@ -1,4 +1,4 @@
-import { Frame } from '../../../gen/synod/archive/v1/archive.js';
+import { Frame, type UsersBound } from '../../../gen/synod/archive/v1/archive.js';
 import type { LeaseName } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
@@ -8,8 +8,9 @@ import type { Auth } from '../../state/auth/auth.js';
 import { encodeAdministration } from '../../state/codec/administration-wire.js';
 import type { StoreEvent } from '../../state/mvcc/chunk.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { Journal } from './journal.js';
 import { encodeRecord } from './records.js';
+import { usersVersionOf } from './users-at.js';
 
 const listTags = tagsOf('synod.archive.v1.Changes', { changes: 1 });
 const tags = tagsOf('synod.shard.v1.MovedVersion', {
@@ -29,6 +30,11 @@ const encodeChanges = Writer.encoder((writer, events: readonly StoreEvent[]) => 
   }
 });
 
+const encodeUsers = (auth: Auth): Buffer =>
+  bufferOf(encodeAdministration({ ...initialAdministration, auth }));
+
+type Bound = Pick<UsersBound, 'atLeastAfter' | 'atMostThrough'> & { readonly auth: Auth };
+
 /** Collects what the next frame of an archive records. */
 export class PendingFrame {
   bytes = 0;
@@ -38,11 +44,17 @@ export class PendingFrame {
   readonly #knownLeases = new Set<LeaseId>();
   #knownLeasesStamp = '';
   #knownAuth: Auth | undefined;
+  /** The versions of the users that the last frame has named. */
+  #namedVersions = new Set<number>();
+  /** The number of the last gap of the journal after which all leases were listed. */
+  #listedGap = 0;
+  /** The users before the last confirmation. It holds for all groups, unlike the journal. */
+  #confirmed: Bound | undefined;
 
   /** @param through the last revision of the earlier frames */
   constructor(
     public through: number,
-    private readonly view: () => ReadView,
+    private readonly journal: Journal,
   ) {}
 
   add(events: readonly StoreEvent[], through: number): void {
@@ -55,8 +67,11 @@ export class PendingFrame {
   }
 
   /** Returns what must be called once the changes until now have been added, because a lease ends after its keys. */
-  async compareLeases(slices: TimeSlices): Promise<() => void> {
-    const { leases } = this.view();
+  async compareLeases(slices: TimeSlices): Promise<(confirmedRevision: number) => void> {
+    const {
+      leases,
+      administration: { auth },
+    } = this.journal.replica.view();
     const { size, sum } = leases.view();
     const stamp = `${size} ${sum.first} ${sum.second}`;
     const ended: LeaseId[] = [];
@@ -65,36 +80,77 @@ export class PendingFrame {
       await slices.forEach(leases.view().entries(), ({ id }) => this.#addLease(id));
       await slices.forEach(this.#knownLeases, (id) => leases.get(id) ?? ended.push(id));
     }
-    return () => {
+    return (confirmedRevision) => {
+      this.through = Math.max(this.through, confirmedRevision);
       this.#knownLeasesStamp = stamp;
+      // A client can have granted the same id again.
       for (const id of ended)
-        if (this.#knownLeases.delete(id)) this.#leases.push({ id, ttlSeconds: 0, grant: 0 });
+        if (leases.get(id) === undefined && this.#knownLeases.delete(id))
+          this.#leases.push({ id, ttlSeconds: 0, grant: 0 });
+      if (auth !== this.#confirmed?.auth) this.#confirmed = { auth, atLeastAfter: this.through };
     };
   }
 
   /** Returns undefined if nothing has changed, unless `isForced`. */
   take(timeMs: number, isCurrent: boolean, isForced: boolean): Buffer | undefined {
+    const { journal, through } = this;
     // While the changes of the past arrive, the users are already those of the present.
-    const auth = isCurrent ? this.view().administration.auth : this.#knownAuth;
-    const administration =
-      auth && auth !== this.#knownAuth
-        ? bufferOf(encodeAdministration({ ...initialAdministration, auth }))
-        : undefined;
-    if (!isForced && !administration && this.#changes.length + this.#leases.length === 0) return undefined;
+    const auth = isCurrent ? journal.replica.administration.auth : this.#knownAuth;
+    const administration = auth && auth !== this.#knownAuth ? encodeUsers(auth) : undefined;
+    const leaseChanges = journal.takeLeaseChanges();
+    const changeCount = this.#changes.length + this.#leases.length + leaseChanges.length;
+    if (!isForced && !administration && changeCount === 0) return undefined;
+    const hasAllLeases = this.#listedGap !== journal.leaseGaps;
+    if (hasAllLeases) this.#listAllLeases();
     const head = Frame.encode({
       timeMs,
       isCurrent,
       administration,
-      through: this.through,
+      through,
       leases: this.#leases,
+      usersBounds: this.#takeUsersBounds(isCurrent),
+      leaseChanges,
+      leasesExactAfter: journal.replica.group.hasLanes ? undefined : journal.leasesExactAfter,
+      hasAllLeases: hasAllLeases || undefined,
     });
     const record = encodeRecord(head.finish(), this.#changes);
     [this.#changes, this.#leases, this.#knownAuth, this.bytes] = [[], [], auth, 0];
     return record;
   }
 
+  #takeUsersBounds(isCurrent: boolean): UsersBound[] {
+    const { administration, group } = this.journal.replica;
+    const bounds = this.journal.takeUsers().map(({ auth, firstRevision, lastRevision }): Bound => ({
+      auth,
+      atLeastAfter: firstRevision,
+      atMostThrough: lastRevision,
+    }));
+    if (group.hasLanes && this.#confirmed) bounds.push(this.#confirmed);
+    // A replica that is behind can receive writes of other groups that are later than its users.
+    const atMostThrough = isCurrent || !group.hasLanes ? this.through : undefined;
+    bounds.push({ auth: administration.auth, atMostThrough });
+    const namedBefore = this.#namedVersions;
+    this.#namedVersions = new Set();
+    return bounds.map(({ auth, ...revisions }) => {
+      const version = usersVersionOf(auth);
+      const isNamed = namedBefore.has(version) || this.#namedVersions.has(version);
+      this.#namedVersions.add(version);
+      return { ...revisions, version, administration: isNamed ? undefined : encodeUsers(auth) };
+    });
+  }
+
+  /** Only a whole list shows which leases have ended during a gap of the journal. */
+  #listAllLeases(): void {
+    this.#listedGap = this.journal.leaseGaps;
+    this.#leases = [];
+    for (const { id, ttlSeconds } of this.journal.replica.view().leases.view().entries()) {
+      this.#knownLeases.add(id);
+      this.#leases.push({ id, ttlSeconds, grant: 0 });
+    }
+  }
+
   #addLease(id: LeaseId): void {
-    const lease = this.#knownLeases.has(id) ? undefined : this.view().leases.get(id);
+    const lease = this.#knownLeases.has(id) ? undefined : this.journal.replica.view().leases.get(id);
     if (lease === undefined) return;
     this.#knownLeases.add(id);
     this.#leases.push({ id, ttlSeconds: lease.ttlSeconds, grant: 0 });

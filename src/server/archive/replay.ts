@@ -1,72 +1,48 @@
-import { BinaryReader } from '@bufbuild/protobuf/wire';
-import { Frame } from '../../../gen/synod/archive/v1/archive.js';
-import { MovedVersion } from '../../../gen/synod/shard/v1/state.js';
-import { toBinaryString } from '../../runtime/bytes.js';
-import { decodeAdministration } from '../../state/codec/administration-wire.js';
 import type { ImportedChange } from '../../state/mvcc/import.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
 import type { SavedFile } from '../saved-file.js';
-import { SnapshotError } from '../snapshot-load.js';
-import { recordsIn } from './records.js';
-import type { FrameTime, Segment } from './segment.js';
+import { changesAfter, type ReplayRange } from './frames.js';
+import { leasesAt } from './leases-at.js';
+import { usersAtRevision, usersAtTime, type GapEnd, type UsersGap } from './users-at.js';
 
-/** The records of some files through a frame, which they had when they were verified. */
-async function* recordsThrough(
-  segments: readonly Segment[],
-  last: FrameTime,
-): AsyncGenerator<{ readonly frame: Frame; readonly body: Buffer }> {
-  for (const segment of segments) {
-    const { frames } = segment;
-    // The first record is the opening. Those after the verified ones are damaged, or were appended since.
-    let index = -1;
-    for await (const { head, body } of frames.length === 0 ? [] : recordsIn(segment)) {
-      if (index >= 0) yield { frame: Frame.decode(head), body };
-      if (frames[index] === last) return;
-      if ((index += 1) === frames.length) break;
-    }
-    if (frames.length > 0 && index < frames.length) break;
-  }
-  throw new SnapshotError('a file of the archive has changed while it was read');
+/** What the archive cannot know about a moment. The keys are always exact. */
+export interface Uncertainty {
+  readonly users: UsersGap | undefined;
+  /** The users are exact and authentication is off, but it was enabled before the next write. */
+  readonly isAuthEnabledNext: boolean;
+  /** The leases that have keys, and whose TTL is unknown. */
+  readonly leases: readonly LeaseId[];
+  /** Leases without keys can be missing or extra. */
+  readonly hasLeaseGap: boolean;
 }
 
-/** Decodes a message `Changes` one change at a time, because a frame has whole revisions of any size. */
-function* changesIn(body: Buffer): Generator<MovedVersion> {
-  for (const reader = new BinaryReader(body); reader.pos < reader.len;) {
-    const [field, type] = reader.tag();
-    if (field === 1) yield MovedVersion.decode(reader.bytes());
-    else reader.skip(type);
+async function* continued(
+  saved: AsyncIterable<ImportedChange>,
+  range: ReplayRange,
+): AsyncGenerator<ImportedChange> {
+  // Before state version 14, nothing marks a backup of several groups, which lacks the changes of the revision that it names.
+  let through = range.backup.revision - 1;
+  for await (const change of saved) {
+    through = Math.max(through, change.modRevision);
+    yield change;
   }
+  yield* changesAfter(range, through);
 }
 
-/** Continues a backup with the archived changes through a revision, which is in the frame `last`. */
+/** Continues a backup with the archived changes. */
 export async function replayed(
-  backup: SavedFile,
-  segments: readonly Segment[],
-  last: FrameTime,
-  revision: number,
-): Promise<SavedFile> {
-  let { auth } = backup;
-  const leases = new Map(backup.leases.map(({ id, ttlSeconds }) => [id, ttlSeconds]));
-  for await (const { frame } of recordsThrough(segments, last)) {
-    // The file begins a little before its backup.
-    const archived = frame.administration && decodeAdministration(frame.administration).auth;
-    if (archived && archived.revision >= backup.auth.revision) auth = archived;
-    for (const { id, ttlSeconds } of frame.leases)
-      if (ttlSeconds > 0) leases.set(id, ttlSeconds);
-      else if (frame.through <= revision) leases.delete(id);
-  }
-  async function* changes(saved: AsyncIterable<ImportedChange>): AsyncGenerator<ImportedChange> {
-    yield* saved;
-    let through = backup.revision;
-    for await (const { frame, body } of recordsThrough(segments, last)) {
-      for (const { key, value, lease, ...numbers } of changesIn(body))
-        if (numbers.modRevision > through && numbers.modRevision <= revision)
-          yield { ...numbers, lease, key: toBinaryString(key), value: toBinaryString(value) };
-      through = Math.max(through, frame.through);
-    }
-  }
+  range: ReplayRange,
+  usersChoice: GapEnd | undefined,
+): Promise<{ readonly file: SavedFile; readonly uncertainty: Uncertainty }> {
+  const { backup, revision, isTime } = range;
+  const { auth, gap, isEnabledNext } = await (isTime
+    ? usersAtTime(range)
+    : usersAtRevision(range, usersChoice));
+  const { leases, unknown, hasGap } = await leasesAt(range);
+  const readChanges: SavedFile['readChanges'] = (use) =>
+    backup.readChanges((saved) => use(continued(saved, range)));
   return {
-    ...{ ...backup, revision, auth },
-    leases: Array.from(leases, ([id, ttlSeconds]) => ({ id, ttlSeconds })),
-    readChanges: (use) => backup.readChanges((saved) => use(changes(saved))),
+    file: { ...backup, revision, auth, leases, readChanges },
+    uncertainty: { users: gap, isAuthEnabledNext: isEnabledNext, leases: unknown, hasLeaseGap: hasGap },
   };
 }

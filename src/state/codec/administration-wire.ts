@@ -173,7 +173,7 @@ export function encodeAdministration(value: Administration): Uint8Array {
 /** @throws Error if the bytes are invalid */
 export function decodeAdministration(bytes: Uint8Array): Administration {
   if (bytes.length === 0) return initialAdministration;
-  const { auth, pending, importedPart, sharding, origin, layout, ...rest } =
+  const { auth, pending, importedPart, sharding, origin, layout, parentHistoryId, ...rest } =
     wire.Administration.decode(bytes);
   if (auth === undefined) throw new Error('the users and roles are missing');
   return {
@@ -184,5 +184,6 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     ...(sharding && { sharding }),
     ...(origin && { origin }),
     ...(layout && { layout }),
+    ...(parentHistoryId && { parentHistoryId }),
   };
 }

@@ -59,7 +59,11 @@ function* keysBefore(keys: Iterable<string>, moved: TextMap<boolean>): Generator
 /** The keys whose newest versions are in the state file, of one lease or of all. */
 type StoredKeys = (id: LeaseId | undefined) => Iterable<string>;
 
+export type LeaseEvent = 'granted' | 'removed' | 'removed-with-keys';
+
 export class Leases {
+  /** Unlike `changed`, it emits no renewals. */
+  readonly grantedOrRemoved = new Listeners<[Lease, LeaseEvent]>();
   /** Emits each lease that was granted or renewed, and each one that has ended. Leases from a snapshot are not emitted. */
   readonly changed = new Listeners<[lease: Lease, change: 'renewed' | 'ended']>();
   /** Set while deletions are deferred, which detach no keys. Without an id, it asks for any lease. */
@@ -175,6 +179,7 @@ export class Leases {
     const lease = { id, ttlSeconds, renewal: this.#lastRenewal, ...(share && { share }) };
     this.restore(lease);
     this.changed.emit(lease, 'renewed');
+    if (before === undefined) this.grantedOrRemoved.emit(lease, 'granted');
   }
 
   /** Adds a lease from a snapshot. */
@@ -193,11 +198,13 @@ export class Leases {
     if (lease.share?.isEnding === true) this.changed.emit(lease, 'ended');
   }
 
-  remove(lease: Lease): void {
+  /** @param hadKeys the last revision is the deletion of its keys */
+  remove(lease: Lease, hadKeys = false): void {
     this.#sum.subtract(hashLease(lease));
     this.#leases.delete(lease.id);
     this.#ending.delete(lease.id);
     this.changed.emit(lease, 'ended');
+    this.grantedOrRemoved.emit(lease, hadKeys ? 'removed-with-keys' : 'removed');
   }
 
   attach(id: LeaseId, key: string): void {

@@ -74,7 +74,7 @@ function* revokeLease(
   if (lease === undefined) return 'lease-not-found';
   yield* deleteLeased(store, id, withPrefix(''), budget);
   const changes = store.commit();
-  store.leases.remove(lease);
+  store.leases.remove(lease, changes > 0);
   return { revision: store.revision, changes, succeeded: [] };
 }
 

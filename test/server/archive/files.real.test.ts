@@ -15,7 +15,15 @@ const owner = ownerOf('cluster', 1);
 
 /** A frame with one put at each of some revisions. */
 function frame(timeMs: number, revisions: number[], fields: Partial<Frame> = {}, valueBytes = 1) {
-  const head = { timeMs, through: revisions.at(-1)!, isCurrent: true, leases: [], ...fields };
+  const head = {
+    timeMs,
+    through: revisions.at(-1)!,
+    isCurrent: true,
+    leases: [],
+    usersBounds: [],
+    leaseChanges: [],
+    ...fields,
+  };
   const changes = revisions.map((modRevision) => ({
     ...{ key: Buffer.from(`${modRevision}`), value: Buffer.alloc(valueBytes) },
     ...{ createRevision: modRevision, modRevision, version: 1 },

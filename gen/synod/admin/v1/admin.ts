@@ -107,7 +107,11 @@ export interface Administration {
     | ShardMap
     | undefined;
   /** From state version 15 on, and absent unless the store has the start of the revision in `pending`. */
-  importedPart?: ImportedPart | undefined;
+  importedPart?:
+    | ImportedPart
+    | undefined;
+  /** From state version 15 on, and absent unless the cluster was restored from a known history. */
+  parentHistoryId?: string | undefined;
 }
 
 /** ImportedPart describes the changes of an incomplete revision that an import has applied. */
@@ -653,6 +657,7 @@ function createBaseAdministration(): Administration {
     origin: undefined,
     layout: undefined,
     importedPart: undefined,
+    parentHistoryId: undefined,
   };
 }
 
@@ -687,6 +692,9 @@ export const Administration: MessageFns<Administration> = {
     }
     if (message.importedPart !== undefined) {
       ImportedPart.encode(message.importedPart, writer.uint32(82).fork()).join();
+    }
+    if (message.parentHistoryId !== undefined) {
+      writer.uint32(90).string(message.parentHistoryId);
     }
     return writer;
   },
@@ -782,6 +790,14 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.importedPart = ImportedPart.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.parentHistoryId = reader.string();
             continue;
           }
         }

@@ -23,6 +23,12 @@ export interface Opening {
   chain: string;
   /** The file has the changes after this revision. */
   afterRevision: number;
+  /** Equal in all files whose revisions are of one sequence. Absent in files of earlier releases. */
+  historyId?:
+    | string
+    | undefined;
+  /** Of the history from which this one was restored, if that is known. */
+  parentHistoryId?: string | undefined;
 }
 
 /** Frame is the head of each further record, and Changes is its body. */
@@ -36,7 +42,44 @@ export interface Frame {
   /** The leases that are new. Those with a TTL of 0 have ended. */
   leases: LeaseName[];
   /** A synod.admin.v1.Administration with the users and roles, if they have changed. */
-  administration?: Buffer | undefined;
+  administration?:
+    | Buffer
+    | undefined;
+  /** Earlier releases write none of the following fields. */
+  usersBounds: UsersBound[];
+  /** In the order of the log. They can be ahead of `through`. */
+  leaseChanges: LeaseChange[];
+  /** The records have the exact leases of the revisions after this one. Absent with several groups. */
+  leasesExactAfter?:
+    | number
+    | undefined;
+  /** The leases that `leases` does not name have ended. */
+  hasAllLeases?: boolean | undefined;
+}
+
+/** UsersBound relates one version of the users and roles to the revisions of the keys. */
+export interface UsersBound {
+  /** Twice the revision of the users, plus 1 if authentication is enabled. Each change raises it. */
+  version: number;
+  /** A synod.admin.v1.Administration. Absent if this frame or the one before it has named the version already. */
+  administration?:
+    | Buffer
+    | undefined;
+  /** The revisions after this one were written under this version or a later one. */
+  atLeastAfter?:
+    | number
+    | undefined;
+  /** The revisions through this one were written under this version or an earlier one. */
+  atMostThrough?: number | undefined;
+}
+
+/** LeaseChange is the grant or the end of a lease. */
+export interface LeaseChange {
+  id: string;
+  ttlSeconds: number;
+  hasEnded: boolean;
+  /** The first revision for which the change holds. With several groups, it is exact only for group 1. */
+  fromRevision: number;
 }
 
 export interface Changes {
@@ -44,7 +87,15 @@ export interface Changes {
 }
 
 function createBaseOpening(): Opening {
-  return { format: 0, clusterId: "", incarnation: "", chain: "", afterRevision: 0 };
+  return {
+    format: 0,
+    clusterId: "",
+    incarnation: "",
+    chain: "",
+    afterRevision: 0,
+    historyId: undefined,
+    parentHistoryId: undefined,
+  };
 }
 
 export const Opening: MessageFns<Opening> = {
@@ -63,6 +114,12 @@ export const Opening: MessageFns<Opening> = {
     }
     if (message.afterRevision !== 0) {
       writer.uint32(40).uint64(message.afterRevision);
+    }
+    if (message.historyId !== undefined) {
+      writer.uint32(50).string(message.historyId);
+    }
+    if (message.parentHistoryId !== undefined) {
+      writer.uint32(58).string(message.parentHistoryId);
     }
     return writer;
   },
@@ -120,6 +177,22 @@ export const Opening: MessageFns<Opening> = {
             message.afterRevision = longToNumber(reader.uint64());
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.historyId = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.parentHistoryId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -134,7 +207,17 @@ export const Opening: MessageFns<Opening> = {
 };
 
 function createBaseFrame(): Frame {
-  return { timeMs: 0, through: 0, isCurrent: false, leases: [], administration: undefined };
+  return {
+    timeMs: 0,
+    through: 0,
+    isCurrent: false,
+    leases: [],
+    administration: undefined,
+    usersBounds: [],
+    leaseChanges: [],
+    leasesExactAfter: undefined,
+    hasAllLeases: undefined,
+  };
 }
 
 export const Frame: MessageFns<Frame> = {
@@ -153,6 +236,18 @@ export const Frame: MessageFns<Frame> = {
     }
     if (message.administration !== undefined) {
       writer.uint32(42).bytes(message.administration);
+    }
+    for (const v of message.usersBounds) {
+      UsersBound.encode(v!, writer.uint32(50).fork()).join();
+    }
+    for (const v of message.leaseChanges) {
+      LeaseChange.encode(v!, writer.uint32(58).fork()).join();
+    }
+    if (message.leasesExactAfter !== undefined) {
+      writer.uint32(64).uint64(message.leasesExactAfter);
+    }
+    if (message.hasAllLeases !== undefined) {
+      writer.uint32(72).bool(message.hasAllLeases);
     }
     return writer;
   },
@@ -208,6 +303,196 @@ export const Frame: MessageFns<Frame> = {
             }
 
             message.administration = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.usersBounds.push(UsersBound.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.leaseChanges.push(LeaseChange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.leasesExactAfter = longToNumber(reader.uint64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.hasAllLeases = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUsersBound(): UsersBound {
+  return { version: 0, administration: undefined, atLeastAfter: undefined, atMostThrough: undefined };
+}
+
+export const UsersBound: MessageFns<UsersBound> = {
+  encode(message: UsersBound, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.version !== 0) {
+      writer.uint32(8).uint64(message.version);
+    }
+    if (message.administration !== undefined) {
+      writer.uint32(18).bytes(message.administration);
+    }
+    if (message.atLeastAfter !== undefined) {
+      writer.uint32(24).uint64(message.atLeastAfter);
+    }
+    if (message.atMostThrough !== undefined) {
+      writer.uint32(32).uint64(message.atMostThrough);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UsersBound {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUsersBound();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.version = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.administration = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.atLeastAfter = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.atMostThrough = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLeaseChange(): LeaseChange {
+  return { id: "0", ttlSeconds: 0, hasEnded: false, fromRevision: 0 };
+}
+
+export const LeaseChange: MessageFns<LeaseChange> = {
+  encode(message: LeaseChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "0") {
+      writer.uint32(8).int64(message.id);
+    }
+    if (message.ttlSeconds !== 0) {
+      writer.uint32(16).uint64(message.ttlSeconds);
+    }
+    if (message.hasEnded !== false) {
+      writer.uint32(24).bool(message.hasEnded);
+    }
+    if (message.fromRevision !== 0) {
+      writer.uint32(32).uint64(message.fromRevision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaseChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaseChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.int64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ttlSeconds = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.hasEnded = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.fromRevision = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -90,6 +90,15 @@ export interface GetStatusResponse {
    * share a port with clients.
    */
   peerServicesOpen: boolean;
+  /**
+   * Names the sequence of revisions. Absent before the first session or write, and in
+   * groups other than group 1.
+   */
+  historyId?:
+    | string
+    | undefined;
+  /** Of the history from which the cluster was restored, if that is known. */
+  parentHistoryId?: string | undefined;
 }
 
 /** Activity is the recent load of a replica, and the resources that it uses. */
@@ -351,6 +360,8 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     voters: undefined,
     activity: undefined,
     peerServicesOpen: false,
+    historyId: undefined,
+    parentHistoryId: undefined,
   };
 }
 
@@ -430,6 +441,12 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.peerServicesOpen !== false) {
       writer.uint32(200).bool(message.peerServicesOpen);
+    }
+    if (message.historyId !== undefined) {
+      writer.uint32(242).string(message.historyId);
+    }
+    if (message.parentHistoryId !== undefined) {
+      writer.uint32(250).string(message.parentHistoryId);
     }
     return writer;
   },
@@ -645,6 +662,22 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.peerServicesOpen = reader.bool();
+            continue;
+          }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.historyId = reader.string();
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.parentHistoryId = reader.string();
             continue;
           }
         }

@@ -1,0 +1,57 @@
+import { historyAliasOf, type HistoryName } from '../../state/history-id.js';
+import { SnapshotError } from '../snapshot-load.js';
+import type { Segment } from './segment.js';
+
+/** Files that continue each other without a gap. */
+export type Stretch = readonly Segment[];
+
+/** The files in which a revision has one meaning; see state/history-id.ts. */
+export interface ArchivedHistory extends HistoryName {
+  readonly clusterId: string;
+  /** Its id, and the aliases of its data directories. */
+  readonly names: ReadonlySet<string>;
+  readonly stretches: readonly Stretch[];
+}
+
+export class SeveralHistories extends SnapshotError {
+  constructor(readonly histories: readonly ArchivedHistory[]) {
+    super(`the histories ${histories.map(({ id }) => id).join(' and ')} have that moment`);
+  }
+}
+
+function historyFrom(stretches: readonly Stretch[], names: ReadonlySet<string>): ArchivedHistory {
+  const openings = stretches.flat().flatMap(({ opening }) => opening ?? []);
+  const opening = openings.find(({ historyId }) => historyId) ?? openings[0];
+  return {
+    id: opening?.historyId || historyAliasOf(opening?.incarnation ?? ''),
+    parentId: opening?.parentHistoryId ?? '',
+    clusterId: opening?.clusterId ?? '',
+    names,
+    stretches,
+  };
+}
+
+/**
+ * Groups the stretches that share an id or a data directory.
+ * @param membersOf returns the incarnations of the members, as far as the backup of a file records them
+ */
+export async function historiesOf(
+  stretches: readonly Stretch[],
+  membersOf: (segment: Segment) => Promise<readonly string[]>,
+): Promise<ArchivedHistory[]> {
+  let histories: ArchivedHistory[] = [];
+  for (const stretch of stretches) {
+    const names = new Set<string>();
+    for (const segment of stretch) {
+      const { historyId, incarnation = '' } = segment.opening ?? {};
+      names.add(historyAliasOf(incarnation));
+      if (historyId) names.add(historyId);
+      else for (const member of await membersOf(segment)) names.add(historyAliasOf(member));
+    }
+    const same = histories.filter((history) => [...names].some((name) => history.names.has(name)));
+    for (const history of same) for (const name of history.names) names.add(name);
+    histories = histories.filter((history) => !same.includes(history));
+    histories.push(historyFrom([...same.flatMap((history) => history.stretches), stretch], names));
+  }
+  return histories;
+}
