@@ -9,7 +9,7 @@ import { printable } from '../../runtime/printable.js';
 import type { Moment, Target } from '../../server/archive/archive.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
-import { counted } from '../format.js';
+import { counted, shellWord } from '../format.js';
 import { callAnyReplica, refusedByCluster } from '../member/calls.js';
 import { keyText, refused } from '../shards/calls.js';
 import { fileFailure } from '../snapshot/commands.js';
@@ -93,9 +93,6 @@ async function isInHistory(
     throw error;
   }
 }
-
-const shellWord = (word: string): string =>
-  /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
 /** The command that does what a preview has shown. It has no password. */
 function commandFor(prefix: string, to: number, seen: number, flags: UndoFlags): string {

@@ -1,28 +1,77 @@
 import { mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { directoryMode } from '../../nodejs/directory.js';
+import type { EngineName } from '../../replica/engine.js';
 import type { Moment } from '../../server/archive/archive.js';
 import { planRestore, type PlannedRestore, type RestoredMembers } from '../../server/archive/restores.js';
+import type { GapEnd } from '../../server/archive/users-at.js';
+import type { MemberOption } from '../../server/members.js';
 import { saveRestoredAsEtcd } from '../../server/snapshot-save-restore.js';
 import { findMoment, momentText, openArchive } from '../archive/moment.js';
 import { formatTime } from '../archive/time.js';
+import { uncertaintyWarnings, usersGapText } from '../archive/uncertainty.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import { describeSystemError } from '../format.js';
 import type { Terminal } from '../terminal.js';
 import { printFields, saveFile } from './commands.js';
 
-export interface ArchiveFlags {
+interface ArchiveFlags {
   readonly dataDir: string;
   /** Unix time in milliseconds. */
   readonly at?: number;
   readonly atRevision?: number;
+  readonly history?: string;
+  readonly users?: GapEnd;
+  readonly restoreId?: string;
   readonly bumpRevision?: number;
   readonly json?: boolean;
+}
+
+export interface RestoreFlags extends ArchiveFlags {
+  readonly format: 'synod' | 'etcd';
+  readonly id?: number;
+  readonly peers?: readonly MemberOption[];
+  readonly replicas?: number;
+  readonly port: number;
+  readonly engine: EngineName;
+  readonly group?: number;
+  readonly newer?: readonly string[];
 }
 
 export interface ArchivedRestore extends PlannedRestore {
   readonly moment: Moment;
   readonly bumpRevision: number;
+  readonly warnings: readonly string[];
+}
+
+/** @throws CommandFailure if the operator has to choose the users */
+function checkUsers({ uncertainty: { users }, revision }: Moment): void {
+  if (users?.needsChoice !== true) return;
+  const choices =
+    users.wasEnabled.later === undefined ? '--users earlier' : '--users earlier or --users later';
+  throw wrongUsage(
+    `${usersGapText(users, revision)}, but it may have been on at that revision. Add ${choices} to restore with authentication off`,
+  );
+}
+
+const planText = ({ kind, id }: PlannedRestore): string =>
+  ({
+    new: `beginning the new restore ${id}`,
+    joined: `joining the restore ${id}, which is incomplete in this directory; for another cluster, add --restore-id new`,
+    named: `joining the restore ${id}, which --restore-id names`,
+  })[kind];
+
+function planWarnings({ isRepeated, isOvertaken }: PlannedRestore): string[] {
+  const warnings: string[] = [];
+  if (isRepeated)
+    warnings.push(
+      'this member was already restored with this id. Discard the earlier result; if that has been started, restore all members again, the first with --restore-id new',
+    );
+  if (isOvertaken)
+    warnings.push(
+      'a later restore has higher revisions; if clients have used its cluster, begin again with --restore-id new',
+    );
+  return warnings;
 }
 
 /** Returns undefined for the restore of a single file. @throws CommandFailure */
@@ -41,30 +90,45 @@ export async function archivedRestore(
         ? `${path} is a directory; add --at or --at-revision, or name a file. \`synod backup list\` shows both`
         : '--at and --at-revision need the backup directory, not a file',
     );
+  if (!target && (flags.history ?? flags.users ?? flags.restoreId) !== undefined)
+    throw wrongUsage('--history, --users and --restore-id need the backup directory, not a file');
   if (!target) return undefined;
   const archive = await openArchive(path);
-  const moment = await findMoment(archive, target);
-  const planned = await planRestore(archive, moment, members);
+  const moment = await findMoment(archive, target, flags);
+  checkUsers(moment);
+  const planned = await planRestore(archive, moment, members, flags.restoreId);
+  if (planned === undefined)
+    throw wrongUsage(
+      '--restore-id is of another moment, other members or other files; run the command that the first restore has printed, with a copy of its directory',
+    );
   const record = (): Promise<void> =>
     planned
       .record()
       .catch((error: unknown) =>
         terminal.note(
-          `warning: ${path} cannot record this restore (${describeSystemError(error)}), so a later one can begin at the same revision`,
+          `warning: ${path} cannot record this restore (${describeSystemError(error)}), so a later one from it can get the same cluster id and revisions`,
         ),
       );
-  if (!flags.json) terminal.note(`restoring ${momentText(moment)}`);
-  if (!flags.json && at !== undefined && members.ids.length === 1 && members.ids[0] !== 0)
-    terminal.note(`restore the other replicas with --at "${formatTime(at)}"`);
+  const warnings = [...uncertaintyWarnings(moment), ...planWarnings(planned)];
+  if (!flags.json) {
+    terminal.note(`restoring ${momentText(moment)}`);
+    terminal.note(planText(planned));
+  }
+  for (const warning of warnings) terminal.note(`warning: ${warning}`);
   // A restored store is one revision beyond its keys.
-  return { ...planned, record, moment, bumpRevision: planned.startRevision - moment.revision - 1 };
+  return { ...planned, record, moment, warnings, bumpRevision: planned.startRevision - moment.revision - 1 };
 }
 
 export const archivedFields = ({
-  moment: { revision, timeMs },
+  id,
+  kind,
+  moment: { revision, timeMs, history },
 }: ArchivedRestore): Record<string, string | number> => ({
   atRevision: revision,
   ...(timeMs !== undefined && { at: formatTime(timeMs) }),
+  parentHistoryId: history.id,
+  restoreId: id,
+  restore: kind === 'new' ? 'new' : 'joined',
 });
 
 /** Writes a file for `etcdutl snapshot restore` in place of a data directory. @throws CommandFailure */
@@ -83,6 +147,7 @@ export async function restoreForEtcd(
     { file, keys, bytes, revision: restore.startRevision, ...archivedFields(restore) },
     flags,
     terminal,
+    { warnings: restore.warnings },
   );
   if (!flags.json) terminal.note(`restore each member of etcd with:\n  etcdutl snapshot restore ${file} …`);
   return exitCode;

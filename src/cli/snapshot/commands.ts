@@ -124,14 +124,15 @@ async function snapshotEndpoints(flags: SaveFlags, terminal: Terminal): Promise<
   });
 }
 
-/** Prints fields as JSON, or one per line. */
+/** Prints fields as JSON, or one per line. @param jsonFields are printed only as JSON */
 export function printFields(
   fields: Readonly<Record<string, string | number>>,
   flags: Pick<SaveFlags, 'json'>,
   terminal: Terminal,
+  jsonFields: object = {},
 ): ExitCode {
   const rows = Object.entries(fields).map(([name, value]) => [name, String(value)]);
-  return printResult(terminal, flags, fields, joinLines(alignColumns(rows)));
+  return printResult(terminal, flags, { ...fields, ...jsonFields }, joinLines(alignColumns(rows)));
 }
 
 type OnProgress = (bytes: number) => void;

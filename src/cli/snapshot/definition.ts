@@ -1,7 +1,7 @@
 import { Argument, Option } from 'commander';
 import type { EngineName } from '../../replica/engine.js';
 import { defaultEngine, defaultRevisionBump } from '../../server/defaults.js';
-import { parseRevision } from '../archive/definition.js';
+import { historyOption, parseRevision } from '../archive/definition.js';
 import { parseTime } from '../archive/time.js';
 import {
   connectionOptions,
@@ -29,6 +29,11 @@ function parseEngine(text: string): EngineName {
       ? `It stores nothing on disk, so there is no data directory to restore. ${choices}`
       : choices,
   );
+}
+
+function parseRestoreId(text: string): string {
+  if (/^(new|\d{1,16}-[\da-f]{16})$/.test(text)) return text;
+  throw new RangeError('It must be the id that the restore of the first member has printed, or new.');
 }
 
 /** Flags that restore a single replica; the others restore a whole cluster for `dev`. */
@@ -91,6 +96,16 @@ export const snapshotDefinition = (): CommandGroup => ({
           'for a backup directory: a revision',
           parseRevision,
         ).conflicts(['at', ...notWithArchive]),
+        historyOption(),
+        new Option('--users <end>', 'if the archive has a gap in the users: take those of this end').choices([
+          'earlier',
+          'later',
+        ]),
+        valueOption(
+          '--restore-id <id>',
+          'for a backup directory: the id that the first member has printed, or new',
+          parseRestoreId,
+        ),
         new Option(
           '--format <format>',
           'for a backup directory: etcd writes the file snapshot.db in place of a data directory',

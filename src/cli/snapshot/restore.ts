@@ -1,5 +1,4 @@
 import { stat } from 'node:fs/promises';
-import type { EngineName } from '../../replica/engine.js';
 import { peerAddressOf } from '../../server/addresses.js';
 import { savedGroups } from '../../server/group-restore.js';
 import type { MemberOption } from '../../server/members.js';
@@ -14,20 +13,10 @@ import {
   archivedRestore,
   restoreForEtcd,
   type ArchivedRestore,
-  type ArchiveFlags,
+  type RestoreFlags,
 } from './archived.js';
 import { exists, fileFailure, printFields, withProgress, type ShowProgress } from './commands.js';
-
-export interface RestoreFlags extends ArchiveFlags {
-  readonly format: 'synod' | 'etcd';
-  readonly id?: number;
-  readonly peers?: readonly MemberOption[];
-  readonly replicas?: number;
-  readonly port: number;
-  readonly engine: EngineName;
-  readonly group?: number;
-  readonly newer?: readonly string[];
-}
+import { completionNotes, memberCommands } from './other-members.js';
 
 /** @throws CommandFailure */
 export async function restoreCommand(
@@ -47,12 +36,14 @@ export async function restoreCommand(
       `${dataDir} is not empty (it contains ${firstNames(names)}); choose an empty or new directory`,
     );
   }
+  // A file for etcd counts as the only member of its restore.
   const members = {
     group: flags.group ?? 0,
-    peers: JSON.stringify(target?.peers ?? []),
-    ids: target?.directories.map(({ id }) => id) ?? [],
+    peers: JSON.stringify([engine, target?.peers.map(({ id, address }) => `${id}=${address}`).sort()]),
+    memberCount: target?.peers.length ?? 1,
+    ids: target?.directories.map(({ id }) => id) ?? [0],
   };
-  const archived = await archivedRestore(file, flags, target ? members : { ...members, ids: [0] }, terminal);
+  const archived = await archivedRestore(file, flags, members, terminal);
   if (target === undefined) {
     if (archived === undefined)
       throw wrongUsage('--format etcd needs a backup directory, and --at or --at-revision');
@@ -73,8 +64,10 @@ export async function restoreCommand(
     { file, through, keys, revision, digest, clusterId, ...(archived && archivedFields(archived)) },
     flags,
     terminal,
+    archived && { warnings: archived.warnings, commands: memberCommands(file, flags, archived) },
   );
   if (flags.json) return exitCodes.done;
+  if (archived) for (const note of completionNotes(file, flags, archived)) terminal.note(note);
   terminal.note(target.next(clusterId));
   const advice = groupAdvice(await savedGroups(archived ? [archived.moment.file.path] : paths), flags.group);
   if (advice !== undefined) terminal.note(advice);

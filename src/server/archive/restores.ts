@@ -1,64 +1,146 @@
 /**
  * No two clusters that are restored from one archive may issue the same revision, but the members of one cluster are restored by separate
- * commands and must begin alike. Each command therefore leaves an empty file in the archive. A later one joins the last restore if that is of
- * the same moment and lacks its member, and otherwise begins a new one.
+ * commands and must begin alike. A restore id fixes the first revision, and with it the cluster id. For commands without one, each command
+ * leaves an empty file in the archive: a later one joins a restore of the same state and members until all of those have such a file.
  */
 
-import { createHash } from 'node:crypto';
+import { createHash, randomInt } from 'node:crypto';
 import { readdir, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { defaultRevisionBump } from '../../state/limits.js';
+import { rootGroup } from '../../state/shards/map.js';
 import type { Archive, Moment } from './archive.js';
+import { usersVersionOf } from './users-at.js';
 
 export interface RestoredMembers {
+  /** 0 for all keys. */
   readonly group: number;
   /** Differs between clusters. */
   readonly peers: string;
+  readonly memberCount: number;
+  /** Those that this command restores. */
   readonly ids: readonly number[];
 }
 
 export interface PlannedRestore {
+  readonly id: string;
   readonly startRevision: number;
+  /** `named`: by its id. `joined`: because it is incomplete. */
+  readonly kind: 'new' | 'joined' | 'named';
+  /** The archive records that a member of this command was restored with this id before. */
+  readonly isRepeated: boolean;
+  /** The archive has a restore or a history with higher revisions. */
+  readonly isOvertaken: boolean;
   readonly record: () => Promise<void>;
 }
 
-const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
+interface RestoreRecord {
+  readonly startRevision: number;
+  readonly stateHash: string;
+  readonly group: number;
+  readonly peersHash: string;
+  readonly memberCount: number;
+  readonly id: number;
+}
 
+const offsetLimit = 2 ** 32;
+
+const hashOf = (value: unknown): string =>
+  createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16);
+
+/** Covers all that decides the restored state, and is equal for the groups of one restore. */
+function stateHashOf({ file }: Moment, { group, peers }: RestoredMembers): string {
+  const leases = file.leases.map(({ id, ttlSeconds }) => `${id} ${ttlSeconds}`).sort();
+  return hashOf([
+    basename(file.path),
+    file.revision,
+    usersVersionOf(file.auth),
+    leases,
+    group === 0 ? peers : '',
+  ]);
+}
+
+const idOf = (startRevision: number, stateHash: string): string =>
+  `${startRevision}-${hashOf([startRevision, stateHash])}`;
+
+const nameOf = ({ startRevision, stateHash, group, peersHash, memberCount, id }: RestoreRecord): string =>
+  `restored-${startRevision}-${stateHash}-${group}-${peersHash}_${memberCount}-${id}`;
+
+/** The names of earlier releases have no number of members. */
+function recordNamed(name: string): RestoreRecord | undefined {
+  const [, start, stateHash = '', group, peersHash = '', count = '1', id] =
+    /^restored-(\d+)-(\w+)-(\d+)-([\da-f]+)(?:_(\d+))?-(\d+)$/.exec(name) ?? [];
+  if (start === undefined) return undefined;
+  return {
+    startRevision: Number(start),
+    stateHash,
+    group: Number(group),
+    peersHash,
+    memberCount: Number(count),
+    id: Number(id),
+  };
+}
+
+const lastStartOf = (records: readonly RestoreRecord[]): number =>
+  records.reduce((last, { startRevision }) => Math.max(last, startRevision), 0);
+
+const hasMember = (records: readonly RestoreRecord[], members: RestoredMembers): boolean =>
+  records.some(({ group, id }) => group === members.group && members.ids.includes(id));
+
+/** @param records those of one restore */
+function canJoin(
+  records: readonly RestoreRecord[],
+  archive: Archive,
+  moment: Moment,
+  members: RestoredMembers,
+): boolean {
+  const ofGroup = (number: number): RestoreRecord[] => records.filter(({ group }) => group === number);
+  if (records.length === 0) return false;
+  if (ofGroup(members.group).some(({ peersHash }) => peersHash !== hashOf(members.peers))) return false;
+  if (!hasMember(records, members)) return true;
+  // The other members can have been restored from copies. A cluster that archives has had them.
+  if (members.group <= rootGroup && archive.highestRevision >= lastStartOf(records)) return false;
+  const savedGroups = moment.file.layout?.groups.map(({ number }) => number) ?? [];
+  const groups = members.group === 0 ? [0] : savedGroups;
+  return groups.map(ofGroup).some((restored) => restored.length < (restored[0]?.memberCount ?? 1));
+}
+
+/**
+ * @param requested the id of a restore, or `new`
+ * @returns undefined if that id is of another state or other members
+ */
 export async function planRestore(
   archive: Archive,
   moment: Moment,
-  { group, peers, ids }: RestoredMembers,
-): Promise<PlannedRestore> {
-  const [momentHash, peersHash] = [
-    hashOf(`${moment.file.clusterId} ${moment.revision} ${moment.file.auth.revision}`),
-    hashOf(peers),
-  ];
-  const earlier = (await readdir(archive.directory)).flatMap((name) => {
-    const [, start, ofMoment, ofGroup, ofPeers, id] =
-      /^restored-(\d+)-(\w+)-(\d+)-(\w+)-(\d+)$/.exec(name) ?? [];
-    return start === undefined
-      ? []
-      : { start: Number(start), ofMoment, isOfGroup: Number(ofGroup) === group, ofPeers, id: Number(id) };
+  members: RestoredMembers,
+  requested: string | undefined,
+): Promise<PlannedRestore | undefined> {
+  const stateHash = stateHashOf(moment, members);
+  const records = (await readdir(archive.directory)).flatMap((name) => recordNamed(name) ?? []);
+  const ofState = records.filter((record) => record.stateHash === stateHash);
+  const startingAt = (start: number): RestoreRecord[] =>
+    ofState.filter(({ startRevision }) => startRevision === start);
+  const highest = Math.max(archive.highestRevision, lastStartOf(records));
+  const plan = (kind: PlannedRestore['kind'], startRevision: number): PlannedRestore => ({
+    id: idOf(startRevision, stateHash),
+    startRevision,
+    kind,
+    isRepeated: hasMember(startingAt(startRevision), members),
+    isOvertaken: highest >= startRevision + defaultRevisionBump,
+    async record(): Promise<void> {
+      const shared = { ...members, startRevision, stateHash, peersHash: hashOf(members.peers) };
+      for (const id of members.ids) await writeFile(join(archive.directory, nameOf({ ...shared, id })), '');
+    },
   });
-  const lastStart = Math.max(0, ...earlier.map(({ start }) => start));
-  const joinsLast =
-    lastStart > 0 &&
-    earlier.every(
-      ({ start, ofMoment, isOfGroup, ofPeers, id }) =>
-        start < lastStart ||
-        (ofMoment === momentHash && (!isOfGroup || (ofPeers === peersHash && !ids.includes(id)))),
-    );
-  // Rounding gives the members the same revision even if the archive grows between their commands.
-  const nextStart =
-    (Math.floor(Math.max(archive.highestRevision, lastStart) / defaultRevisionBump) + 2) *
-    defaultRevisionBump;
-  const startRevision = joinsLast ? lastStart : nextStart;
-  const record = async (): Promise<void> => {
-    for (const id of ids)
-      await writeFile(
-        join(archive.directory, `restored-${startRevision}-${momentHash}-${group}-${peersHash}-${id}`),
-        '',
-      );
-  };
-  return { startRevision, record };
+  if (requested !== undefined && requested !== 'new') {
+    const named = plan('named', Number.parseInt(requested, 10));
+    return named.id === requested ? named : undefined;
+  }
+  const lastStart = lastStartOf(ofState);
+  if (requested === undefined && canJoin(startingAt(lastStart), archive, moment, members))
+    return plan('joined', lastStart);
+  // Rounding gives the same revision to members that are restored at the same time, even if the archive grows.
+  const nextStart = (Math.floor(highest / defaultRevisionBump) + 2) * defaultRevisionBump;
+  // An offset makes the cluster id new even if this copy of the archive has no record of an earlier restore.
+  return plan('new', requested === 'new' ? nextStart + randomInt(1, offsetLimit) : nextStart);
 }

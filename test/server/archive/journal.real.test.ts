@@ -1,0 +1,149 @@
+import { expect } from 'chai';
+import { exitCodes } from '../../../src/cli/errors.js';
+import { saveAsEtcd } from '../../../src/etcd-data/save.js';
+import { realClock } from '../../../src/nodejs/clock.js';
+import { Appender } from '../../../src/server/archive/appender.js';
+import { Archive } from '../../../src/server/archive/archive.js';
+import { Journal, type JournalSource } from '../../../src/server/archive/journal.js';
+import { ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
+import { PendingFrame } from '../../../src/server/archive/pending.js';
+import { realHost } from '../../../src/server/backup-host.js';
+import { ReadView } from '../../../src/state/read-view.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { DrivenState, putting, transaction } from '../../state/driven-state.js';
+import { restore } from './archived-cluster.js';
+
+const owner = ownerOf('cluster', 1);
+
+describe('the users and leases of an archived revision', () => {
+  let directory: TemporaryDirectory;
+  let driven: DrivenState;
+  let appender: Appender;
+  let pending: PendingFrame;
+
+  /** As after a start, the journal has seen nothing before. */
+  function startJournal(afterRevision = pending.through) {
+    const { state } = driven;
+    const replica = {
+      get administration() {
+        return state.administration;
+      },
+      versions: state.versions,
+      stateChanged: state.changed,
+      group: { hasLanes: false },
+      view: () => new ReadView(state, realClock),
+    };
+    const journal = new Journal(replica as JournalSource);
+    journal.start();
+    pending = new PendingFrame(afterRevision, journal);
+  }
+  async function archiveFrame() {
+    const store = driven.state.versions!;
+    pending.add([...store.changes(pending.through + 1, 0)], store.revision);
+    await appender.append(pending.take(1, false, true)!, store.revision);
+  }
+  async function saveBackup() {
+    const path = pathOf(directory.path, owner, await appender.beginFile(), suffixes.backup);
+    await saveAsEtcd(driven.state.snapshot().view, { path, signal: new AbortController().signal }, realClock);
+  }
+  function write(lease?: string) {
+    driven.run(transaction(putting(`key${lease}`, '', lease)));
+    return driven.state.versions!.revision;
+  }
+  const grant = (id: string, ttlSeconds: number) => driven.run({ kind: 'grant-lease', id, ttlSeconds });
+  const revoke = (id: string) => driven.run({ kind: 'revoke-lease', id });
+  async function at(revision: number) {
+    const { file, uncertainty } = (await (await Archive.open(directory.path)).find({ revision }))!;
+    const ttls = file.leases
+      .map(({ id, ttlSeconds }) => `${id}:${ttlSeconds}`)
+      .sort()
+      .join();
+    return { ...uncertainty, isOn: file.auth.isEnabled, taken: uncertainty.users?.taken, ttls };
+  }
+
+  beforeEach(async () => {
+    directory = await temporaryDirectory();
+    driven = new DrivenState();
+    driven.change('add-user', { user: 'root' });
+    driven.change('grant-role', { user: 'root', role: 'root' });
+    const names = { clusterId: 'cluster', incarnation: 'first', chain: 'chain' };
+    appender = new Appender({
+      ...names,
+      host: realHost,
+      directory: directory.path,
+      owner,
+      lastMs: 0,
+      afterRevision: 1,
+    });
+    await saveBackup();
+    startJournal(1);
+  });
+  afterEach(async () => {
+    await appender.close();
+    await directory.remove();
+  });
+
+  it('are those of its write, also within one frame and before a backup', async () => {
+    grant('1', 60);
+    const first = write('1');
+    driven.change('enable');
+    revoke('1');
+    grant('1', 90);
+    grant('2', 30);
+    const last = write('1');
+    revoke('2');
+    driven.change('disable');
+    await archiveFrame();
+    await saveBackup();
+    await archiveFrame();
+    const exact = { users: undefined, hasLeaseGap: false };
+    expect(await at(first)).to.include({ ...exact, isOn: false, isAuthEnabledNext: true, ttls: '1:60' });
+    expect(await at(first + 1)).to.include({ ...exact, isOn: true, ttls: '' });
+    expect(await at(last)).to.include({ ...exact, isOn: true, ttls: '1:90,2:30' });
+  });
+
+  for (const [before, during, taken] of [
+    ['disable', 'enable', 'later'],
+    ['enable', 'disable', 'earlier'],
+    ['enable', 'add-role', 'later'],
+    ['enable', 'enable', undefined],
+  ] as const)
+    it(`keep authentication on after ${before}, and ${during} in a gap`, async () => {
+      driven.change(before);
+      await archiveFrame();
+      const revision = write();
+      driven.change(during, { role: 'new' });
+      startJournal();
+      await archiveFrame();
+      expect(await at(revision)).to.include({ isOn: true, taken });
+    });
+
+  it('need a flag if authentication was off at both ends of a gap with changes', async () => {
+    driven.change('enable');
+    const words = [directory.path, '--at-revision', `${write()}`];
+    driven.change('disable');
+    startJournal();
+    await archiveFrame();
+    const refused = await restore(directory.path, ...words);
+    expect(refused.exitCode).to.equal(exitCodes.usage);
+    expect(refused.stderr).to.include('--users earlier or --users later');
+    const chosen = await restore(directory.path, ...words, '--users', 'earlier');
+    expect(chosen.exitCode).to.equal(0);
+    expect(chosen.stderr).to.include('has the earlier users');
+  });
+
+  it('have a long TTL only where a gap hides it, and are exact again after the gap', async () => {
+    grant('1', 60);
+    write('1');
+    await archiveFrame();
+    grant('2', 60);
+    const inGap = write('2');
+    revoke('1');
+    revoke('2');
+    startJournal();
+    const afterGap = write();
+    await archiveFrame();
+    expect(await at(inGap)).to.deep.include({ ttls: '1:60,2:86400', leases: ['2'], hasLeaseGap: true });
+    expect(await at(afterGap)).to.deep.include({ ttls: '', leases: [], hasLeaseGap: false });
+  });
+});
