@@ -42,7 +42,7 @@ describe('long requests in progress', () => {
   const many = (count: number) => Array<number>(count).fill(2 ** 20 - 7);
 
   for (const [heapMebibytes, admitted] of [
-    [256, 24],
+    [128, 16],
     [512, 32],
   ] as const)
     it(`take ${admitted} MiB of a heap of ${heapMebibytes} MiB, and do not stop short ones`, async () => {

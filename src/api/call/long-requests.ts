@@ -3,12 +3,12 @@ import type { Attempt, TaskStep } from './task.js';
 
 /** Shorter requests are bounded by their number, so renewals and small writes pass while long ones are rejected. */
 const longRequestBytes = 1024;
-/** Admits a few requests of the largest size, however small the heap is. */
-const leastLimitBytes = 24 * 2 ** 20;
+/** Admits a request of the largest size, however small the heap is. */
+const leastLimitBytes = 16 * 2 ** 20;
 
 /**
  * The stage that bounds the long requests in progress, whether they wait for the log, for a leader or for another group. A write is held
- * four times meanwhile: as received, decoded, encoded, and as a command. The limits of the queues count it once, and ignore the heap.
+ * four times meanwhile: as received, encoded, as a command and in its batch. The limits of the queues count it once, and ignore the heap.
  */
 export function limitLongRequests(next: TaskStep): TaskStep {
   return (attempt) => {

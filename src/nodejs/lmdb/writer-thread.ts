@@ -44,6 +44,8 @@ export class WriterThread {
     // The flags of the process, such as --input-type, need not suit a worker.
     const worker = (this.#worker ??= new Worker(new URL('writer.js', import.meta.url), {
       execArgv: [],
+      // Nothing outlives a row, so a larger young generation would only take memory.
+      resourceLimits: { maxYoungGenerationSizeMb: 3 },
     }).once('error', () => (this.#worker = undefined)));
     worker.ref();
     const [[response]] = (await Promise.all([
