@@ -1,20 +1,16 @@
-import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { partOf } from '../scenarios/report.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { readClusterFixture } from './cluster-fixture.js';
-import { fixturesDirectory, votingEngines } from './fixture.js';
+import { votingEngines } from './fixture.js';
+import { allFormats, releasedFormats } from './formats.js';
 import { catchUpAndRestart, expectRestorable, saveAndRestore } from './life.js';
 import { current } from './software.js';
 
-const releasedFormats = partOf('release', ['format-1', 'format-4', 'format-9', 'format-14']);
-
 /** The short form of `make compat`, which needs no git history. */
 describe('a killed cluster with a state of many chunks', () => {
-  const formats = readdirSync(fixturesDirectory).filter(
-    (name) => name.startsWith('format-') && (isExhaustive || releasedFormats.includes(name)),
-  );
+  const formats = isExhaustive ? allFormats : partOf('release', releasedFormats);
   for (const [index, format] of formats.entries()) {
     const engines = votingEngines.filter((_, at) => isExhaustive || at === (seed + index) % 2);
     for (const engine of engines) {

@@ -29,6 +29,7 @@ import {
   unpack,
   votingEngines,
 } from './fixture.js';
+import { formatsOfRun } from './formats.js';
 import { laterEntry, learnerUrls } from './member-fixture.js';
 
 describe('compatibility with earlier versions', () => {
@@ -72,7 +73,7 @@ describe('compatibility with earlier versions', () => {
     client.close();
   };
 
-  for (const generation of readdirSync(fixturesDirectory).filter((name) => name.startsWith('format-'))) {
+  for (const generation of formatsOfRun) {
     const fixture = join(fixturesDirectory, generation);
 
     for (const engine of votingEngines) {

@@ -1,18 +1,16 @@
 import { expect } from 'chai';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { restoreSnapshot } from '../../src/server/snapshot-save-restore.js';
 import { etcdAt } from '../api/shards/three-groups.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { Groups } from '../support/groups.js';
 import { fixturesDirectory, unpack } from './fixture.js';
+import { formatsOfRun } from './formats.js';
 import { fixtureGroups, writeOnce } from './shards-fixture.js';
 
 describe('groups of an earlier version', () => {
-  for (const generation of readdirSync(fixturesDirectory).flatMap((name) => [
-    `${name}/shards`,
-    `${name}/leased-shards`,
-  ])) {
+  for (const generation of formatsOfRun.flatMap((name) => [`${name}/shards`, `${name}/leased-shards`])) {
     const fixture = join(fixturesDirectory, generation);
     if (!existsSync(fixture)) continue;
     for (const path of [`${fixture}.synod`, `${fixture}.etcd`].filter((name) => existsSync(name)))

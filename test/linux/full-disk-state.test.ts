@@ -8,6 +8,7 @@ import { expectContents, valueFor } from '../compatibility/contents.js';
 import { current } from '../compatibility/software.js';
 import { stoppedFile } from '../compatibility/stopped-file.js';
 import { laggingCluster } from '../processes/lagging-cluster.js';
+import { variantsOfRun } from '../support/exhaustive.js';
 import { fill } from './fill.js';
 import { run } from './run.js';
 
@@ -36,7 +37,7 @@ describe('a replica whose disk fills', () => {
     { name: 'a backlog', failure: 'snapshot-uses-reserve', success: 'backlog-applied' },
     { name: 'a snapshot', failure: 'snapshot-transfer-failed', success: 'snapshot-installed' },
   ];
-  for (const { name, failure, success } of transfers) {
+  for (const { name, failure, success } of variantsOfRun(transfers)) {
     it(`during the transfer of ${name} catches up when there is space again`, async () => {
       const cluster = await laggingCluster();
       const disk = smallDisk(join(cluster.path, '3'));
@@ -59,10 +60,10 @@ describe('a replica whose disk fills', () => {
     });
   }
 
-  for (const [name, format] of [
+  for (const [name, format] of variantsOfRun([
     ['the conversion of its state file', 'format-11'],
     ['a deferred deletion', 'format-13'],
-  ] as const) {
+  ] as const)) {
     it(`during ${name} loses nothing, and completes it after a restart`, async () => {
       const path = mkdtempSync(join(tmpdir(), 'synod-tmpfs-'));
       const disk = smallDisk(join(path, '1'));

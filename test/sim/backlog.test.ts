@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { EngineName } from '../../src/replica/engine.js';
+import { variantsOfRun } from '../support/exhaustive.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../support/simulated-cluster.js';
 import { change, settled } from './member-scenarios.js';
@@ -50,7 +51,7 @@ async function largeCluster(engine: EngineName, options: Partial<SimulatedCluste
   });
 }
 
-for (const engine of ['omnipaxos', 'paxos'] as const) {
+for (const engine of variantsOfRun(['omnipaxos', 'paxos'] as const)) {
   describe(`The backlog of a simulated cluster of ${engine} (seed ${seed})`, () => {
     async function afterAbsence(options: Partial<SimulatedClusterOptions> = {}) {
       const cluster = await largeCluster(engine, options);
