@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { backupDefinition, undoDefinition } from './archive/definition.js';
+import { backupDefinition, historyDefinition, undoDefinition } from './archive/definition.js';
 import { certsDefinition } from './certs/definition.js';
 import { checkDefinition } from './check/definition.js';
 import { configDefinition } from './config/definition.js';
@@ -23,6 +23,7 @@ import { usageDefinitions } from './usage/definition.js';
 const clientDefinitions = (): Definition[] => [
   ...keyDefinitions(),
   ...rangeDefinitions(),
+  historyDefinition(),
   undoDefinition(),
   ...lockDefinitions(),
   leaseDefinition(),

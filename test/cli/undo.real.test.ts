@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { perform } from '../../src/cli/archive/undo-write.js';
+import { UndoWriter } from '../../src/cli/archive/undo-write.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { put, range, remove } from '../api/etcd/etcd-client.js';
 import { etcdAt, watchStream, withGroups } from '../api/shards/three-groups.js';
@@ -74,18 +74,32 @@ describe('synod undo', () => {
       expect([await values(), await groups.clerk().get('other')]).to.deep.equal([undone, 'new']);
     }));
 
-  it('leaves a key that changes between its listing and its write', () =>
+  it('leaves a key that changes between its listing and its write, and writes the others of its transaction', () =>
     Groups.with({ groups: 1 }, async (groups) => {
-      const [client, clerk, key] = [etcdAt(groups)(1), groups.clerk(), Buffer.from('key')];
+      const client = etcdAt(groups)(1);
+      const clerk = groups.clerk();
+      const key = 'key';
       const revision = Number((await client.put(put('key', 'listed'))).header!.revision);
       await client.put(put('key', 'later'));
-      const target = { key, value: Buffer.from('old'), leaseId: undefined, revision: 1 };
+      const target = { key, value: 'old', createRevision: 1, modRevision: 1, version: 1 };
       const steps = [
         { key, action: 'restore', target, revision: 0 },
         { key, action: 'revert', target, revision },
         { key, action: 'delete', target: undefined, revision },
       ] as const;
-      for (const step of steps) expect(await perform(clerk, step, true, {}), step.action).to.equal('changed');
+      // The writer is not told about these units.
+      await groups.allow('after');
+      for (const step of steps) {
+        const outcomes: string[] = [];
+        const report = (_key: string, outcome: string) => Promise.resolve(void outcomes.push(outcome));
+        const other = (name: string) => ({ ...steps[0], key: `${name}-${step.action}` });
+        await new UndoWriter(clerk, {}, () => undefined, report).write([
+          other('before'),
+          step,
+          other('after'),
+        ]);
+        expect(outcomes, step.action).to.deep.equal(['restore', 'changed', 'restore']);
+      }
       expect(await clerk.get('key')).to.equal('later');
     }));
 

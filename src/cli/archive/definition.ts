@@ -1,6 +1,15 @@
 import { Argument, Option } from 'commander';
 import type { Target } from '../../server/archive/archive.js';
-import { clientOptions, integer, jsonOption, valueOption } from '../flags.js';
+import {
+  clientOptions,
+  connectionOptions,
+  integer,
+  jsonOption,
+  logLevelOption,
+  parseDirectory,
+  repeated,
+  valueOption,
+} from '../flags.js';
 import type { CommandDefinition, CommandGroup } from '../parser.js';
 import { parseTime } from './time.js';
 
@@ -11,6 +20,16 @@ export const historyOption = (): Option =>
 
 const parseTarget = (text: string): Target =>
   /^\d+$/.test(text) ? { revision: integer(0, Number.MAX_SAFE_INTEGER)(text) } : { timeMs: parseTime(text) };
+
+function parseKey(text: string): string {
+  if (text !== '') return text;
+  throw new RangeError('Expected a key');
+}
+
+function parseNamespace(text: string): string {
+  if (/^[a-z\d-]{1,63}$/.test(text)) return text;
+  throw new RangeError('Expected the name of a namespace, such as shop');
+}
 
 export const backupDefinition = (): CommandGroup => ({
   name: 'backup',
@@ -24,15 +43,58 @@ export const backupDefinition = (): CommandGroup => ({
       example: 'synod backup list /var/backups/synod',
       load: async () => (await import('./list.js')).listCommand,
     },
+    {
+      name: 'verify',
+      description: 'rehearse a restore of the latest moment; with --endpoints, compare it with the cluster',
+      arguments: [new Argument('<directory>')],
+      options: [
+        ...clientOptions(),
+        historyOption(),
+        valueOption(
+          '--scratch-dir <directory>',
+          'where to restore; by default the directory for temporary files',
+          parseDirectory,
+        ),
+      ],
+      example: 'synod backup verify /var/backups/synod --endpoints 127.0.0.1:7101',
+      load: async () => (await import('./verify.js')).verifyCommand,
+    },
   ],
+});
+
+export const historyDefinition = (): CommandDefinition => ({
+  name: 'history',
+  description: 'list the changes of a key or a prefix, newest first',
+  arguments: [new Argument('<key>')],
+  options: [
+    ...connectionOptions(60_000),
+    logLevelOption('warn'),
+    new Option('--prefix', 'all keys that begin with <key>'),
+    new Option(
+      '--archive <directory>',
+      'backup directory with the archive, for times and compacted revisions',
+    ),
+    historyOption(),
+    valueOption('--before <revision>', 'only changes before this revision', parseRevision),
+    valueOption('--limit <count>', 'number of lines', integer(1, 10_000)).default(50),
+  ],
+  example: 'synod history config/ --prefix --archive /var/backups/synod',
+  load: async () => (await import('./history.js')).historyCommand,
 });
 
 export const undoDefinition = (): CommandDefinition => ({
   name: 'undo',
-  description: 'bring back the keys with a prefix as they were, by new writes',
-  arguments: [new Argument('<prefix>')],
+  description: 'bring back keys as they were, by new writes',
+  arguments: [new Argument('[prefixes...]')],
   options: [
     ...clientOptions(),
+    new Option('--exact <key>', 'also this key, without those that begin with it; can be repeated').argParser(
+      repeated(parseKey),
+    ),
+    new Option(
+      '--kubernetes-namespace <name>',
+      'also this namespace with all of its objects; can be repeated',
+    ).argParser(repeated(parseNamespace)),
     valueOption(
       '--to <time|revision>',
       'a revision, or a time such as "2026-12-30 14:05" or "10m ago"',
@@ -42,6 +104,7 @@ export const undoDefinition = (): CommandDefinition => ({
       '--archive <directory>',
       'backup directory with the archive, for a time or a compacted revision',
     ),
+    historyOption(),
     valueOption(
       '--seen <revision>',
       'leave keys that have changed after this revision; by default the present one',

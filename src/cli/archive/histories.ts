@@ -23,8 +23,13 @@ export const historyLines = (histories: readonly ArchivedHistory[]): string[] =>
 export const historyNeeded = (reason: string, histories: readonly ArchivedHistory[]): CommandFailure =>
   wrongUsage([`${reason}; choose one of these with --history:`, ...historyLines(histories)].join('\n  '));
 
+/** The histories in a directory, as an `Archive` has them. */
+export interface Histories extends Pick<Archive, 'directory' | 'histories'> {
+  of(history: ArchivedHistory): Pick<Archive, 'highestRevision'>;
+}
+
 /** @param name an id, or its start @throws CommandFailure */
-export function namedHistory({ directory, histories }: Archive, name: string): ArchivedHistory {
+export function namedHistory({ directory, histories }: Histories, name: string): ArchivedHistory {
   // An id that was printed before an upgrade can be an alias now.
   const [history, other] = histories.filter(({ id, names }) => id.startsWith(name) || names.has(name));
   if (history !== undefined && other === undefined) return history;

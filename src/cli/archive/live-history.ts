@@ -13,7 +13,7 @@ import { callAnyReplica } from '../member/calls.js';
 import { refused } from '../shards/calls.js';
 import { fetchAll } from '../status/fetch.js';
 import type { Terminal } from '../terminal.js';
-import { historyNeeded, namedHistory } from './histories.js';
+import { historyNeeded, namedHistory, type Histories } from './histories.js';
 import { findMoment, openArchive } from './moment.js';
 
 export interface LiveHistory {
@@ -66,7 +66,7 @@ function lineageOf({ histories }: Archive, live: LiveHistory): ArchivedHistory[]
 }
 
 /** For a command without a moment: the named history, or that of the cluster, or the only one. @throws CommandFailure */
-export function chooseHistory(archive: Archive, name?: string, live?: LiveHistory): ArchivedHistory {
+export function chooseHistory(archive: Histories, name?: string, live?: LiveHistory): ArchivedHistory {
   if (name !== undefined) return namedHistory(archive, name);
   const { directory, histories } = archive;
   const own = live && histories.findLast((history) => isLive(history, live));

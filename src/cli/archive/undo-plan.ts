@@ -1,21 +1,11 @@
-import type { Entry } from '../../client/store.js';
-import { bufferOf } from '../../runtime/bytes.js';
-
-export interface KeyState {
-  readonly key: Buffer;
-  readonly value: Uint8Array;
-  readonly leaseId: string | undefined;
-  readonly revision: number;
-}
-
-export async function* statesOf(entries: AsyncIterable<Entry>): AsyncGenerator<KeyState> {
-  for await (const { key, binaryKey, bytes, leaseId, revision } of entries)
-    yield { key: binaryKey ? bufferOf(binaryKey) : Buffer.from(key), value: bytes, leaseId, revision };
-}
+import { ExternalSort } from '../../nodejs/external-sort.js';
+import { aligned, bytesOfState, type KeyState, type States } from './key-states.js';
+import { namespaceKey } from './kubernetes.js';
 
 /** What an undo does with a key that differs from its target. */
 export interface UndoStep {
-  readonly key: Buffer;
+  /** A binary string. */
+  readonly key: string;
   /** `changed`: after the revision that the operator has seen. `new`: created since the target, and kept. */
   readonly action: 'restore' | 'revert' | 'delete' | 'changed' | 'new';
   readonly target: KeyState | undefined;
@@ -23,23 +13,11 @@ export interface UndoStep {
   readonly revision: number;
 }
 
-export type States = AsyncIterable<KeyState> | Iterable<KeyState>;
+export const isWrite = (action: string): boolean => ['restore', 'revert', 'delete'].includes(action);
 
-/** Yields the states that several lists in key order have of each key. */
-async function* aligned(lists: readonly States[]): AsyncGenerator<(KeyState | undefined)[]> {
-  const iterators = lists.map(async function* (list) {
-    yield* list;
-  });
-  const heads = await Promise.all(iterators.map((iterator) => iterator.next()));
-  for (;;) {
-    const [key] = heads.flatMap(({ value }) => value?.key ?? []).sort((one, other) => one.compare(other));
-    if (key === undefined) return;
-    const states = heads.map(({ value }) => (value?.key.equals(key) ? value : undefined));
-    yield states;
-    for (const [index, iterator] of iterators.entries())
-      if (states[index]) heads[index] = await iterator.next();
-  }
-}
+/** A transaction has the key twice: in its compare and in its write. */
+export const bytesOfStep = ({ key, target }: UndoStep): number =>
+  key.length + (target ? bytesOfState(target) : key.length);
 
 /**
  * Compares the keys at three revisions. A key that equals its target needs no step, so an undo that was interrupted can run again.
@@ -51,15 +29,36 @@ export async function* undoSteps(
 ): AsyncGenerator<UndoStep> {
   for await (const [target, present, seen] of aligned([lists.target, lists.present, lists.seenKeys])) {
     const { key } = target ?? present ?? {};
-    const isEqual =
-      target &&
-      present &&
-      target.leaseId === present.leaseId &&
-      Buffer.compare(target.value, present.value) === 0;
+    const isEqual = target && present && target.lease === present.lease && target.value === present.value;
     if (key === undefined || isEqual) continue;
-    const isChanged = present ? present.revision > seenRevision : seen !== undefined;
+    const isChanged = present ? present.modRevision > seenRevision : seen !== undefined;
     const write = target ? (present ? 'revert' : 'restore') : 'delete';
     const action = write === 'delete' && !deletesNew ? 'new' : isChanged ? 'changed' : write;
-    yield { key, action, target, revision: present?.revision ?? 0 };
+    yield { key, action, target, revision: present?.modRevision ?? 0 };
+  }
+}
+
+const namespaces = namespaceKey('');
+
+function rankOf({ key, target }: UndoStep): number {
+  if (target === undefined) return Number.MAX_SAFE_INTEGER;
+  // With shards, an object can have a lower revision than its namespace, which is in another unit.
+  return key.startsWith(namespaces) ? 0 : target.createRevision;
+}
+
+/**
+ * Orders the steps so that a key returns before those that were created after it, and may refer to it. Deletions come last. All steps are
+ * read before the first is yielded, so neither a compaction nor a damaged file can stop an undo halfway.
+ */
+export async function* inCreationOrder(steps: AsyncIterable<UndoStep>): AsyncGenerator<UndoStep> {
+  const sort = new ExternalSort<UndoStep>({
+    compare: (one, other) => rankOf(one) - rankOf(other),
+    bytesOf: bytesOfStep,
+  });
+  try {
+    for await (const step of steps) await sort.add(step);
+    yield* sort.sorted();
+  } finally {
+    await sort.close();
   }
 }

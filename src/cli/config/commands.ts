@@ -24,7 +24,8 @@ export async function checkConfigCommand(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const command = await withConfigFile(serveParser().parse(serveFlags, { from: 'user' }), file);
-  const { name, config } = serverOf(command.opts<ServeFlags>(), givenFlags(command), terminal);
+  const flags = command.opts<ServeFlags>();
+  const { name, config } = serverOf(flags, givenFlags(command), terminal);
   try {
     const { clients } = await openTls(config, silentLogger);
     await clients?.files.refresh();
@@ -32,7 +33,7 @@ export async function checkConfigCommand(
   } catch (error) {
     throw startFailure(error);
   }
-  if ('backups' in config && config.backups) await checkBackupDirectory(config.backups.directory, file);
+  if (flags.backupDir !== undefined) await checkBackupDirectory(flags.backupDir, file);
   const { listen, peerListen } = listenAddresses(config.listeners);
   if (json) printJson(terminal, { file, listen, peerListen });
   else terminal.out(`${file} is valid: ${name}, clients on ${listen}, peers on ${peerListen}\n`);

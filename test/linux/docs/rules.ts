@@ -42,6 +42,14 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'synod serve', replace: backups, ready: listening, after: 'serving 7101' },
     { command: 'snapshot save', before: 'synod put color red' },
     { command: 'synod dev', ready, after: 'etcdctl --endpoints 127.0.0.1:7501 get color | grep -x red' },
+    { command: /namespaces?.shop/, notRun: 'test/apps/kubernetes/undo-namespace runs these commands' },
+    {
+      command: 'backup verify',
+      before: "eventually 'synod backup verify backups'",
+      replace: backups,
+      prints: /equals the cluster/,
+    },
+    { command: 'synod history', before: 'synod put config/a 0', replace: backups, prints: /create +1B/ },
     {
       command: 'synod undo',
       before: [

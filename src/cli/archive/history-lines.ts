@@ -1,0 +1,77 @@
+import type { KeyChange } from '../../server/archive/changes.js';
+
+/** A put, or the deletion of one or more keys. */
+export interface HistoryLine {
+  readonly kind: 'create' | 'update' | 'delete';
+  /** A binary string; of several keys, their common prefix. */
+  readonly key: string;
+  readonly keyCount: number;
+  readonly valueBytes: number;
+  /** Of its first change. */
+  readonly revision: number;
+  readonly lastRevision: number;
+}
+
+/** Tools such as kubectl delete key by key. So many revisions in a row are one mass deletion, unless there was a pause. */
+const massDeletionRevisions = 10;
+const pauseMs = 10_000;
+
+function commonPrefix(one: string, other: string): string {
+  let length = 0;
+  while (length < one.length && one[length] === other[length]) length += 1;
+  return one.slice(0, length);
+}
+
+const joined = (earlier: HistoryLine, later: HistoryLine): HistoryLine => ({
+  ...earlier,
+  key: commonPrefix(earlier.key, later.key),
+  keyCount: earlier.keyCount + later.keyCount,
+  lastRevision: later.lastRevision,
+});
+
+/** Turns changes in the order of their revisions into lines, and keeps the newest of those. */
+export class HistoryLines {
+  #lines: HistoryLine[] = [];
+  /** The deletions of the latest revision, which is not complete yet. */
+  #deletion: HistoryLine | undefined;
+  /** The number of revisions in a row, at the end of the lines, that have only deleted. */
+  #runLength = 0;
+
+  constructor(
+    private readonly limit: number,
+    private readonly timeOf: (revision: number) => number | undefined,
+  ) {}
+
+  add({ key, revision, version, valueBytes }: KeyChange): void {
+    if (this.#deletion?.revision !== revision) this.#endRevision();
+    const kind = version === 0 ? 'delete' : version === 1 ? 'create' : 'update';
+    const line: HistoryLine = { kind, key, keyCount: 1, valueBytes, revision, lastRevision: revision };
+    if (kind === 'delete') this.#deletion = this.#deletion ? joined(this.#deletion, line) : line;
+    else {
+      this.#runLength = 0;
+      this.#lines.push(line);
+    }
+    // The last lines can still become one.
+    const kept = this.limit + massDeletionRevisions;
+    if (this.#lines.length > 2 * kept) this.#lines = this.#lines.slice(-kept);
+  }
+
+  /** Returns the newest first. */
+  finish(): { readonly lines: HistoryLine[]; readonly hasMore: boolean } {
+    this.#endRevision();
+    return { lines: this.#lines.slice(-this.limit).reverse(), hasMore: this.#lines.length > this.limit };
+  }
+
+  #endRevision(): void {
+    const deletion = this.#deletion;
+    if (deletion === undefined) return;
+    this.#deletion = undefined;
+    const previousMs = this.timeOf(this.#lines.at(-1)?.lastRevision ?? 0) ?? Infinity;
+    if ((this.timeOf(deletion.revision) ?? 0) - previousMs > pauseMs) this.#runLength = 0;
+    this.#runLength += 1;
+    this.#lines.push(deletion);
+    if (this.#runLength < massDeletionRevisions) return;
+    const run = this.#lines.splice(this.#runLength === massDeletionRevisions ? -massDeletionRevisions : -2);
+    this.#lines.push(run.reduce(joined));
+  }
+}

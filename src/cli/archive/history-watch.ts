@@ -1,0 +1,115 @@
+/** Reads the past changes of a cluster with a watch. A watch has no end, so requests for its progress tell when it has sent them all. */
+
+import {
+  WatchCreateRequest,
+  WatchService,
+  type WatchRequest,
+  type WatchResponse,
+} from '../../../gen/etcdserverpb/rpc.js';
+import { queryToWire } from '../../client/store-wire.js';
+import { parseAddress } from '../../rpc/address.js';
+import type { OpenDuplex } from '../../rpc/call.js';
+import { streamTo } from '../../rpc/channel.js';
+import { openClientChannel } from '../../rpc/client-channel.js';
+import { toBinaryString } from '../../runtime/bytes.js';
+import type { KeyChange, Revisions } from '../../server/archive/changes.js';
+import type { ClientFlags } from '../client.js';
+import { clientCredentials } from '../credentials.js';
+import { refused } from '../shards/calls.js';
+import { checkInterruption } from './key-states.js';
+import { noResponse, type KeyOrPrefix } from './present.js';
+
+const progressIntervalMs = 50;
+/** A busy store can compact again before the next watch begins. */
+const watchesLimit = 100;
+
+export interface ChangeSink {
+  add(change: KeyChange): void;
+  /** The changes of these revisions are not known. */
+  skip(revisions: Revisions): void;
+}
+
+function watchRequest(keys: KeyOrPrefix, fromRevision: number): WatchRequest {
+  const { key, rangeEnd } = queryToWire({ keys, limit: 0, revision: undefined, keysOnly: false });
+  const value = {
+    ...WatchCreateRequest.decode(Buffer.alloc(0)),
+    key,
+    rangeEnd,
+    startRevision: BigInt(fromRevision),
+    fragment: true,
+  };
+  return { requestUnion: { $case: 'createRequest', value } };
+}
+
+/** Resolves when `take` returns true, or else with undefined when the stream has failed, or has made no progress in time. */
+function watchUntil(
+  open: OpenDuplex<WatchRequest, WatchResponse>,
+  request: WatchRequest,
+  take: (response: WatchResponse) => boolean,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<WatchResponse | undefined> {
+  return new Promise((resolve) => {
+    const end = (last?: WatchResponse): void => {
+      clearTimeout(silence);
+      clearInterval(asking);
+      stream.end(new Error('the watch is no longer needed'));
+      resolve(last);
+    };
+    const silence = setTimeout(end, timeoutMs);
+    const asking = setInterval(() => {
+      if (signal.aborted) end();
+      else stream.send({ requestUnion: { $case: 'progressRequest', value: {} } });
+    }, progressIntervalMs);
+    const onMessage = (response: WatchResponse): void => {
+      if (response.events.length > 0) silence.refresh();
+      if (take(response)) end(response);
+    };
+    const stream = open({ onMessage, onEnd: () => end() });
+    stream.send(request);
+  });
+}
+
+/** @throws CommandFailure */
+export async function readLiveChanges(
+  keys: KeyOrPrefix,
+  { fromRevision, toRevision }: Revisions,
+  sink: ChangeSink,
+  flags: ClientFlags,
+  signal: AbortSignal,
+): Promise<void> {
+  const credentials = await clientCredentials(flags);
+  const endpoints = [...flags.endpoints];
+  const position = { next: fromRevision, isWithinRevision: false };
+  const take = ({ created, canceled, events, fragment, header }: WatchResponse): boolean => {
+    if (created || canceled) return canceled;
+    for (const { key, value, version, modRevision } of events.flatMap(({ kv }) => kv ?? [])) {
+      const revision = Number(modRevision);
+      if (revision > toRevision) return true;
+      sink.add({ key: toBinaryString(key), revision, version: Number(version), valueBytes: value.length });
+      position.next = fragment ? revision : revision + 1;
+    }
+    position.isWithinRevision = fragment;
+    return events.length === 0 ? Number(header?.revision) >= toRevision : position.next > toRevision;
+  };
+  for (let count = 0; count < watchesLimit && endpoints[0] !== undefined; count += 1) {
+    const channel = openClientChannel(parseAddress(endpoints[0]), credentials);
+    const open = streamTo(channel, WatchService.watch, undefined);
+    const last = await watchUntil(open, watchRequest(keys, position.next), take, flags.timeout, signal);
+    channel.close();
+    checkInterruption(signal);
+    if (last === undefined) {
+      // Another replica would repeat the first changes of that revision.
+      if (position.isWithinRevision) break;
+      endpoints.shift();
+      continue;
+    }
+    if (!last.canceled) return;
+    if (last.compactRevision === 0n) throw refused(last.cancelReason);
+    const oldest = Math.max(Number(last.compactRevision), position.next + 1);
+    sink.skip({ fromRevision: position.next, toRevision: Math.min(oldest - 1, toRevision) });
+    if (oldest > toRevision) return;
+    position.next = oldest;
+  }
+  throw noResponse(flags);
+}

@@ -1,0 +1,86 @@
+import { ExternalSort } from '../../nodejs/external-sort.js';
+import { fromBinaryString } from '../../runtime/bytes.js';
+import { counted } from '../format.js';
+import { keyFields, keyText } from '../shards/calls.js';
+import { printResult, type Terminal } from '../terminal.js';
+import { isWrite } from './undo-plan.js';
+import type { Outcome, Report } from './undo-write.js';
+
+const labels: Record<Outcome, readonly [line: string, summary: string]> = {
+  restore: ['restore', 'restored'],
+  revert: ['revert', 'reverted'],
+  delete: ['delete', 'deleted'],
+  changed: ['skip (changed since the preview)', 'skipped because of a later change'],
+  'lease-ended': ['skip (its lease has ended)', 'skipped because of an ended lease'],
+  'too-large': ['skip (too large for a transaction)', 'skipped because of the request limit'],
+  new: ['keep (created since)', 'created since and kept'],
+};
+
+interface UndoResult {
+  readonly to: number;
+  readonly seen: number;
+  readonly isWritten: boolean;
+  readonly command: string | undefined;
+}
+
+/** Prints what an undo does. */
+export class UndoReport {
+  writeCount = 0;
+  readonly #counts = new Map<string, number>();
+  readonly #warnings: string[] = [];
+  /** JSON is printed at the end, because an error takes its place. */
+  readonly #keys = new ExternalSort<{ key: string; action: Outcome }>({ bytesOf: ({ key }) => key.length });
+
+  constructor(
+    private readonly terminal: Terminal,
+    private readonly isJson: boolean,
+  ) {}
+
+  readonly add: Report = async (key, action) => {
+    this.#counts.set(action, 1 + (this.#counts.get(action) ?? 0));
+    if (isWrite(action)) this.writeCount += 1;
+    if (this.isJson) await this.#keys.add({ key, action });
+    else this.#print(`${labels[action][0]} ${keyText(fromBinaryString(key))}\n`);
+  };
+
+  has(outcome: Outcome): boolean {
+    return this.#counts.has(outcome);
+  }
+
+  /** Warnings follow the keys, which would push them off the screen. */
+  warn(warning: string): void {
+    this.#warnings.push(warning);
+  }
+
+  async finish(result: UndoResult): Promise<void> {
+    for (const warning of this.#warnings) this.terminal.note(`warning: ${warning}`);
+    if (this.isJson) return this.#printJson(result);
+    const { to, isWritten, command } = result;
+    const parts = Object.entries(labels).flatMap(([outcome, [, label]]) => {
+      const count = this.#counts.get(outcome);
+      return count === undefined ? [] : `${counted(count, 'key')} ${label}`;
+    });
+    if (parts.length === 0) this.#print(`the keys are as at revision ${to}\n`);
+    else this.#print(`${isWritten ? '' : 'would leave '}${parts.join(', ')}\n`);
+    if (command !== undefined) this.#print(`nothing was written; to write it, run:\n  ${command}\n`);
+  }
+
+  close(): Promise<void> {
+    return this.#keys.close();
+  }
+
+  async #printJson(result: UndoResult): Promise<void> {
+    const end = ']}';
+    this.#print(JSON.stringify({ ...result, warnings: this.#warnings, keys: [] }).slice(0, -end.length));
+    let separator = '';
+    for await (const { key, action } of this.#keys.sorted()) {
+      this.#print(separator + JSON.stringify({ ...keyFields(fromBinaryString(key)), action }));
+      separator = ',';
+    }
+    this.#print(`${end}\n`);
+  }
+
+  #print(text: string): void {
+    printResult(this.terminal, {}, {}, text);
+  }
+}

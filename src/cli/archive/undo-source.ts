@@ -1,0 +1,114 @@
+/** Finds the revisions of an undo, and reads its keys from the cluster or from the archive. */
+
+import type { Clerk } from '../../client/clerk.js';
+import type { CallLimits } from '../../client/retry-loop.js';
+import type { Target } from '../../server/archive/archive.js';
+import type { ClientFlags } from '../client.js';
+import { refused } from '../shards/calls.js';
+import type { Terminal } from '../terminal.js';
+import { hasReason, savedStates, type KeyState, type States } from './key-states.js';
+import { isTerminating, namespaceKey } from './kubernetes.js';
+import { chooseSource, liveHistory } from './live-history.js';
+import { momentText } from './moment.js';
+import { presentRevision } from './present.js';
+import { undoSteps, type UndoStep } from './undo-plan.js';
+import type { Selection } from './undo-selection.js';
+
+export interface SourceFlags extends ClientFlags {
+  readonly to: Target;
+  readonly archive?: string;
+  readonly history?: string;
+  readonly seen?: number;
+  readonly deleteNew?: boolean;
+}
+
+interface Context {
+  readonly clerk: Clerk;
+  readonly limits: CallLimits;
+  readonly flags: SourceFlags;
+  readonly terminal: Terminal;
+}
+
+export interface Undo {
+  readonly to: number;
+  readonly seen: number;
+  /** That of the revision `to`, if it is read from the archive. */
+  readonly history: string | undefined;
+  /** In the order of their keys. */
+  readonly steps: AsyncIterable<UndoStep>;
+}
+
+/** Each group has a history of its own length, so all ranges are tried. */
+async function isReadableAt(
+  revision: number,
+  { ranges }: Selection,
+  { clerk, limits }: Context,
+): Promise<boolean> {
+  try {
+    for (const keys of ranges)
+      await clerk.list(keys, { ...limits, revision, keysOnly: true, pageSize: 1 }).next();
+    return true;
+  } catch (error) {
+    if (hasReason(error, 'REVISION_COMPACTED') || hasReason(error, 'REVISION_IN_FUTURE')) return false;
+    throw error;
+  }
+}
+
+/** Kubernetes would finish a deletion that had begun. @throws CommandFailure unless the namespaces were in use at the revision */
+async function* withActiveNamespaces(
+  states: States,
+  names: readonly string[],
+  revision: number,
+): AsyncGenerator<KeyState> {
+  const refusal = (name: string, problem: string): Error =>
+    refused(
+      `the namespace ${name} ${problem} at revision ${revision}; \`synod history ${namespaceKey(name)}\` lists its changes`,
+    );
+  const missing = new Map(names.map((name) => [namespaceKey(name), name]));
+  for await (const state of states) {
+    const name = missing.get(state.key);
+    if (name !== undefined && isTerminating(state.value)) throw refusal(name, 'was already being deleted');
+    missing.delete(state.key);
+    yield state;
+  }
+  const [name] = missing.values();
+  if (name !== undefined) throw refusal(name, 'did not exist');
+}
+
+/** @throws CommandFailure, ClerkError */
+export async function readUndo(selection: Selection, context: Context): Promise<Undo> {
+  const { clerk, limits, flags, terminal } = context;
+  const { to, archive, history } = flags;
+  const isKept = (revision: number): Promise<boolean> => isReadableAt(revision, selection, context);
+  let present = await presentRevision(selection.ranges, flags, terminal);
+  // With shards, the target can be a revision of another group, which is ahead of those with the keys.
+  if ('revision' in to && to.revision > present && (await isKept(to.revision))) present = to.revision;
+  const { seen = present } = flags;
+  if (seen < present && !(await isKept(seen)))
+    throw refused(
+      `revision ${seen} is compacted, so the changes since the preview are unknown; run the command without --seen and --yes`,
+    );
+  const live = await liveHistory(flags, terminal);
+  const source = await chooseSource({ to, archive, history, live, present, isKept }, terminal);
+  const { revision, moment } = source;
+  if ('timeMs' in to && moment !== undefined && !flags.json)
+    terminal.note(`that time is ${momentText(moment)}`);
+  const listAt = (at: number, keysOnly = false): States =>
+    selection.list(clerk, { ...limits, revision: at, keysOnly });
+  const selected = (change: KeyState): KeyState | undefined =>
+    selection.includes(change.key) ? change : undefined;
+  const target = source.readsLive
+    ? listAt(revision)
+    : savedStates(source.moment.file, selected, terminal.interrupted);
+  const lists = {
+    target: withActiveNamespaces(target, selection.namespaces, revision),
+    present: listAt(present),
+    seenKeys: seen < present ? listAt(seen, true) : [],
+  };
+  return {
+    to: revision,
+    seen,
+    history: source.readsLive ? undefined : source.moment.history.id,
+    steps: undoSteps(lists, { seenRevision: seen, deletesNew: flags.deleteNew === true }),
+  };
+}

@@ -1,0 +1,130 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Command } from 'commander';
+import { LatestStates } from '../../server/archive/latest.js';
+import { call, type ClientFlags } from '../client.js';
+import { CommandFailure, storageFailure, type ExitCode } from '../errors.js';
+import { refused } from '../shards/calls.js';
+import { exists, fileFailure, withProgress, type ShowProgress } from '../snapshot/commands.js';
+import type { Terminal } from '../terminal.js';
+import { hasReason, liveStates } from './key-states.js';
+import { chooseHistory, isLive, liveHistory, type LiveHistory } from './live-history.js';
+import { openArchive } from './moment.js';
+import { presentRevision } from './present.js';
+import { Rehearsal } from './rehearsal.js';
+import { printVerification, type Verdict, type Verification } from './verify-report.js';
+
+interface VerifyFlags extends ClientFlags {
+  readonly history?: string;
+  readonly scratchDir?: string;
+}
+
+interface Context {
+  readonly flags: VerifyFlags;
+  readonly terminal: Terminal;
+  readonly rehearsal: Rehearsal;
+  readonly show: ShowProgress;
+}
+
+const allKeys = { prefix: '' };
+
+/** @throws CommandFailure unless all keys can be read */
+async function contactCluster({ flags, terminal }: Context): Promise<LiveHistory> {
+  await presentRevision([allKeys], flags, terminal);
+  return liveHistory(flags, terminal);
+}
+
+/** Returns a verdict if the cluster lacks the revision. @throws CommandFailure */
+const readCluster = (
+  revision: number,
+  { flags, terminal, rehearsal, show }: Context,
+): Promise<Verdict | undefined> =>
+  call('list', flags, terminal, async (clerk, limits) => {
+    show('reading the cluster');
+    try {
+      // In a request, 0 would mean the present revision.
+      if (revision > 0) await rehearsal.expect(liveStates(clerk, allKeys, { ...limits, revision }));
+      return undefined;
+    } catch (error) {
+      if (hasReason(error, 'REVISION_COMPACTED')) return 'compacted';
+      if (hasReason(error, 'REVISION_IN_FUTURE')) return 'other-history';
+      throw error;
+    }
+  });
+
+async function verify(directory: string, comparesLive: boolean, context: Context): Promise<Verification> {
+  const { flags, rehearsal, show } = context;
+  const live = comparesLive ? await contactCluster(context) : undefined;
+
+  show('checking the files');
+  const checkStartMs = performance.now();
+  const archive = await openArchive(directory);
+  const { problems } = archive;
+  const states = await LatestStates.in(archive);
+  const history = states.histories.length === 0 ? undefined : chooseHistory(states, flags.history, live);
+  const latest = history && (await states.find(history));
+  if (history === undefined || latest === undefined)
+    throw storageFailure(
+      [`${directory} has nothing that can be restored`, ...problems.slice(0, 3)].join('; '),
+    );
+  const checkMs = performance.now() - checkStartMs;
+
+  // The cluster is read first, because it may compact the revision during the restore.
+  let verdict: Verdict | undefined;
+  if (live === undefined) verdict = 'restorable';
+  else if (live.names.length > 0 && history.names.size > 0 && !isLive(history, live))
+    verdict = 'other-history';
+  else verdict = await readCluster(latest.file.revision, context);
+
+  show('restoring');
+  const restoreStartMs = performance.now();
+  const keys = await rehearsal.restore(latest.file);
+  const restoreMs = Math.round(checkMs + performance.now() - restoreStartMs);
+
+  show('comparing');
+  const comparison =
+    verdict === undefined ? await rehearsal.compare() : { differentKeys: 0, differences: [] };
+  if (comparison.differentKeys > 0) verdict = 'different';
+  else if (problems.length > 0) verdict = 'damaged';
+  return {
+    verdict: verdict ?? 'equal',
+    historyId: history.id,
+    latest,
+    keys,
+    restoreMs,
+    ...comparison,
+    problems,
+  };
+}
+
+/** @throws CommandFailure */
+export async function verifyCommand(
+  directory: string,
+  flags: VerifyFlags,
+  terminal: Terminal,
+  command: Command,
+): Promise<ExitCode> {
+  if (flags.viewService !== undefined) throw refused('primary-backup has no scheduled backups');
+  if (!(await exists(directory))) throw storageFailure(`${directory}: no such directory`);
+  const comparesLive = command.getOptionValueSource('endpoints') !== 'default';
+  const { scratchDir = tmpdir() } = flags;
+  const scratch = await mkdtemp(join(scratchDir, 'synod-verify-')).catch((error: unknown) => {
+    throw fileFailure(error, scratchDir);
+  });
+  const rehearsal = new Rehearsal(scratch, terminal.interrupted);
+  try {
+    const result = await withProgress(flags, terminal, (show) =>
+      verify(directory, comparesLive, { flags, terminal, rehearsal, show }),
+    );
+    return printVerification(result, flags, terminal);
+  } catch (error) {
+    // Other commands exit with 0 when they are stopped, which a scheduler would take for a success.
+    if (terminal.interrupted.aborted)
+      throw new CommandFailure({ kind: 'no-verdict', message: 'interrupted; nothing was verified' });
+    throw fileFailure(error, scratchDir);
+  } finally {
+    await rehearsal.close();
+    await rm(scratch, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,95 @@
+import { expect } from 'chai';
+import { join } from 'node:path';
+import { HistoryLines } from '../../src/cli/archive/history-lines.js';
+import { exitCodes } from '../../src/cli/errors.js';
+import { put, remove } from '../api/etcd/etcd-client.js';
+import { etcdAt } from '../api/shards/three-groups.js';
+import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { archivedThrough } from '../server/archive/archived-cluster.js';
+import { Groups } from '../support/groups.js';
+import { runClient } from '../support/run-client.js';
+import { callAt, enableAuth } from '../support/users.js';
+import { expectDocumented } from './interface-page.js';
+
+interface Listing {
+  readonly changes: {
+    revision: number;
+    time: string | null;
+    kind: string;
+    key: string;
+    keys: number;
+    bytes: number;
+  }[];
+  readonly hasMore: boolean;
+  readonly gaps: object[];
+}
+
+const history = (groups: Groups, ...words: string[]) =>
+  runClient(['history', ...words, '--endpoints', groups.endpoints(1).join()]);
+const listing = async (groups: Groups, ...words: string[]) =>
+  JSON.parse((await history(groups, ...words, '--json')).stdout) as Listing;
+const briefly = ({ changes }: Listing) =>
+  changes.map(({ kind, key, keys, bytes }) => `${kind} ${key} ${keys} ${bytes}`);
+
+describe('synod history', () => {
+  it('lists the changes in all groups, newest first', () =>
+    Groups.with({ groups: 2, optionsOf: () => ({ bcryptCost: 4 }) }, async (groups) => {
+      await groups.allow('t/');
+      await groups.join(2);
+      await groups.move('t/a/', 2);
+      const client = etcdAt(groups)(1);
+      await client.put({ ...put('', ''), key: Buffer.from('t/b/\xff', 'latin1') });
+      for (const value of ['1', '333']) await client.put(put('t/a/1', value));
+      await client.put(put('t/a/10', '22'));
+      const { revision } = (await client.deleteRange(remove('t/a/', 't/a0'))).header!;
+      expect(briefly(await listing(groups, 't/a/1'))).to.deep.equal([
+        'delete t/a/1 1 0',
+        'update t/a/1 1 3',
+        'create t/a/1 1 1',
+      ]);
+      const { stdout } = await history(groups, 't/', '--prefix');
+      expect(stdout).to.match(new RegExp(`^${revision} +delete +- +2 keys with the prefix "t/a/1"$`, 'm'));
+      expect(stdout).to.include('0x742f622fff');
+      const page = await listing(groups, 't/a/', '--prefix', '--before', `${revision}`, '--limit', '1');
+      expect([briefly(page), page.hasMore]).to.deep.equal([['create t/a/10 1 2'], true]);
+      expect((await history(groups, 'never')).stdout).to.equal('no changes\n');
+      await enableAuth(callAt(groups.endpoints(1)[0]!));
+      expect((await history(groups, 't/a/1')).exitCode).to.equal(exitCodes.refused);
+    }));
+
+  it('takes times and compacted changes from the archive of two replicas, also without the cluster', async () => {
+    const directory = await temporaryDirectory();
+    const archive = join(directory.path, 'backups');
+    const optionsOf = () => ({ backups: { directory: archive, archive: true } });
+    await Groups.with({ groups: 1, replicas: 2, optionsOf }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      await archivedThrough(archive, 1);
+      for (const value of ['1', '22', '333']) await client.put(put('key', value));
+      await archivedThrough(archive, 4);
+      await client.compact({ revision: 4n, physical: true });
+      const live = await listing(groups, 'key');
+      expect([briefly(live), live.gaps]).to.deep.equal([
+        ['update key 1 3'],
+        [{ fromRevision: 2, toRevision: 3 }],
+      ]);
+      await client.deleteRange(remove('key'));
+      const all = await listing(groups, 'key', '--archive', archive);
+      expect(all.changes.map(({ revision }) => revision)).to.deep.equal([5, 4, 3, 2]);
+      expect(all.changes[3]!.time).to.be.a('string');
+      expectDocumented(all, '`history`');
+      await groups.stop(1);
+      const { stdout, stderr } = await history(groups, 'key', '--archive', archive);
+      expect(stdout).to.match(/^2 +\d{4}-.* create +1B +"key"$/m);
+      expect(stderr).to.include('only the archived changes');
+    }).finally(() => directory.remove());
+  });
+
+  it('has one line for many deletions in a row, but not for few, nor across a pause', () => {
+    const lines = new HistoryLines(5, (revision) => (revision > 1002 ? 60_000 : 0));
+    for (let revision = 2; revision <= 2000; revision += 1)
+      lines.add({ key: `k/${revision}`, revision, version: Number(revision <= 1000), valueBytes: 0 });
+    expect(
+      lines.finish().lines.map(({ revision, keyCount, key }) => `${revision} ${keyCount} ${key}`),
+    ).to.deep.equal(['1003 998 k/', '1002 1 k/1002', '1001 1 k/1001', '1000 1 k/1000', '999 1 k/999']);
+  });
+});

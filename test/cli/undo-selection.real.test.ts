@@ -1,0 +1,110 @@
+import { expect } from 'chai';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Selection } from '../../src/cli/archive/undo-selection.js';
+import { exitCodes } from '../../src/cli/errors.js';
+import { put, range, remove, type EtcdClient } from '../api/etcd/etcd-client.js';
+import { etcdAt } from '../api/shards/three-groups.js';
+import { Groups } from '../support/groups.js';
+import { runClient } from '../support/run-client.js';
+import { callAt, enableAuth, passwordOf } from '../support/users.js';
+
+const undo = (groups: Groups, ...words: string[]) =>
+  runClient(['undo', ...words, '--endpoints', groups.endpoints(1).join()]);
+const printedCommand = (stdout: string) => runClient(/^ {2}synod (.*)$/m.exec(stdout)![1]!.split(' '));
+const allOf = (client: EtcdClient) => client.range(range('\0', '\0'));
+const keysOf = async (client: EtcdClient) => (await allOf(client)).kvs.map(({ key }) => String(key));
+
+/** Returns the revision at which the keys existed. */
+async function putAndDelete(client: EtcdClient, keys: readonly string[], valueOf = (key: string) => key) {
+  for (const key of keys) await client.put(put(key, valueOf(key)));
+  const { revision } = (await allOf(client)).header!;
+  await Promise.all(keys.map((key) => client.deleteRange(remove(key))));
+  return `${revision}`;
+}
+
+describe('the keys of synod undo', () => {
+  it('return in the order of their creation, in one transaction for each row of one unit', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      await groups.allow('t/');
+      const client = etcdAt(groups)(1);
+      const keys = ['t/z/2', 't/z/1', 't/z/3', 't/a/2', 't/a/1', 't/z/0'];
+      await undo(groups, 't/', '--to', await putAndDelete(client, keys), '--yes');
+      const { kvs } = await allOf(client);
+      const revisions = keys.map((key) => Number(kvs.find((kv) => String(kv.key) === key)!.modRevision));
+      const distinct = [...new Set(revisions)].sort((one, other) => one - other);
+      expect(revisions.map((revision) => distinct.indexOf(revision))).to.deep.equal([0, 0, 0, 1, 1, 2]);
+    }));
+
+  it('return within low request limits, except one that only a plain put can carry', () =>
+    Groups.with(
+      { groups: 1, optionsOf: () => ({ maxTxnOps: 3, maxRequestBytes: 65_536 }) },
+      async (groups) => {
+        const client = etcdAt(groups)(1);
+        const keys = Array.from({ length: 40 }, (_, index) => `k/${10 + index}`);
+        const longest = `k/${'0'.repeat(98)}`;
+        const valueOf = (key: string) => 'x'.repeat(key === longest ? 65_400 : key < 'k/35' ? 30_000 : 1);
+        const to = await putAndDelete(client, [longest, ...keys], valueOf);
+        const { stdout, stderr, exitCode } = await undo(groups, 'k/', '--to', to, '--yes');
+        expect(stdout).to.include('40 keys restored, 1 key skipped because of the request limit');
+        expect(stderr).to.include('--max-request-bytes');
+        expect([exitCode, await keysOf(client)]).to.deep.equal([exitCodes.refused, keys]);
+      },
+    ));
+
+  it('are those of several prefixes and exact keys, for a user who may read no others', () =>
+    Groups.with({ groups: 2, optionsOf: () => ({ bcryptCost: 4 }) }, async (groups) => {
+      await groups.allow('shop/');
+      await groups.join(2);
+      await groups.move('shop/b/', 2);
+      const keys = ['shop/a/1', 'shop/a/x/1', 'shop/c', 'shop/c-old', 'shop/b/1', 'shop/b/2'];
+      const to = await putAndDelete(etcdAt(groups)(1), keys);
+      expect((await undo(groups, 'shop/c', '--to', to)).stderr).to.include('"shop/c" ends inside a name');
+      expect((await undo(groups, '--to', to)).exitCode).to.equal(exitCodes.usage);
+      await enableAuth(callAt(groups.endpoints(1)[0]!));
+      const passwordFile = join(groups.directory, 'password');
+      await writeFile(passwordFile, passwordOf('shop'));
+      const login = ['--user', 'shop', '--password-file', passwordFile];
+      const names = ['shop/b/', 'shop/a/x/', 'shop/a/', '--exact', 'shop/c', '--exact', 'shop/a/1'];
+      const preview = await undo(groups, ...names, '--to', to, ...login);
+      expect(preview.stderr).to.equal('');
+      for (const key of ['shop/a/1', 'shop/b/2'])
+        await runClient(['put', key, 'later', ...login, '--endpoints', groups.endpoints(1).join()]);
+      expect((await printedCommand(preview.stdout)).stdout).to.include(
+        '3 keys restored, 2 keys skipped because of a later',
+      );
+      const rest = await undo(groups, 'shop/c', '--to', to, '--json', ...login);
+      expect(JSON.parse(rest.stdout)).to.deep.include({
+        to: Number(to),
+        isWritten: false,
+        keys: [{ key: 'shop/c-old', action: 'restore' }],
+      });
+    }));
+
+  it('are those of a Kubernetes namespace, and none that only resembles them', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      const inRegistry = (names: string) => names.split(' ').map((name) => `/registry/${name}`);
+      const own = inRegistry('example.com/carts/shop/a namespaces/shop pods/shop/a services/specs/shop/a');
+      const others = inRegistry(
+        'namespaces/shop-old pods/shop-old/a pods/default/shop minions/shop example.com/shop/a example.com/malls/shop health',
+      );
+      const all = [...own, ...others];
+      const to = await putAndDelete(client, all, (key) => (key.endsWith('-old') ? '\n\vTerminating' : ''));
+      const preview = await undo(groups, '--kubernetes-namespace', 'shop', '--to', to);
+      expect(preview.stderr).to.include('kube-controller-manager');
+      expect((await printedCommand(preview.stdout)).stdout).to.match(
+        /^restore "\/registry\/namespaces\/shop"/,
+      );
+      for (const [name, problem] of [
+        ['shpo', 'did not exist'],
+        ['shop-old', 'was already being deleted'],
+      ] as const)
+        expect((await undo(groups, '--kubernetes-namespace', name, '--to', to, '--yes')).stderr).to.include(
+          problem,
+        );
+      expect(await keysOf(client)).to.deep.equal(own);
+      // This selects them in an archive.
+      expect(all.filter((key) => new Selection([], [], ['shop']).includes(key))).to.deep.equal(own);
+    }));
+});
