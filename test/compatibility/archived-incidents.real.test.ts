@@ -110,7 +110,7 @@ describe('the archive of an incident', () => {
         };
         const source = await chooseSource(request, new FakeTerminal()).then(
           (chosen) => (chosen.readsLive ? 'live' : chosen.moment.history.id),
-          (error: Error) => (error.message.includes('--history') ? 'refused' : error),
+          (error: unknown) => (String(error).includes('--history') ? 'refused' : error),
         );
         expect(source, JSON.stringify(given)).to.equal(expected);
       }

@@ -115,7 +115,7 @@ export async function readAllGroups(
   const { view } = options.state.snapshot();
   const store = emptyStore(view.store.counters.limits);
   // A store without history must be compacted beyond its keys, so the backup names the next revision. Another group can still write at that
-  // one, so whoever continues the backup must use `heldRevision`.
+  // one, so a replay must use `heldRevision`.
   store.bump(revision);
   for (const lease of view.store.versions?.leases.entries() ?? [])
     if (isTimed(lease)) store.leases.renew(lease.id, lease.ttlSeconds);

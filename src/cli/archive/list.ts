@@ -21,9 +21,14 @@ export async function listCommand(
   const backups = [];
   for (const { path, timeMs } of archive.backups) {
     if (!flags.json) terminal.progress(`checking ${basename(path)}`);
-    const { revision, history } = (await archive.verified(path)) ?? {};
-    if (revision !== undefined)
-      backups.push({ file: basename(path), timeMs, revision, historyId: history?.id || null });
+    const saved = await archive.verified(path);
+    if (saved !== undefined)
+      backups.push({
+        file: basename(path),
+        timeMs,
+        revision: saved.revision,
+        historyId: saved.history.id || null,
+      });
   }
   terminal.progress('');
   const [spans, { problems, histories }] = [await archive.spans(), archive];

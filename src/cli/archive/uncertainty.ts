@@ -37,7 +37,7 @@ export function uncertaintyWarnings({ uncertainty, revision }: Moment): string[]
   if (leases.length > 0) warnings.push(leasesText(leases));
   if (hasLeaseGap)
     warnings.push(
-      `the archiving replica was absent or behind at revision ${revision}, so leases without keys may be missing or extra`,
+      `the archiving replica was absent or behind at revision ${revision}, so leases without keys may be missing or extra, and a lease id that was granted twice may have the other TTL`,
     );
   return warnings;
 }

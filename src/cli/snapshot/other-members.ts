@@ -32,7 +32,7 @@ export function memberCommands(directory: string, flags: RestoreFlags, restore: 
     .map(({ id }) => `${shared}${group} --id ${id} --peers ${list}`);
 }
 
-/** Tells the operator how to complete the restore. */
+/** Explains how to complete the restore. */
 export function completionNotes(directory: string, flags: RestoreFlags, restore: ArchivedRestore): string[] {
   const notes: string[] = [];
   const commands = memberCommands(directory, flags, restore);

@@ -23,7 +23,7 @@ function historyFrom(stretches: readonly Stretch[], names: ReadonlySet<string>):
   const openings = stretches.flat().flatMap(({ opening }) => opening ?? []);
   const opening = openings.find(({ historyId }) => historyId) ?? openings[0];
   return {
-    id: opening?.historyId || historyAliasOf(opening?.incarnation ?? ''),
+    id: opening?.historyId ?? historyAliasOf(opening?.incarnation ?? ''),
     parentId: opening?.parentHistoryId ?? '',
     clusterId: opening?.clusterId ?? '',
     names,

@@ -64,7 +64,10 @@ export class Journal {
     const { auth } = administration;
     const { revision } = versions;
     // The revision of group 1 does not show what other groups have written so far.
-    if (group.hasLanes) return this.#endPeriod();
+    if (group.hasLanes) {
+      this.#endPeriod();
+      return;
+    }
     if (auth !== this.#period?.auth) this.#endPeriod();
     this.#period ??= { auth, firstRevision: revision, lastRevision: revision };
     this.#period.lastRevision = revision;

@@ -14,7 +14,7 @@ export interface UsersGap {
   /** Whether authentication was enabled at each end. The later one is undefined if the archive ends within the gap. */
   readonly wasEnabled: { readonly earlier: boolean; readonly later: boolean | undefined };
   readonly taken: GapEnd;
-  /** A restore must be refused, because authentication may have been enabled within the gap, and nobody has chosen an end. */
+  /** A restore must be refused, because authentication may have been enabled within the gap, and no end was chosen. */
   readonly needsChoice: boolean;
 }
 

@@ -2,13 +2,16 @@ import { expect } from 'chai';
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AuthService } from '../../../gen/etcdserverpb/rpc.js';
+import { liveHistory } from '../../../src/cli/archive/live-history.js';
+import type { ClientFlags } from '../../../src/cli/client.js';
 import { exitCodes } from '../../../src/cli/errors.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { put, remove } from '../../api/etcd/etcd-client.js';
 import { etcdAt, eventually } from '../../api/shards/three-groups.js';
-import { runCommandLine } from '../../cli/fake-terminal.js';
+import { FakeTerminal, runCommandLine } from '../../cli/fake-terminal.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { Groups } from '../../support/groups.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { callAt } from '../../support/users.js';
 import { archivedThrough, contentOf, restore } from './archived-cluster.js';
 
@@ -224,6 +227,9 @@ describe('an archive of revisions', () => {
           revisions.push(Number((await client.put(put(key, `${group}`))).header!.revision));
       }
       await archivedThrough(archive, Math.max(...revisions));
+      const flags = { endpoints: groups.endpoints(2), timeout: hangLimitMs } as unknown as ClientFlags;
+      const { names } = await liveHistory(flags, new FakeTerminal());
+      expect(names).to.include(groups.replicas(1)[0]!.status().historyId);
       for (const revision of revisions.filter((_, index) => index % 2 === 0)) {
         const restored = await restore(directory.path, archive, '--at-revision', `${revision}`);
         expect(await restored.use((copy) => contentOf(copy)), `${revision}`).to.deep.equal(
