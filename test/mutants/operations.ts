@@ -9,7 +9,7 @@ export const operationMutants: readonly Mutant[] = [
     engine,
     detectedBy: 'server/archive/files.real',
     edits: [
-      { file: 'server/archive/replay.js', find: 'through = Math.max(through, frame.through);', replace: '' },
+      { file: 'server/archive/frames.js', find: 'through = Math.max(through, frame.through);', replace: '' },
     ],
   },
   {
@@ -17,14 +17,14 @@ export const operationMutants: readonly Mutant[] = [
     rule: 'archive: a restore ends at its revision, also within a frame',
     engine,
     detectedBy: 'server/archive/files.real',
-    edits: [{ file: 'server/archive/replay.js', find: '&& numbers.modRevision <= revision', replace: '' }],
+    edits: [{ file: 'server/archive/frames.js', find: '&& numbers.modRevision <= revision', replace: '' }],
   },
   {
     name: 'archived-lease-ends-early',
     rule: 'archive: a lease lasts as long as its keys',
     engine,
     detectedBy: 'server/archive/files.real',
-    edits: [{ file: 'server/archive/replay.js', find: 'frame.through <= revision', replace: 'true' }],
+    edits: [{ file: 'server/archive/leases-at.js', find: 'frame.through <= revision', replace: 'true' }],
   },
   {
     name: 'cut-record-is-damage',
@@ -97,7 +97,7 @@ export const operationMutants: readonly Mutant[] = [
     rule: 'archive: a restore has the users and roles of its moment',
     engine,
     detectedBy: 'server/archive/restore.real',
-    edits: [{ file: 'server/archive/replay.js', find: 'auth = archived;', replace: ';' }],
+    edits: [{ file: 'server/archive/users-at.js', find: 'auth = archived;', replace: ';' }],
   },
   {
     name: 'restores-share-revisions',
@@ -107,7 +107,7 @@ export const operationMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/archive/restores.js',
-        find: 'Math.max(archive.highestRevision, lastStart)',
+        find: 'Math.max(archive.highestRevision, lastStartOf(records))',
         replace: 'archive.highestRevision',
       },
     ],
