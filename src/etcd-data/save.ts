@@ -36,6 +36,26 @@ export function saveAsEtcd(
   return writeVerified(path, write, (file) => verifySaved(file, state, signal, onActivity), files);
 }
 
+/** Reads all of a file that Synod has saved. @throws Error if it is damaged */
+export async function readBack(
+  file: ReadableFile,
+  signal: AbortSignal,
+  onActivity?: () => void,
+): Promise<{ readonly database: EtcdDatabase; readonly bytes: number; readonly revision: number }> {
+  const read: ReadableFile['read'] = (offset, length) => {
+    signal.throwIfAborted();
+    return file.read(offset, length).finally(onActivity);
+  };
+  const database = await EtcdDatabase.open({ bytes: file.bytes, read });
+  if (!database.bolt.hasHash) throw new RangeError('its hash is missing');
+  let revision = Math.max(initialCounters.revision, await database.compactRevision());
+  for await (const { modRevision } of database.changes()) {
+    signal.throwIfAborted();
+    revision = Math.max(revision, modRevision);
+  }
+  return { database, bytes: file.bytes, revision };
+}
+
 /** Reads all of a file, and returns its size. */
 export async function verifySaved(
   file: ReadableFile,
@@ -43,13 +63,7 @@ export async function verifySaved(
   signal: AbortSignal,
   onActivity?: () => void,
 ): Promise<number> {
-  const read: ReadableFile['read'] = (offset, length) => file.read(offset, length).finally(onActivity);
-  const database = await EtcdDatabase.open({ bytes: file.bytes, read });
-  let revision = Math.max(initialCounters.revision, await database.compactRevision());
-  for await (const { modRevision } of database.changes()) {
-    signal.throwIfAborted();
-    revision = Math.max(revision, modRevision);
-  }
+  const { database, revision } = await readBack(file, signal, onActivity);
   const { counters } = state.store;
   const isWhole =
     revision === counters.revision &&

@@ -18,3 +18,7 @@ export class RequestFailure extends Error {
 export const crashProcess = (error: unknown): void => {
   void Promise.reject(error instanceof Error ? error : new Error(String(error)));
 };
+
+/** Whether this is an error of the operating system with a code such as `ENOENT`. */
+export const hasCode = (error: unknown, code: string): boolean =>
+  error instanceof Error && 'code' in error && error.code === code;

@@ -22,6 +22,7 @@ export type LogEvent =
   | 'snapshot-progress'
   | 'backup-saved'
   | 'backup-failed'
+  | 'backup-lost'
   | 'backup-hangs'
   | 'backup-responds'
   | 'disk-hangs'

@@ -1,18 +1,16 @@
-import { join } from 'node:path';
-import { EtcdDatabase } from '../etcd-data/database.js';
-import { partialSuffix, withFile } from '../etcd-data/file.js';
 import { saveAsEtcd, type EtcdOutput } from '../etcd-data/save.js';
 import { saveKeysAsEtcd } from '../etcd-data/save-keys.js';
-import { directoryMode } from '../nodejs/directory.js';
 import type { Replica } from '../replica/replica.js';
-import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import { rootGroup } from '../state/shards/map.js';
 import { Archiver, type ArchiverOptions } from './archive/archiver.js';
-import { listFiles, ownerOf, pathOf, suffixes, type NamedFile } from './archive/names.js';
-import { readSegment } from './archive/segment.js';
+import { FileNames, ownerOf, pathOf, stampLeadLimitMs, suffixes } from './archive/names.js';
+import { BackupDirectory, type OwnBackup } from './backup-directory.js';
+import { BackupHealth, type RestorableMoment } from './backup-health.js';
 import { realHost } from './backup-host.js';
+import { failureFields, isOutOfSpace } from './backup-space.js';
 import { BackupWatch } from './backup-watch.js';
+import { heldRevision } from './saved-file.js';
 
 export interface BackupOptions {
   /** Created if missing. It must be outside the data directory. */
@@ -26,17 +24,26 @@ export interface BackupOptions {
 }
 
 const pollMs = 250;
+const checkIntervalMs = 3000;
+const firstRetryMs = 1000;
 const retryLimitMs = 60_000;
+/** A backup waits this long for the archiver to begin, because revisions can continue only a later one. */
+const chainWaitLimitMs = 10_000;
 
-/** Saves the state in etcd's format at an interval, and deletes old backups only after a new one is verified. */
+/** Saves the state in etcd's format at an interval, and whenever the directory cannot restore the latest moment. */
 export class Backups {
   /** Unix time of the state in the newest backup; 0 if there is none. */
   lastMs = 0;
   failures = 0;
   readonly watch: BackupWatch;
-  readonly archiver: Archiver | undefined;
-  /** Each replica deletes only its own files. */
-  readonly #owner: string;
+  readonly #archiver: Archiver | undefined;
+  readonly #names: FileNames;
+  readonly #directory: BackupDirectory;
+  readonly #health: BackupHealth;
+  /** Why the directory needs attention. A new backup clears it. */
+  #problem = '';
+  /** Whether the last attempt has failed for lack of space. */
+  #isFull = false;
 
   constructor(
     readonly options: Required<BackupOptions>,
@@ -46,11 +53,20 @@ export class Backups {
     private readonly host = realHost,
   ) {
     const { clusterId, replica: id } = replica.identity;
-    const owner = (this.#owner = ownerOf(clusterId, id));
-    const { directory, archive } = options;
-    this.watch = new BackupWatch(this.host.clock, logger);
-    this.archiver = archive
-      ? new Archiver({ host, directory, owner, replica, logger, watch: this.watch, isActive: this.#isActive })
+    this.watch = new BackupWatch(host.clock, logger);
+    this.#names = new FileNames(options.directory, ownerOf(clusterId, id), host);
+    this.#directory = new BackupDirectory(this.#names, host.files, replica.registry, this.watch);
+    this.#health = new BackupHealth(host.files);
+    this.#archiver = options.archive
+      ? new Archiver({
+          host,
+          replica,
+          logger,
+          names: this.#names,
+          health: this.#health,
+          watch: this.watch,
+          isActive: this.#isActive,
+        })
       : undefined;
   }
 
@@ -61,86 +77,144 @@ export class Backups {
 
   /** For the status; empty if all is well. */
   get trouble(): string {
-    return this.watch.isHanging ? 'the backup directory hangs, so nothing is saved there' : '';
+    if (this.watch.isHanging) return 'the backup directory hangs, so nothing is saved there';
+    return this.isResponsible ? this.#problem : '';
+  }
+
+  /** Undefined while no backup is known to be intact. */
+  get restorable(): RestorableMoment | undefined {
+    return this.isResponsible ? this.#health.restorable : undefined;
   }
 
   /** Resolves after the signal has aborted. */
   async run(signal: AbortSignal): Promise<void> {
-    const { archiver, options } = this;
     void this.watch.run(signal);
-    // A replica that restarts often must not replace all of its backups. The first attempt reports an unusable directory.
-    const times = (await this.#list(suffixes.backup).catch(() => [])).map(({ timeMs }) => timeMs);
-    this.lastMs = times.findLast((timeMs) => timeMs <= this.host.wallClockMs()) ?? 0;
-    // The archiver asks for the first backup when its chain has begun.
-    const lastMs = archiver && this.lastMs === 0 ? this.host.wallClockMs() : this.lastMs;
-    let dueMs = this.host.clock.now() + lastMs + options.intervalMs - this.host.wallClockMs();
-    const archiving = archiver?.run(signal);
-    for (let retryMs = 0; !signal.aborted;) {
-      const startMs = this.host.clock.now();
-      if (this.#isActive() && (startMs >= dueMs || (archiver?.needsBackup === true && startMs >= retryMs))) {
-        const hasSucceeded = await this.#attempt(signal);
-        dueMs = startMs + Math.min(options.intervalMs, hasSucceeded ? Infinity : retryLimitMs);
-        retryMs = hasSucceeded ? 0 : dueMs;
-      }
-      const waitMs = archiver ? pollMs : Math.max(pollMs, dueMs - this.host.clock.now());
-      await this.host.clock.sleep(Math.min(retryLimitMs, waitMs), signal);
-    }
-    await archiving;
+    // The first attempt reports an unusable directory.
+    const found = await this.#directory.list().catch(() => undefined);
+    const newest = found?.backups.at(-1);
+    const archiving = this.#archiver?.run(signal);
+    if (newest !== undefined) await this.#resumeFrom(newest, signal);
+    await Promise.all([archiving, this.#keepChecking(signal), this.#keepSaving(signal)]);
   }
 
   readonly #isActive = (): boolean =>
     this.isResponsible && this.replica.serving && !this.replica.view().administration.isImporting;
 
+  #isInFuture(timeMs: number): boolean {
+    return timeMs > this.host.wallClockMs() + stampLeadLimitMs;
+  }
+
+  /** A replica that restarts often must not replace all of its backups. */
+  async #resumeFrom(backup: OwnBackup, signal: AbortSignal): Promise<void> {
+    const { path, timeMs, era } = backup;
+    this.lastMs = timeMs;
+    const verified = await this.#directory.verify(backup, signal);
+    if (signal.aborted) return;
+    if (verified === undefined) return this.#reportLoss(path);
+    const { bytes, revision, segments } = verified;
+    this.#health.onFound({ path, timeMs, era, bytes, revision }, segments);
+    // A lower --backup-keep must make room for the archive before the next backup is due.
+    await this.#prune(this.options.keep, signal, path);
+  }
+
+  async #keepChecking(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await this.#check();
+      await this.host.clock.sleep(checkIntervalMs, signal);
+    }
+  }
+
+  async #check(): Promise<void> {
+    if (!this.isResponsible) return;
+    const path = await this.watch.track(() => this.#health.detectLoss());
+    if (path !== undefined) this.#reportLoss(path);
+  }
+
+  #reportLoss(path: string): void {
+    this.lastMs = 0;
+    this.#problem = 'the backup directory has lost files, and no new backup is saved yet';
+    this.logger.error(
+      'backup-lost',
+      'the newest backup or its revisions are missing or damaged; saving a new backup',
+      { path },
+    );
+  }
+
+  async #keepSaving(signal: AbortSignal): Promise<void> {
+    const { clock } = this.host;
+    const { intervalMs, archive } = this.options;
+    let dueMs = clock.now() + intervalMs - Math.max(0, this.host.wallClockMs() - this.lastMs);
+    let retryMs = 0;
+    let retryDelayMs = 0;
+    let chainlessSinceMs = clock.now();
+    while (!signal.aborted) {
+      const startMs = clock.now();
+      const lacksChain = archive && this.#archiver?.chain === undefined;
+      if (!lacksChain || !this.#isActive()) chainlessSinceMs = startMs;
+      const mustWait = startMs < retryMs || (lacksChain && startMs < chainlessSinceMs + chainWaitLimitMs);
+      if (this.#isActive() && !mustWait && (startMs >= dueMs || this.#needsBackup)) {
+        const hasSucceeded = await this.#attempt(signal);
+        if (hasSucceeded) dueMs = startMs + intervalMs;
+        retryDelayMs = hasSucceeded
+          ? 0
+          : Math.min(2 * retryDelayMs || firstRetryMs, intervalMs, retryLimitMs);
+        retryMs = startMs + retryDelayMs;
+      }
+      await clock.sleep(pollMs, signal);
+    }
+  }
+
+  /** A backup that a step of the clock has misdated needs a successor too, because its age is monitored. */
+  get #needsBackup(): boolean {
+    const { base } = this.#health;
+    if (base === undefined || this.#isInFuture(base.timeMs)) return true;
+    if (this.host.wallClockMs() - base.timeMs > 2 * this.options.intervalMs) return true;
+    const chain = this.#archiver?.chain;
+    return chain !== undefined && chain !== base.chain;
+  }
+
   async #attempt(signal: AbortSignal): Promise<boolean> {
+    if (this.#isInFuture(this.lastMs)) this.lastMs = 0;
     try {
       await this.#save(signal);
+      this.#isFull = false;
       return true;
     } catch (error) {
       if (signal.aborted) return false;
       this.failures += 1;
-      this.logger.error('backup-failed', 'cannot save a backup', { error: errorMessage(error) });
+      this.#isFull = isOutOfSpace(error);
+      this.#problem = this.#isFull
+        ? 'the backup directory is full'
+        : 'the backup directory lacks a backup that is due; see backup-failed in the log';
+      this.logger.error('backup-failed', 'cannot save a backup', failureFields(error));
       return false;
     }
   }
 
-  async #prepareDirectory(): Promise<void> {
-    const { directory } = this.options;
-    await this.host.files.mkdir(directory, { recursive: true, mode: directoryMode });
-    for (const { path } of await this.#list(suffixes.backup + partialSuffix))
-      await this.host.files.rm(path, { force: true });
-    // A killed replica of an earlier release can have left the keys of all groups here.
-    await this.host.files.rm(join(directory, `.${this.#owner}scratch`), { recursive: true, force: true });
-  }
-
   async #save(signal: AbortSignal): Promise<void> {
-    const { directory } = this.options;
-    await this.watch.track(() => this.#prepareDirectory());
-    const archived = await this.archiver?.beginFile();
-    const timeMs = archived?.timeMs ?? this.host.wallClockMs();
-    const earlier = await this.#list(suffixes.backup);
-    const path = pathOf(directory, this.#owner, timeMs, suffixes.backup);
+    const { directory, keep } = this.options;
+    await this.#check();
+    await this.#directory.prepare();
+    // On a full disk, the backup that the new one would displace goes first.
+    await this.#prune(this.#isFull ? Math.max(1, keep - 1) : keep, signal);
+    const begun = await this.#archiver?.beginFile();
+    const stamp = begun?.stamp ?? (await this.watch.track(() => this.#names.next()));
+    const path = pathOf(directory, this.#names.owner, stamp, suffixes.backup);
     const saved = await this.#write({ path, signal, files: this.host.files });
-    this.lastMs = timeMs;
-    archived?.onSaved();
-    await this.watch.track(() => this.#removeOld(earlier, timeMs));
+    this.#health.onSaved({ ...stamp, ...saved, path, chain: begun?.chain });
+    this.lastMs = stamp.timeMs;
+    this.#problem = '';
+    await this.#prune(keep, signal, path);
     this.logger.info('backup-saved', 'saved and verified a backup', { path, ...saved });
   }
 
-  /** @param timeMs of the new backup */
-  async #removeOld(earlier: NamedFile[], timeMs: number): Promise<void> {
-    const { keep } = this.options;
-    for (const old of earlier.reverse().slice(keep - 1))
-      if (!(await this.#isOfPredecessor(old.path))) await this.host.files.rm(old.path, { force: true });
-    await this.#removeRevisionsBefore(earlier[keep - 2]?.timeMs ?? (keep === 1 ? timeMs : 0));
-  }
-
-  /** The revisions before the oldest backup continue none. Those of an earlier data directory stay, as its backups do. */
-  async #removeRevisionsBefore(timeMs: number): Promise<void> {
-    for (const file of await this.#list(suffixes.revisions)) {
-      if (file.timeMs >= timeMs) return;
-      const { incarnation = this.replica.registry.incarnation } = (await readSegment(file, 0)).opening ?? {};
-      if (incarnation === this.replica.registry.incarnation)
-        await this.host.files.rm(file.path, { force: true });
+  /** A file that cannot be deleted must not prevent a backup, nor cause further ones. */
+  async #prune(keep: number, signal: AbortSignal, verifiedPath?: string): Promise<void> {
+    try {
+      await this.#directory.prune(keep, signal, verifiedPath);
+    } catch (error) {
+      this.failures += 1;
+      this.logger.error('backup-failed', 'cannot delete old backups', failureFields(error));
     }
   }
 
@@ -153,30 +227,7 @@ export class Backups {
         ? saveKeysAsEtcd(keys, { ...output, onActivity }, this.host.clock)
         : saveAsEtcd(state, { ...output, onActivity }, this.host.clock),
     );
-    return { bytes, revision: state.store.counters.revision };
-  }
-
-  /**
-   * A cluster that has lost all of its data starts again with the same ids, and so with the same names of files. Its backups must not
-   * displace those that have the lost data. A file that cannot be read is of no use to anyone.
-   */
-  async #isOfPredecessor(path: string): Promise<boolean> {
-    const { me, incarnation } = this.replica.registry;
-    const header = await withFile(
-      path,
-      async (file) => (await EtcdDatabase.open(file, false)).ownHeader(),
-      this.host.files,
-    ).catch((error: unknown) => {
-      if (error instanceof Error && 'errno' in error) throw error;
-      return undefined;
-    });
-    const saver = header?.membership.replicas.find(({ id }) => id === me);
-    return saver?.directory !== undefined && saver.directory !== incarnation;
-  }
-
-  /** The files of this replica, oldest first. */
-  async #list(suffix: string): Promise<NamedFile[]> {
-    const files = await this.watch.track(() => listFiles(this.options.directory, suffix, this.host.files));
-    return files.filter(({ owner }) => owner === this.#owner);
+    const { revision } = state.store.counters;
+    return { bytes, revision: heldRevision({ revision, layout: state.administration.layout }) };
   }
 }

@@ -158,6 +158,7 @@ export class Node {
         : hasInterceptors(config)
           ? 'this replica has server interceptors'
           : undefined,
+      restorable: () => monitoring.backups?.restorable,
       arePeerServicesOpen: () => this.#arePeerServicesOpen(backend),
     };
     const health = await serveClientServices(clientServer, backend, config, monitoring, access, tls, page);

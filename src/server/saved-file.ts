@@ -33,7 +33,7 @@ export interface SavedFile extends SavedPart, Pick<Administration, 'auth' | 'lay
 }
 
 /** The revision whose keys a file has. A backup of several groups names the next one; see api/shards/backup.ts. */
-export const heldRevision = ({ revision, layout }: SavedFile): number =>
+export const heldRevision = ({ revision, layout }: Pick<SavedFile, 'revision' | 'layout'>): number =>
   layout === undefined ? revision : revision - 1;
 
 interface Opening {

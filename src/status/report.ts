@@ -79,6 +79,7 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     leader: leader ? leaderReport(leader) : null,
     view: view ? viewReport(view) : null,
     voters: voters ? votersReport(voters) : null,
+    restorable: message.restorable ?? null,
     digest: message.digest,
     peerServicesOpen: message.peerServicesOpen,
   };

@@ -66,6 +66,7 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
     nextId: 4,
   },
   digest: 'ab',
+  restorable: null,
   peerServicesOpen: false,
   ...changes,
 });

@@ -88,9 +88,7 @@ export const operationMutants: readonly Mutant[] = [
     rule: 'archive: a restore does not pass over a missing file',
     engine,
     detectedBy: 'server/archive/restore.real',
-    edits: [
-      { file: 'server/archive/archive.js', find: '&& opening.afterRevision <= last.through', replace: '' },
-    ],
+    edits: [{ file: 'server/archive/archive.js', find: '&& continues(segment, last)', replace: '' }],
   },
   {
     name: 'archived-roles-ignored',
@@ -124,7 +122,13 @@ export const operationMutants: readonly Mutant[] = [
     rule: 'archive: revisions are deleted with their backup',
     engine,
     detectedBy: 'server/archive/restore.real',
-    edits: [{ file: 'server/backups.js', find: 'if (file.timeMs >= timeMs) return;', replace: 'return;' }],
+    edits: [
+      {
+        file: 'server/backup-directory.js',
+        find: 'earlier = unneeded.filter',
+        replace: 'earlier = excess.filter',
+      },
+    ],
   },
   {
     name: 'undo-ignores-the-preview',

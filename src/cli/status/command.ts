@@ -9,6 +9,7 @@ import { lineWidth, wrap } from '../layout.js';
 import { groupNotes, type GroupNotes } from '../shards/balance.js';
 import { noReplicaReachable } from './fetch.js';
 import { overviewLines } from './overview.js';
+import { restorableLines } from './restorable.js';
 import { problemsOf, statusTable } from './table.js';
 import { fetchViewStatus, viewLine, viewProblems, type ViewReport } from './view-client.js';
 import { watchStatus, type Frame } from './watch.js';
@@ -93,7 +94,9 @@ function frameOf(status: ClusterStatus, isWide: boolean, notes?: GroupNotes): Fr
     json: { ...status, summary },
     lines: [
       ...(notes === undefined ? [] : [notes.heading, '']),
-      ...(all.length === 0 ? [] : [sentence, ...details, ''].flatMap((text) => wrap(printable(text)))),
+      ...(all.length === 0
+        ? []
+        : [sentence, ...details, ...restorableLines(all), ''].flatMap((text) => wrap(printable(text)))),
       ...(view === undefined ? [] : fit(viewLine(view))),
       ...(all.length === 0 ? [] : table),
       ...(view === undefined ? [] : viewProblems(view).flatMap(fit)),

@@ -1,8 +1,9 @@
 import { Opening } from '../../../gen/synod/archive/v1/archive.js';
 import { directoryMode } from '../../nodejs/directory.js';
 import type { OpenFile } from '../../runtime/files.js';
+import type { WrittenFile } from '../backup-health.js';
 import type { BackupHost } from '../backup-host.js';
-import { pathOf, suffixes } from './names.js';
+import { pathOf, suffixes, type FileNames, type Stamp } from './names.js';
 import { archiveFormat, encodeRecord } from './records.js';
 
 /** A start reads the last file. */
@@ -10,10 +11,9 @@ const fileLimitBytes = 64 * 2 ** 20;
 
 export interface ChainStart extends Omit<Opening, 'format'> {
   readonly host: BackupHost;
-  readonly directory: string;
-  readonly owner: string;
-  /** In the name of the last file. The names must rise even if the clock is set back. */
-  readonly lastMs: number;
+  readonly names: FileNames;
+  /** Called whenever more of a file is durable. */
+  readonly onWritten: (file: WrittenFile) => void;
 }
 
 /** Appends records to the files of one chain. A start begins a new file, so it need not repair one. Calls must not overlap. */
@@ -21,11 +21,22 @@ export class Appender {
   #handle: OpenFile | undefined;
   #fileBytes = 0;
   #through: number;
-  lastMs: number;
+  /** Of all files of the chain. */
+  #chainBytes: number;
+  #file = { path: '', timeMs: 0, era: 0 };
 
   constructor(private readonly start: ChainStart) {
     this.#through = start.afterRevision;
-    this.lastMs = start.lastMs;
+    this.#chainBytes = start.afterBytes;
+  }
+
+  get chain(): string {
+    return this.start.chain;
+  }
+
+  /** Of the file that was begun last. */
+  get stamp(): Stamp {
+    return this.#file;
   }
 
   /** After a failure, the same records must be appended again. @param through the last revision in the records */
@@ -42,19 +53,25 @@ export class Appender {
       await this.close();
       throw error;
     });
-    this.#fileBytes += records.length;
+    this.#countDurable(records);
     this.#through = through;
   }
 
-  /** Returns the time in the name of the new file. */
-  async beginFile(): Promise<number> {
-    const { directory, owner, host } = this.start;
+  /** Returns the stamp of the new file. */
+  async beginFile(): Promise<Stamp> {
+    const { names, host } = this.start;
+    const { directory, owner } = names;
     const { files } = host;
     await this.close();
     await files.mkdir(directory, { recursive: true, mode: directoryMode });
-    this.lastMs = Math.max(host.wallClockMs(), this.lastMs + 1);
-    const path = pathOf(directory, owner, this.lastMs, suffixes.revisions);
-    const opening = { ...this.start, format: archiveFormat, afterRevision: this.#through };
+    const stamp = await names.next();
+    const path = pathOf(directory, owner, stamp, suffixes.revisions);
+    const opening = {
+      ...this.start,
+      format: archiveFormat,
+      afterRevision: this.#through,
+      afterBytes: this.#chainBytes,
+    };
     const record = encodeRecord(Opening.encode(opening).finish());
     this.#handle = await files.open(path, 'ax', 0o600);
     try {
@@ -67,8 +84,16 @@ export class Appender {
       await files.rm(path, { force: true });
       throw error;
     }
-    this.#fileBytes = record.length;
-    return this.lastMs;
+    this.#file = { ...stamp, path };
+    this.#fileBytes = 0;
+    this.#countDurable(record);
+    return stamp;
+  }
+
+  #countDurable({ length }: Buffer): void {
+    this.#fileBytes += length;
+    this.#chainBytes += length;
+    this.start.onWritten({ ...this.#file, bytes: this.#fileBytes });
   }
 
   async close(): Promise<void> {

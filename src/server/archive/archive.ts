@@ -1,13 +1,13 @@
-import { basename } from 'node:path';
 import { nodeFiles } from '../../etcd-data/file.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Files } from '../../runtime/files.js';
 import { heldRevision, openSavedFile, savedOpening, type SavedFile } from '../saved-file.js';
 import { wasOnTime, type ReplayRange } from './frames.js';
 import { historiesOf, SeveralHistories, type ArchivedHistory, type Stretch } from './histories.js';
-import { listFiles, pathOf, suffixes, type NamedFile } from './names.js';
+import { backupPathOf, listFiles, suffixes, type NamedFile } from './names.js';
+import { problemsOf } from './problems.js';
 import { replayed, type Uncertainty } from './replay.js';
-import { readSegment, type FrameTime, type Segment } from './segment.js';
+import { continues, readSegment, type FrameTime, type Segment } from './segment.js';
 import type { GapEnd } from './users-at.js';
 
 /** Frames that are further apart belong to different spans: the replica was down or behind in between. */
@@ -47,9 +47,7 @@ function stretchesOf(segments: readonly Segment[]): Stretch[] {
     const [stretch, { opening }] = [stretches.at(-1), segment];
     const last = stretch?.at(-1);
     if (opening === undefined) continue;
-    // A write that has failed is repeated in the next file, so the two can overlap.
-    if (last?.opening?.chain === opening.chain && opening.afterRevision <= last.through)
-      stretch?.push(segment);
+    if (last !== undefined && continues(segment, last)) stretch?.push(segment);
     else stretches.push([segment]);
   }
   return stretches;
@@ -97,22 +95,9 @@ function onlyHistory(ranges: ReadonlyMap<ArchivedHistory, ReplayRange>): Archive
   return candidates[0];
 }
 
-function problemsOf(segments: readonly Segment[], stretches: readonly Stretch[]): string[] {
-  const problems = segments.flatMap(({ path, problem }) => (problem ? `${basename(path)}: ${problem}` : []));
-  for (const [index, [first]] of stretches.entries()) {
-    const before = stretches[index - 1]?.at(-1);
-    if (first?.opening && before?.opening?.chain === first.opening.chain && before.problem === undefined)
-      problems.push(
-        `revisions ${before.through + 1} to ${first.opening.afterRevision} are missing before ${basename(first.path)}`,
-      );
-  }
-  return problems;
-}
-
 /** The incarnations that the backup of a file records; none if it is missing or damaged. */
-async function savedMembers(directory: string, { owner, timeMs, files }: Segment): Promise<string[]> {
-  const path = pathOf(directory, owner, timeMs, suffixes.backup);
-  const opening = await savedOpening(path, files).catch(() => undefined);
+async function savedMembers(segment: Segment): Promise<string[]> {
+  const opening = await savedOpening(backupPathOf(segment), segment.files).catch(() => undefined);
   return opening?.header?.membership.replicas.flatMap((replica) => replica.directory ?? []) ?? [];
 }
 
@@ -135,8 +120,8 @@ export class Archive {
       segments.push(await readSegment(file));
     const backups = await listFiles(directory, suffixes.backup, files);
     const stretches = stretchesOf(segments);
-    const histories = await historiesOf(stretches, (segment) => savedMembers(directory, segment));
-    return new Archive(directory, files, backups, histories, problemsOf(segments, stretches));
+    const histories = await historiesOf(stretches, savedMembers);
+    return new Archive(directory, files, backups, histories, problemsOf(segments, stretches, backups));
   }
 
   /** Has only the revisions of one history, but the backups and the problems of the whole directory. */
@@ -226,12 +211,12 @@ export class Archive {
     return range;
   }
 
-  #hasBackup({ owner, timeMs }: Segment): boolean {
-    return this.backups.some((backup) => backup.owner === owner && backup.timeMs === timeMs);
+  #hasBackup(segment: Segment): boolean {
+    return this.backups.some(({ path }) => path === backupPathOf(segment));
   }
 
   async #backupOf(segment: Segment): Promise<SavedFile | undefined> {
-    const path = pathOf(this.directory, segment.owner, segment.timeMs, suffixes.backup);
+    const path = backupPathOf(segment);
     return this.#hasBackup(segment) ? this.verified(path) : undefined;
   }
 }

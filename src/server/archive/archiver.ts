@@ -5,17 +5,18 @@
 
 import type { ChangeFollower } from '../../replica/change-follower.js';
 import type { Replica } from '../../replica/replica.js';
-import { errorMessage } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { rootGroup } from '../../state/shards/map.js';
+import type { BackupHealth } from '../backup-health.js';
 import type { BackupHost } from '../backup-host.js';
+import { failureFields } from '../backup-space.js';
 import type { BackupWatch } from '../backup-watch.js';
 import { Appender } from './appender.js';
 import { Journal, type JournalSource } from './journal.js';
-import { listFiles, suffixes } from './names.js';
+import { suffixes, type FileNames, type Stamp } from './names.js';
 import { PendingFrame } from './pending.js';
-import { readSegment, type Segment } from './segment.js';
+import { chainBytesThrough, readSegment, type Segment } from './segment.js';
 
 const frameIntervalMs = 200;
 const confirmationIntervalMs = 1000;
@@ -29,8 +30,8 @@ const waitingLimitBytes = 4 * frameLimitBytes;
 
 export interface ArchiverOptions {
   readonly host: BackupHost;
-  readonly directory: string;
-  readonly owner: string;
+  readonly names: FileNames;
+  readonly health: BackupHealth;
   readonly replica: JournalSource & Pick<Replica, 'identity' | 'registry' | 'history' | 'frontend'>;
   readonly logger: Logger;
   readonly watch: BackupWatch;
@@ -77,29 +78,32 @@ class Run {
 }
 
 export class Archiver {
-  /** Unix time to which the archive can restore; that of the start until it has written a frame. */
-  lastMs: number;
-  /** Whether the present chain lacks its first backup. */
-  needsBackup = false;
-  #appender: Appender | undefined;
+  #writing: { readonly appender: Appender; readonly run: Run } | undefined;
   #queue: Promise<unknown> = Promise.resolve();
   #warnedMs = -Infinity;
   readonly #journal: Journal;
 
   constructor(private readonly options: ArchiverOptions) {
     this.#journal = new Journal(options.replica);
-    this.lastMs = options.host.wallClockMs();
+  }
+
+  /** Undefined while no chain is being written. */
+  get chain(): string | undefined {
+    return this.#writing?.appender.chain;
   }
 
   /**
-   * Must precede a backup, which takes the returned time for its name. The file of that name then has every later revision.
-   * @returns with a function to call when the backup is saved; undefined while no chain is being written
+   * Must precede a backup, which takes the returned stamp for its name. The file of that name then has every later revision.
+   * @returns undefined while no chain is being written
    */
-  beginFile(): Promise<{ readonly timeMs: number; readonly onSaved: () => void } | undefined> {
+  beginFile(): Promise<{ readonly stamp: Stamp; readonly chain: string } | undefined> {
     return this.#exclusively(async () => {
-      const appender = this.#appender;
-      const onSaved = (): void => void (this.needsBackup &&= appender !== this.#appender);
-      return appender && { timeMs: await appender.beginFile(), onSaved };
+      if (this.#writing === undefined) return undefined;
+      const { appender, run } = this.#writing;
+      const stamp = await appender.beginFile();
+      // A restore needs a frame after its backup, and the earlier files can be deleted soon.
+      if (!run.isFull) run.closeFrame(true);
+      return { stamp, chain: appender.chain };
     });
   }
 
@@ -118,9 +122,9 @@ export class Archiver {
 
   /** Returns true if the history has lost a change before it was archived. */
   async #follow(hasGap: boolean, signal: AbortSignal): Promise<boolean> {
-    const { replica, logger, host } = this.options;
+    const { replica, logger, host, names, health } = this.options;
     await this.#nameHistory(signal);
-    const { last, lastMs, hasBackup } = await this.#lastSegment();
+    const last = await this.#lastSegment();
     const continued = hasGap ? undefined : last;
     const gap = new AbortController();
     let run: Run | undefined = undefined;
@@ -142,14 +146,19 @@ export class Archiver {
     this.#journal.beginReading();
     const current = (run = new Run(afterRevision, replica, host, this.#journal));
     const appender = new Appender({
-      ...{ ...this.options, lastMs, afterRevision, chain: continued?.opening?.chain ?? host.random.hex(32) },
-      ...{ clusterId: replica.identity.clusterId, incarnation: replica.registry.incarnation },
+      host,
+      names,
+      afterRevision,
+      afterBytes: continued ? chainBytesThrough(continued) : 0,
+      chain: continued?.opening?.chain ?? host.random.hex(32),
+      clusterId: replica.identity.clusterId,
+      incarnation: replica.registry.incarnation,
       historyId: replica.history.id,
       parentHistoryId: replica.history.parentId,
+      onWritten: (file) => health.onWritten(file),
     });
     const isOver = (): boolean => gap.signal.aborted || current.hasJoined || signal.aborted;
-    if (!gap.signal.aborted)
-      [this.#appender, this.needsBackup] = [appender, continued === undefined || !hasBackup];
+    if (!gap.signal.aborted) this.#writing = { appender, run };
     try {
       await Promise.all([
         this.#keepConfirming(current, follower, isOver, signal),
@@ -157,7 +166,7 @@ export class Archiver {
       ]);
     } finally {
       follower.close();
-      this.#appender = undefined;
+      this.#writing = undefined;
       await this.#exclusively(() => appender.close());
     }
     if (gap.signal.aborted)
@@ -236,7 +245,13 @@ export class Archiver {
         continue;
       }
       run.waiting.splice(0, frames.length);
-      if (!this.needsBackup) for (const { currentMs } of frames) this.lastMs = currentMs || this.lastMs;
+      const current = frames.findLast(({ currentMs }) => currentMs > 0);
+      if (current)
+        this.options.health.onArchived({
+          chain: appender.chain,
+          file: appender.stamp,
+          moment: { revision: current.through, timeMs: current.currentMs },
+        });
       if (run.isPaused && !isOver()) {
         // What follows is of the past.
         [run.isPaused, run.confirmedMs] = [false, -Infinity];
@@ -247,27 +262,15 @@ export class Archiver {
     }
   }
 
-  /** Finds where the chain of this data directory ends, and whether it has a backup. */
-  async #lastSegment(): Promise<{
-    readonly last: Segment | undefined;
-    readonly lastMs: number;
-    readonly hasBackup: boolean;
-  }> {
-    const { directory, owner, replica, host } = this.options;
-    const own = async (suffix: string): ReturnType<typeof listFiles> =>
-      (await listFiles(directory, suffix, host.files).catch(() => [])).filter((file) => file.owner === owner);
-    const [files, backups] = [await own(suffixes.revisions), await own(suffixes.backup)];
-    const lastMs = Math.max(files.at(-1)?.timeMs ?? 0, backups.at(-1)?.timeMs ?? 0);
+  /** Finds where the chain of this data directory ends. */
+  async #lastSegment(): Promise<Segment | undefined> {
+    const { names, replica } = this.options;
+    const files = await names.list(suffixes.revisions).catch(() => []);
     let last: Segment | undefined;
     // A crash can leave a file without its opening.
     for (const file of files.toReversed())
       if ((last = await readSegment(file)).opening ?? last.problem) break;
-    if (last?.opening?.incarnation !== replica.registry.incarnation)
-      return { last: undefined, lastMs, hasBackup: false };
-    const based = files.findLast(({ timeMs }) => backups.some((backup) => backup.timeMs === timeMs));
-    const hasBackup =
-      based !== undefined && (await readSegment(based, 0)).opening?.chain === last.opening.chain;
-    return { last, lastMs, hasBackup };
+    return last?.opening?.incarnation === replica.registry.incarnation ? last : undefined;
   }
 
   #exclusively<Value>(work: () => Promise<Value>): Promise<Value> {
@@ -279,6 +282,6 @@ export class Archiver {
   #warn(error: unknown, signal: AbortSignal): void {
     if (signal.aborted || this.options.host.clock.now() - this.#warnedMs < warningIntervalMs) return;
     this.#warnedMs = this.options.host.clock.now();
-    this.options.logger.error('archive-failed', 'cannot write the archive', { error: errorMessage(error) });
+    this.options.logger.error('archive-failed', 'cannot write the archive', failureFields(error));
   }
 }

@@ -4,6 +4,7 @@
  */
 
 import { crc32 } from 'node:zlib';
+import type { ReadableFile } from '../../etcd-data/bolt-reader.js';
 import { readable } from '../../etcd-data/file.js';
 import type { NamedFile } from './names.js';
 
@@ -28,29 +29,51 @@ export class DamagedRecord extends Error {
   }
 }
 
-/** Ends before a record that is incomplete. @throws DamagedRecord */
-export async function* recordsIn({
-  files,
-  path,
-}: Pick<NamedFile, 'files' | 'path'>): AsyncGenerator<{ readonly head: Buffer; readonly body: Buffer }> {
+/**
+ * After a power cut, a file can have its new length but zeros in place of its last bytes.
+ * @param end of the bytes at `offset` whose checksum is wrong
+ * @throws DamagedRecord unless the zeros at the end of the file reach into these bytes
+ */
+async function requireTornEnd(file: ReadableFile, offset: number, end: number): Promise<void> {
+  for (let start = end - 1; start < file.bytes; start += blockBytes) {
+    const block = await file.read(start, Math.min(blockBytes, file.bytes - start));
+    if (!block.equals(Buffer.alloc(block.length))) throw new DamagedRecord(offset);
+  }
+}
+
+/** Ends before a record that is incomplete. `end` is the offset after a record. @throws DamagedRecord */
+export async function* recordsIn({ files, path }: Pick<NamedFile, 'files' | 'path'>): AsyncGenerator<{
+  readonly head: Buffer;
+  readonly body: Buffer;
+  readonly end: number;
+}> {
   const handle = await files.open(path);
   try {
     const file = await readable(handle);
     let [offset, block]: [number, Buffer] = [0, Buffer.alloc(0)];
     const peek = async (length: number): Promise<Buffer | undefined> => {
       if (offset + length > file.bytes) return undefined;
-      if (block.length < length) block = await file.read(offset, Math.max(length, blockBytes));
+      if (block.length < length)
+        block = await file.read(offset, Math.max(length, Math.min(blockBytes, file.bytes - offset)));
       return block.subarray(0, length);
     };
     for (let start = await peek(at.content); start !== undefined; start = await peek(at.content)) {
-      if (crc32(start.subarray(0, at.ownCrc)) !== start.readUInt32LE(at.ownCrc))
-        throw new DamagedRecord(offset);
+      if (crc32(start.subarray(0, at.ownCrc)) !== start.readUInt32LE(at.ownCrc)) {
+        await requireTornEnd(file, offset, offset + at.content);
+        return;
+      }
       const bodyStart = at.content + start.readUInt32LE(at.headBytes);
       const record = await peek(bodyStart + start.readUInt32LE(at.bodyBytes));
       if (record === undefined) return;
-      if (crc32(record.subarray(at.content)) !== start.readUInt32LE(at.contentCrc))
-        throw new DamagedRecord(offset);
-      yield { head: record.subarray(at.content, bodyStart), body: record.subarray(bodyStart) };
+      if (crc32(record.subarray(at.content)) !== start.readUInt32LE(at.contentCrc)) {
+        await requireTornEnd(file, offset, offset + record.length);
+        return;
+      }
+      yield {
+        head: record.subarray(at.content, bodyStart),
+        body: record.subarray(bodyStart),
+        end: offset + record.length,
+      };
       [offset, block] = [offset + record.length, block.subarray(record.length)];
     }
   } finally {

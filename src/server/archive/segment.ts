@@ -12,16 +12,30 @@ export interface Segment extends NamedFile {
   readonly frames: readonly FrameTime[];
   /** The last revision that it has. */
   readonly through: number;
+  readonly bytes: number;
   readonly problem: string | undefined;
 }
+
+export const chainBytesThrough = ({ opening, bytes }: Segment): number => (opening?.afterBytes ?? 0) + bytes;
+
+/**
+ * Whether nothing is missing between two files. They can overlap, because a write that has failed is repeated in the next file. Revisions
+ * alone would not reveal the loss of frames that change only users or leases.
+ */
+export const continues = ({ opening }: Segment, last: Segment): boolean =>
+  opening !== undefined &&
+  opening.chain === last.opening?.chain &&
+  opening.afterRevision <= last.through &&
+  opening.afterBytes <= chainBytesThrough(last);
 
 /** @param frameLimit stops after this many frames */
 export async function readSegment(file: NamedFile, frameLimit = Infinity): Promise<Segment> {
   const frames: FrameTime[] = [];
   let opening: Opening | undefined;
   let problem: string | undefined;
+  let bytes = 0;
   try {
-    for await (const { head } of recordsIn(file)) {
+    for await (const { head, end } of recordsIn(file)) {
       if (opening === undefined) {
         const read = Opening.decode(head);
         if (read.format !== archiveFormat)
@@ -31,6 +45,7 @@ export async function readSegment(file: NamedFile, frameLimit = Infinity): Promi
         const { timeMs, through, isCurrent } = Frame.decode(head);
         frames.push({ timeMs, through, isCurrent });
       }
+      bytes = end;
       if (frames.length >= frameLimit) break;
     }
   } catch (error) {
@@ -40,6 +55,7 @@ export async function readSegment(file: NamedFile, frameLimit = Infinity): Promi
     ...file,
     opening,
     frames,
+    bytes,
     problem,
     through: frames.at(-1)?.through ?? opening?.afterRevision ?? 0,
   };

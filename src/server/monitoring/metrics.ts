@@ -228,8 +228,8 @@ const backupMetrics = ({ backups }: MetricSources): Family[] => [
   ),
   gauge(
     'synod_archive_timestamp_seconds',
-    'Latest time to which the archive can restore, in seconds since the Unix epoch.',
-    backups?.archiver && backups.archiver.lastMs / 1000,
+    'Latest time to which the archive can restore, in seconds since the Unix epoch, or 0 if none.',
+    backups?.options.archive ? (backups.restorable?.timeMs ?? 0) / 1000 : undefined,
   ),
   gauge(
     'synod_backup_hanging',

@@ -22,6 +22,7 @@ export interface PageSetting {
   readonly dataDirectory?: string | undefined;
   /** The page reads and writes keys without gRPC, so it would bypass server interceptors, or a disabled gateway. */
   readonly offReason: string | undefined;
+  readonly restorable: () => GetStatusResponse['restorable'];
   readonly arePeerServicesOpen: () => boolean;
 }
 
@@ -126,6 +127,7 @@ export function statusAndPage(options: PageOptions): {
   const ownStatus = ({ activityFromSecond: from }: GetStatusRequest): GetStatusResponse => ({
     ...statusToWire(replica.status(), version),
     peerServicesOpen: options.arePeerServicesOpen(),
+    restorable: options.restorable(),
     activity: from === undefined ? undefined : recorder.activity(from),
   });
   return { status: ownStatus, page: pageOf(options, ownStatus, recorder.log) };

@@ -5,7 +5,7 @@ import { saveAsEtcd } from '../../../src/etcd-data/save.js';
 import { realClock } from '../../../src/nodejs/clock.js';
 import { Appender } from '../../../src/server/archive/appender.js';
 import { Archive, type Target } from '../../../src/server/archive/archive.js';
-import { listFiles, ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
+import { FileNames, listFiles, ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
 import { encodeRecord } from '../../../src/server/archive/records.js';
 import { realHost } from '../../../src/server/backup-host.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
@@ -35,10 +35,13 @@ function frame(timeMs: number, revisions: number[], fields: Partial<Frame> = {},
 describe('the files of an archive', () => {
   let directory: TemporaryDirectory;
   let appender: Appender;
-  const appenderAfter = (afterRevision: number, lastMs: number) =>
+  const appenderAfter = (afterRevision: number) =>
     new Appender({
       host: realHost,
-      ...{ directory: directory.path, owner, lastMs, afterRevision },
+      names: new FileNames(directory.path, owner, realHost),
+      onWritten: () => undefined,
+      afterRevision,
+      afterBytes: 0,
       ...{ clusterId: 'cluster', incarnation: 'first', chain: 'chain' },
     });
   const revisionAt = async (timeMs: number) =>
@@ -55,7 +58,7 @@ describe('the files of an archive', () => {
   // The backup has revision 2, and its file of revisions begins before that.
   beforeEach(async () => {
     directory = await temporaryDirectory();
-    appender = appenderAfter(1, 0);
+    appender = appenderAfter(1);
     const path = pathOf(directory.path, owner, await appender.beginFile(), suffixes.backup);
     const driven = new DrivenState();
     driven.run(transaction(putting('2')));
@@ -70,7 +73,7 @@ describe('the files of an archive', () => {
   it('give each change once, also if a failed write was repeated in the next file', async () => {
     await appender.append(...frame(2000, [5]));
     await appender.close();
-    appender = appenderAfter(4, appender.lastMs);
+    appender = appenderAfter(4);
     for (const revisions of [[5], [6, 7]]) await appender.append(...frame(3000, revisions));
     expect((await restored({ revision: 6 })).revisions).to.deep.equal([2, 3, 4, 5, 6]);
   });

@@ -5,7 +5,7 @@ import { realClock } from '../../../src/nodejs/clock.js';
 import { Appender } from '../../../src/server/archive/appender.js';
 import { Archive } from '../../../src/server/archive/archive.js';
 import { Journal, type JournalSource } from '../../../src/server/archive/journal.js';
-import { ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
+import { FileNames, ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
 import { PendingFrame } from '../../../src/server/archive/pending.js';
 import { realHost } from '../../../src/server/backup-host.js';
 import { ReadView } from '../../../src/state/read-view.js';
@@ -70,9 +70,9 @@ describe('the users and leases of an archived revision', () => {
     appender = new Appender({
       ...names,
       host: realHost,
-      directory: directory.path,
-      owner,
-      lastMs: 0,
+      names: new FileNames(directory.path, owner, realHost),
+      onWritten: () => undefined,
+      afterBytes: 0,
       afterRevision: 1,
     });
     await saveBackup();

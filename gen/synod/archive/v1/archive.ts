@@ -28,7 +28,11 @@ export interface Opening {
     | string
     | undefined;
   /** Of the history from which this one was restored, if that is known. */
-  parentHistoryId?: string | undefined;
+  parentHistoryId?:
+    | string
+    | undefined;
+  /** The bytes of the records in the earlier files of the chain. Earlier releases write 0. */
+  afterBytes: number;
 }
 
 /** Frame is the head of each further record, and Changes is its body. */
@@ -95,6 +99,7 @@ function createBaseOpening(): Opening {
     afterRevision: 0,
     historyId: undefined,
     parentHistoryId: undefined,
+    afterBytes: 0,
   };
 }
 
@@ -120,6 +125,9 @@ export const Opening: MessageFns<Opening> = {
     }
     if (message.parentHistoryId !== undefined) {
       writer.uint32(58).string(message.parentHistoryId);
+    }
+    if (message.afterBytes !== 0) {
+      writer.uint32(80).uint64(message.afterBytes);
     }
     return writer;
   },
@@ -191,6 +199,14 @@ export const Opening: MessageFns<Opening> = {
             }
 
             message.parentHistoryId = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.afterBytes = longToNumber(reader.uint64());
             continue;
           }
         }

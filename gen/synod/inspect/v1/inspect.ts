@@ -98,7 +98,21 @@ export interface GetStatusResponse {
     | string
     | undefined;
   /** Of the history from which the cluster was restored, if that is known. */
-  parentHistoryId?: string | undefined;
+  parentHistoryId?:
+    | string
+    | undefined;
+  /** Absent unless the replica saves backups and has an intact one. */
+  restorable: Restorable | undefined;
+}
+
+/**
+ * Restorable is the latest moment that the backups and the archive of a replica can
+ * restore.
+ */
+export interface Restorable {
+  revision: number;
+  /** Unix time, by the clock of the replica. */
+  timeMs: number;
 }
 
 /** Activity is the recent load of a replica, and the resources that it uses. */
@@ -362,6 +376,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     peerServicesOpen: false,
     historyId: undefined,
     parentHistoryId: undefined,
+    restorable: undefined,
   };
 }
 
@@ -447,6 +462,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.parentHistoryId !== undefined) {
       writer.uint32(250).string(message.parentHistoryId);
+    }
+    if (message.restorable !== undefined) {
+      Restorable.encode(message.restorable, writer.uint32(226).fork()).join();
     }
     return writer;
   },
@@ -678,6 +696,71 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.parentHistoryId = reader.string();
+            continue;
+          }
+          case 28: {
+            if (tag !== 226) {
+              break;
+            }
+
+            message.restorable = Restorable.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestorable(): Restorable {
+  return { revision: 0, timeMs: 0 };
+}
+
+export const Restorable: MessageFns<Restorable> = {
+  encode(message: Restorable, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    if (message.timeMs !== 0) {
+      writer.uint32(16).uint64(message.timeMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Restorable {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestorable();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.timeMs = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -1,0 +1,44 @@
+import { basename } from 'node:path';
+import type { Stretch } from './histories.js';
+import { backupPathOf, type NamedFile } from './names.js';
+import type { Segment } from './segment.js';
+
+function missingBetween(before: Segment | undefined, first: Segment | undefined): string[] {
+  if (!first?.opening || before?.opening?.chain !== first.opening.chain || before.problem !== undefined)
+    return [];
+  const { afterRevision } = first.opening;
+  const lost =
+    afterRevision > before.through
+      ? `revisions ${before.through + 1} to ${afterRevision}`
+      : `records at revision ${afterRevision}`;
+  return [`${lost} are missing before ${basename(first.path)}`];
+}
+
+function withoutBase(stretch: Stretch, backups: ReadonlySet<string>): string[] {
+  const based = stretch.findIndex((segment) => backups.has(backupPathOf(segment)));
+  // The first file of a chain begins just before its first backup.
+  const baseless =
+    based < 0 ? stretch : stretch.slice(0, based).filter(({ opening }) => opening?.afterBytes !== 0);
+  const [first] = baseless;
+  if (first?.opening === undefined) return [];
+  const through = baseless.at(-1)?.through ?? 0;
+  if (through <= first.opening.afterRevision && backups.size > 0) return [];
+  return [
+    `revisions ${first.opening.afterRevision} to ${through} cannot be restored, because the backup for ${basename(first.path)} is missing`,
+  ];
+}
+
+/** Describes the files of revisions that are damaged, and all files that are missing. */
+export function problemsOf(
+  segments: readonly Segment[],
+  stretches: readonly Stretch[],
+  backups: readonly NamedFile[],
+): string[] {
+  const paths = new Set(backups.map(({ path }) => path));
+  const damaged = segments.flatMap(({ path, problem }) => (problem ? `${basename(path)}: ${problem}` : []));
+  const missing = stretches.flatMap((stretch, index) => [
+    ...missingBetween(stretches[index - 1]?.at(-1), stretch[0]),
+    ...withoutBase(stretch, paths),
+  ]);
+  return [...damaged, ...missing];
+}

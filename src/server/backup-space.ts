@@ -1,0 +1,13 @@
+import { errorMessage, hasCode } from '../runtime/errors.js';
+
+export const isOutOfSpace = (error: unknown): boolean => hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT');
+
+const advice =
+  'the last restorable backup is never deleted, nor are the files of other replicas and of earlier histories; ' +
+  'enlarge the disk, move files to another disk, or restart with a lower --backup-keep';
+
+/** The fields with which a failure in the backup directory is logged. */
+export const failureFields = (error: unknown): Record<string, string> => ({
+  error: errorMessage(error),
+  ...(isOutOfSpace(error) && { advice }),
+});
