@@ -43,6 +43,7 @@ const layers = {
   check: ['client', 'state', 'runtime'],
   diagram: ['runtime'],
   sim: [
+    'server',
     'diagram',
     'check',
     'client',
@@ -91,7 +92,7 @@ const codecs = [
   '^src/api/',
   // The state of shards is kept in its messages.
   '^src/(state|replica|sim)/shards/',
-  '^src/sim/auth/',
+  '^src/sim/(auth|archive)/',
   '^src/sim/clusters/[a-z]+-connection\\.ts$',
 ];
 
@@ -150,6 +151,16 @@ export default {
       from: { path: `^src/${folder}/` },
       to: { path: '^src/', pathNot: `^src/(${[folder, ...below].join('|')})/` },
     })),
+    {
+      name: 'simulator-runs-only-the-backups-of-the-server',
+      comment: 'These files receive clock, randomness and files from their caller.',
+      severity: 'error',
+      from: { path: '^src/sim/' },
+      to: {
+        path: '^src/server/',
+        pathNot: '^src/server/(archive/|(backups|group-restore|saved-file)\\.ts$)',
+      },
+    },
     {
       name: 'handlers-serve-one-group',
       comment: 'The routing stage and src/api/shards deal with other groups.',

@@ -81,9 +81,10 @@ SCENARIOS = node build/test/scenarios/run.js
 SEEDS ?= 1000
 FROM ?= 1
 SIM_FLAGS = --engine "$(if $(filter file,$(origin ENGINE)),all,$(ENGINE))" $(if $(filter file,$(origin JOBS)),,--jobs "$(JOBS)")
-# Three groups take longer, and get a tenth of the seeds. primary-backup has no groups.
+# Three groups and the archive get a tenth of the seeds. primary-backup has neither.
 sim_seeds = node build/src/cli/main.js sim $(SIM_FLAGS) --from "$(FROM)" --seeds "$(1)"
-sim_group_seeds = $(if $(filter primary-backup,$(ENGINE)),,$(call sim_seeds,$$((($(1) + 9) / 10))) --groups 3 $(2))
+sim_tenth = $(if $(filter primary-backup,$(ENGINE)),,$(call sim_seeds,$$((($(1) + 9) / 10))) $(2))
+sim_group_seeds = $(call sim_tenth,$(1),--groups 3 $(2))
 LONG_SEEDS = $(if $(filter file,$(origin SEEDS)),20000,$(SEEDS))
 
 # `make fuzz`: seed of the messages, their number for each engine, and one engine (default: all).
@@ -245,6 +246,8 @@ scenarios: build-tests ## run the lab scenarios again and again; continues an in
 sim: build ## simulate clusters under random faults, with one group and with three
 	$(call sim_seeds,$(SEEDS))
 	$(call sim_group_seeds,$(SEEDS))
+	$(call sim_tenth,$(SEEDS),--archive)
+	$(call sim_group_seeds,$(SEEDS),--archive)
 
 sim-long: build ## simulate 20,000 seeds in parts; continues where it was interrupted
 	@mkdir -p build/sim

@@ -94,7 +94,7 @@ function selection(
 export async function loadGroup(
   options: LoadOptions & GroupOptions,
   members: readonly Member[],
-  scratch: StateFileOptions,
+  scratch: StateFileOptions | undefined,
 ): Promise<LoadedGroup> {
   const { path, group, newerPaths = [], opened = await openSavedFile(path) } = options;
   const files = [opened, ...(await Promise.all(newerPaths.map((newer) => openSavedFile(newer))))];

@@ -72,6 +72,27 @@ export const shardCounters = [
   ].map((name) => `shards: ${name}`),
 ];
 
+/** Only with the archive. */
+export const archiveCounters = [
+  'restores compared',
+  'restores refused',
+  'restores with uncertain users',
+  'restores with unknown leases',
+  'ambiguous revisions refused',
+  'backups pruned',
+  'torn files',
+  'crash',
+  'power cut',
+  'pause',
+  'isolation',
+  'wipe of the cluster',
+  'step of the wall clock',
+  'lost file',
+  'emptied directory',
+  'replaced directory',
+  'full directory',
+].map((name) => `archive: ${name}`);
+
 const quorumEngineCounters = [
   ...storeCounters,
   'fault message-interference',
@@ -145,6 +166,7 @@ export const counterGroups: readonly CounterGroup[] = [
   },
   { title: 'versioned store', counters: storeCounters },
   { title: 'shards', counters: shardCounters },
+  { title: 'archive', counters: archiveCounters },
   { title: 'partitions', counters: partitions },
   { title: 'faults', counters: ['faults', ...commonFaults, 'fault message-interference', ...diskFaults] },
   { title: 'network', counters: ['messages delivered', 'messages lost', 'messages duplicated'] },

@@ -4,6 +4,7 @@ import type { LimitsProposal } from '../replica/membership/handshake.js';
 import type { LogLimits } from '../replica/snapshots/compactor.js';
 import { seededRandom, type Random } from '../runtime/random.js';
 import type { SliceLimits } from '../runtime/time-slices.js';
+import { drawArchiveFaults } from './archive/schedule.js';
 import type { DiskLatency } from './core/machine.js';
 import { deriveSeed } from './core/simulation.js';
 import { defaultOperations, defaultReplicas } from './defaults.js';
@@ -19,6 +20,8 @@ export interface SimulationOptions {
   readonly replicas?: number | undefined;
   /** Groups of replicas among which keys move, for a quorum-based engine; default 1. */
   readonly groups?: number | undefined;
+  /** Whether backups and restores are simulated, with faults and a client of their own, for a quorum-based engine; default false. */
+  readonly archive?: boolean | undefined;
   /** Operations of all clients together; default 208. */
   readonly operations?: number | undefined;
   /** Indexes of the drawn faults to inject; default all. */
@@ -95,21 +98,25 @@ const maxClients = 16;
 const segmentBytes = { ofShortKeys: [8 * 1024, 16 * 1024], ofLongKeys: [8 * 1024, 64 * 1024] } as const;
 
 export function drawPlan(options: SimulationOptions): Plan {
-  const { engine, seed, groups = 1, operations = defaultOperations } = options;
+  const { engine, seed, groups = 1, archive = false, operations = defaultOperations } = options;
   const {
     changesMembers = groups === 1 && engine !== 'primary-backup' && seed % memberChangesEverySeeds === 0,
   } = options;
   const added = changesMembers ? additionalReplicas.count : replicasAddedFor(engine, seed);
-  const replicas = (options.replicas ?? defaultReplicas) + (groups === 1 ? added : 0);
+  const replicas = (options.replicas ?? defaultReplicas) + (groups === 1 && !archive ? added : 0);
   const random = seededRandom(deriveSeed(seed, `plan of ${engine} with ${replicas}`));
-  const safetyPhaseMs = random.between(12_000, 25_000) / Math.min(2, groups);
-  const clients = drawClients(operations, random);
+  const safetyPhaseMs = random.between(12_000, 25_000) / (archive ? 1.7 : Math.min(2, groups));
+  const clients = archive
+    ? [{ operations, pipeline: 1, shortDeadlineShare: 0 }]
+    : drawClients(operations, random);
   const hasLongKeys = random.below(3) === 0 && groups === 1;
   const sizes = segmentBytes[hasLongKeys ? 'ofLongKeys' : 'ofShortKeys'];
   const hasBursts = random.below(3) === 0;
   const faultPolicy =
     engine === 'primary-backup' && random.below(5) > 1 ? 'within-fault-model' : 'unrestricted';
-  const faults = drawFaults({ engine, replicas, groups, faultPolicy, changesMembers, safetyPhaseMs, random });
+  const faults = archive
+    ? drawArchiveFaults(random, safetyPhaseMs)
+    : drawFaults({ engine, replicas, groups, faultPolicy, changesMembers, safetyPhaseMs, random });
   return {
     engine,
     seed,

@@ -1,6 +1,7 @@
 import { stateVersions } from '../state/versions.js';
 import type { History } from '../check/history/history.js';
 import { checkLinearizable } from '../check/linearizable/linearizable.js';
+import { ArchiveRun } from './archive/run.js';
 import { Root } from './auth/root.js';
 import { Clients } from './clients.js';
 import type { SimulatedCluster } from './clusters/cluster.js';
@@ -75,9 +76,26 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
     onTraceLine: options.onTraceLine,
     recordedEvents: options.recordedEvents,
   });
+  if (options.archive === true) return simulateArchive(simulation, plan, options.steps ?? stepLimit);
   const run = new Run(simulation, plan, options.steps ?? stepLimit);
   await run.execute();
   return run.outcome(options.steps !== undefined);
+}
+
+async function simulateArchive(simulation: Simulation, plan: Plan, steps: number): Promise<Outcome> {
+  if (plan.engine === 'primary-backup') throw new RangeError('primary-backup has no archive');
+  await new ArchiveRun(simulation, plan, plan.engine, steps).execute();
+  const { time, trace, counters, network, violation } = simulation;
+  counters.add('messages delivered', network.counts.delivered);
+  return {
+    plan,
+    verdict: violation ? { kind: 'failed', ...violation } : { kind: 'passed' },
+    traceHash: trace?.digest() ?? '',
+    steps: time.steps,
+    simulatedMs: time.nowMs,
+    tally: counters.toObject(),
+    history: [],
+  };
 }
 
 /** A phase exceeded its time limit. */

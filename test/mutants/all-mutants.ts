@@ -1,5 +1,6 @@
 import { agreementMutants } from './agreement.js';
 import { apiMutants } from './api.js';
+import { archiveMutants } from './archive.js';
 import { batchMutants } from './batches.js';
 import { durabilityMutants } from './durability.js';
 import { fastPathMutants } from './fast-paths.js';
@@ -36,4 +37,5 @@ export const mutants: readonly Mutant[] = [
   ...shardMutants,
   ...batchMutants,
   ...operationMutants,
+  ...archiveMutants,
 ];

@@ -22,6 +22,8 @@ export interface Mutant {
   /** Replicas to simulate, if the bug hardly ever shows with three. */
   readonly replicas?: number;
   readonly groups?: number;
+  /** Whether backups and restores are simulated. */
+  readonly archive?: boolean;
   /** Whether impossible messages are sent in the name of the replicas. */
   readonly hasImpostor?: boolean;
   /** Whether the voters change in every seed; by default in none. */

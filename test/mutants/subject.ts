@@ -51,6 +51,7 @@ async function runSeed(mutant: Mutant, seed: number) {
     engine,
     replicas,
     groups: mutant.groups,
+    archive: mutant.archive,
     seed,
     hasImpostor,
     changesMembers,

@@ -59,6 +59,11 @@ const simOptions = (): Option[] => [
     'simulate this many groups, among which keys move',
     integer(2, 30),
   ).conflicts(['totals', 'page']),
+  new Option('--archive', 'simulate backups and the archive, and compare restores with a model').conflicts([
+    'totals',
+    'record',
+    'page',
+  ]),
   valueOption('--operations <count>', 'client operations per seed', integer(1, mostOperations)).default(
     defaultOperations,
   ),

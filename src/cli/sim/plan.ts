@@ -14,6 +14,7 @@ export interface SimFlags {
   readonly from: number;
   readonly replicas: number;
   readonly groups?: number;
+  readonly archive?: boolean;
   readonly operations: number;
   readonly steps?: number;
   readonly faults?: readonly number[];
@@ -27,7 +28,7 @@ export interface SimFlags {
 }
 
 /** Size of each simulation. */
-export type SimulationSize = Pick<SeedRequest, 'replicas' | 'groups' | 'operations' | 'steps'>;
+export type SimulationSize = Pick<SeedRequest, 'replicas' | 'groups' | 'archive' | 'operations' | 'steps'>;
 
 export interface SeedsPlan {
   readonly kind: 'seeds';
@@ -52,14 +53,18 @@ export type SimPlan =
 
 /** @throws CommandFailure if the flags conflict */
 export async function simPlan(flags: SimFlags): Promise<SimPlan> {
-  const { engine, seed, seeds: count, from, replicas, groups, operations, steps, record } = flags;
+  const { engine, seed, seeds: count, from, replicas, groups, archive, operations, steps, record } = flags;
   if (flags.totals !== undefined) return { kind: 'totals', file: flags.totals };
-  if (groups !== undefined && engine === 'primary-backup')
-    throw wrongUsage('--groups needs a voting engine: use --engine paxos or omnipaxos');
+  const needsVoting = groups !== undefined || archive === true;
+  if (needsVoting && engine === 'primary-backup')
+    throw wrongUsage(
+      `${archive ? '--archive' : '--groups'} needs a voting engine: use --engine paxos or omnipaxos`,
+    );
   const size = {
     replicas,
     operations,
     ...(groups === undefined ? {} : { groups }),
+    ...(archive && { archive }),
     ...(steps === undefined ? {} : { steps }),
   };
   if (seed !== undefined) return await seedPlan(flags, seed, size);
@@ -72,7 +77,7 @@ export async function simPlan(flags: SimFlags): Promise<SimPlan> {
   await requireWritable('--record', record);
   return {
     kind: 'seeds',
-    engines: engine === allEngines ? (groups === undefined ? simulatedEngines : votingEngines) : [engine],
+    engines: engine === allEngines ? (needsVoting ? votingEngines : simulatedEngines) : [engine],
     from,
     count,
     size,

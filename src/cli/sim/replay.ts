@@ -20,6 +20,7 @@ export function replayCommand(request: RunOptions): string {
     ...(replicas === defaultReplicas ? [] : [`--replicas ${replicas}`]),
     ...(operations === defaultOperations ? [] : [`--operations ${operations}`]),
     ...(groups === undefined ? [] : [`--groups ${groups}`]),
+    ...(request.archive === true ? ['--archive'] : []),
     ...(steps === undefined ? [] : [`--steps ${steps}`]),
     ...(onlyFaults === undefined ? [] : [`--faults ${onlyFaults.join(',') || noFaults}`]),
   ].join(' ');

@@ -75,7 +75,10 @@ export function engineReport(
   // A failed seed ends early, and an interrupted run is incomplete.
   const checksCoverage = !wasInterrupted && size.steps === undefined && totals.failed.length === 0;
   const isDefault =
-    size.groups === undefined && size.replicas === defaultReplicas && size.operations === defaultOperations;
+    size.groups === undefined &&
+    size.archive !== true &&
+    size.replicas === defaultReplicas &&
+    size.operations === defaultOperations;
   const missed = checksCoverage
     ? [...missingActivity(totals), ...(isDefault ? missedCoverage(totals) : [])]
     : [];

@@ -10,6 +10,7 @@ export const seedRequest = z.object({
   seed: z.number(),
   replicas: z.number(),
   groups: z.number().optional(),
+  archive: z.boolean().optional(),
   operations: z.number(),
   /** Ends the simulation after this many events. */
   steps: z.number().optional(),

@@ -200,6 +200,12 @@ export class VotingCluster implements SimulatedCluster, Operator {
     }
   }
 
+  /** Ends all replicas and empties their disks. They can then be started as a cluster with the same id. */
+  wipe(): void {
+    for (const machine of this.machines) machine.reinstall();
+    this.#period = this.#beginPeriod({ initial: [] }, this.#period.clusterId);
+  }
+
   /** The replica that runs on a machine; undefined while it starts or is down. */
   replicaOn(machine: Machine): Replica | undefined {
     return replicaOf(this.#hostOf(machine))?.replica;
@@ -290,10 +296,13 @@ export class VotingCluster implements SimulatedCluster, Operator {
     return `${this.#options.group?.namePrefix ?? ''}simulated-${this.#periods.length + 1}`;
   }
 
-  #beginPeriod(start: Pick<Period, 'initial' | 'revisionBump'>): VotingPeriod {
+  #beginPeriod(
+    start: Pick<Period, 'initial' | 'revisionBump'>,
+    clusterId = this.#nextClusterId,
+  ): VotingPeriod {
     const period = new VotingPeriod(this.#simulation, {
       ...start,
-      clusterId: this.#nextClusterId,
+      clusterId,
       engine: this.engine,
       members: this.#members,
       changeDistanceSlots,
@@ -344,7 +353,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       },
       helloIntervalMs,
       roundTimeoutMs,
-      electionTimeoutMs,
+      electionTimeoutMs: this.#options.electionTimeoutMs ?? electionTimeoutMs,
       clock: process.clock,
       random,
       logger: recordingLogger(recording, host.machine.host, logger),

@@ -32,6 +32,8 @@ export interface VotingClusterOptions extends Pick<
   readonly logLimits: LogLimits;
   readonly segmentBytes: number;
   readonly reads: ReadPath;
+  /** Default: 100. With a longer one, fewer heartbeats must be simulated. */
+  readonly electionTimeoutMs?: number;
   readonly diskLatency: DiskLatency;
   /** Whether the replicas have no access file, so that the users of the Auth API decide. */
   readonly enablesAuth?: boolean;

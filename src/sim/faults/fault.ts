@@ -37,7 +37,21 @@ export type Fault = {
  */
 export type CrashMoment = 'at-once' | 'syncing' | 'sending' | 'replying';
 
+export type ArchiveEvent =
+  | 'crash'
+  | 'power cut'
+  | 'pause'
+  | 'isolation'
+  | 'wipe of the cluster'
+  | 'step of the wall clock'
+  | 'lost file'
+  | 'emptied directory'
+  | 'replaced directory'
+  | 'full directory';
+
 export type FaultKind =
+  /** The only kind in a run with the archive; see `archive/nemesis.ts`. */
+  | { readonly kind: 'archive'; readonly event: ArchiveEvent }
   | { readonly kind: 'partition'; readonly shape: PartitionShape; readonly victim: Victim }
   | { readonly kind: 'degraded-network'; readonly conditions: NetworkConditions }
   /** Drops or delays all messages with this name. */
@@ -87,6 +101,8 @@ export function describeFault(fault: Fault): string {
 
 function describeKind(fault: FaultKind): string {
   switch (fault.kind) {
+    case 'archive':
+      return fault.event;
     case 'partition':
       return `${fault.shape} partition${describeVictim(fault.victim)}`;
     case 'degraded-network': {

@@ -132,6 +132,8 @@ export class Nemesis {
         this.#hasChangedMembers = true;
         this.#endFault(fault, cluster.operator?.changeMembers() ?? (() => undefined));
         return true;
+      case 'archive':
+        return false;
       case 'upgrade':
         return this.#upgrade(fault.durationMs);
       default:
@@ -149,6 +151,7 @@ export class Nemesis {
           | 'message-interference'
           | 'session-flood'
           | 'upgrade'
+          | 'archive'
           | 'change-members';
       }
     >,

@@ -99,6 +99,7 @@ export function faultNote(injected: Fault, host = ''): Note | undefined {
         `${injected.count} more clients open sessions.`,
         'The number of sessions is limited, so the oldest ones expire.',
       );
+    case 'archive':
     case 'restore':
     case 'partition':
     case 'crash':

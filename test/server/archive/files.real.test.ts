@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { Changes, Frame } from '../../../gen/synod/archive/v1/archive.js';
 import { saveAsEtcd } from '../../../src/etcd-data/save.js';
 import { realClock } from '../../../src/nodejs/clock.js';
@@ -87,6 +87,33 @@ describe('the files of an archive', () => {
       const { highestRevision, problems } = await Archive.open(directory.path);
       expect([highestRevision, problems], `${length}`).to.deep.equal([length < record.length ? 4 : 5, []]);
     }
+  });
+
+  it('end before zeros, wherever they begin, unless something follows them', async () => {
+    const [record] = frame(2000, [5]);
+    const { path } = (await listFiles(directory.path, suffixes.revisions))[0]!;
+    const intact = readFileSync(path);
+    for (let length = 0; length <= record.length; length += 1) {
+      const torn = Buffer.concat([intact, record.subarray(0, length), Buffer.alloc(4096)]);
+      writeFileSync(path, torn);
+      const { highestRevision, problems } = await Archive.open(directory.path);
+      expect([highestRevision, problems], `${length}`).to.deep.equal([length < record.length ? 4 : 5, []]);
+      writeFileSync(path, Buffer.concat([torn, record]));
+      expect((await Archive.open(directory.path)).problems.join()).to.include('damaged');
+    }
+  });
+
+  it('do not continue across a lost file that has no revisions', async () => {
+    const path = pathOf(directory.path, owner, await appender.beginFile(), suffixes.revisions);
+    await appender.append(
+      ...frame(2000, [], { through: 4, leases: [{ id: '9', ttlSeconds: 60, grant: 0 }] }),
+    );
+    await appender.beginFile();
+    await appender.append(...frame(3000, [5]));
+    rmSync(path);
+    const archive = await Archive.open(directory.path);
+    expect(await archive.find({ revision: 5 })).to.equal(undefined);
+    expect(archive.problems.join()).to.include('records at revision 4 are missing');
   });
 
   it('assign no revision to a time at which the replica was down or behind', async () => {

@@ -1,0 +1,168 @@
+import { expect } from 'chai';
+import { Archive } from '../../src/server/archive/archive.js';
+import type { BackupOptions } from '../../src/server/backups.js';
+import { ArchivedCluster } from '../../src/sim/archive/cluster.js';
+import { backupDirectory } from '../../src/sim/archive/files.js';
+import { Savers } from '../../src/sim/archive/savers.js';
+import { Simulation } from '../../src/sim/core/simulation.js';
+import { drawPlan } from '../../src/sim/plan.js';
+
+const hourMs = 3_600_000;
+const yearMs = 365 * 24 * hourMs;
+
+/** One simulated replica with a slow client, shortly after its first backup. */
+async function started(options: Partial<BackupOptions> = {}) {
+  const plan = drawPlan({ engine: 'paxos', seed: 1, replicas: 1, operations: 50, archive: true });
+  const log: string[] = [];
+  const simulation = new Simulation({
+    ...plan,
+    clockDrift: 0,
+    onTraceLine: (line) => line.includes(' logs ') && log.push(line),
+  });
+  const savers = new Savers(simulation);
+  Object.assign(savers.options, { intervalMs: hourMs, keep: 3 }, options);
+  const cluster = new ArchivedCluster(simulation, plan, 'paxos', savers);
+  const { files } = savers;
+  async function pass(ms: number) {
+    await Promise.resolve();
+    for (const endMs = simulation.time.nowMs + ms; simulation.time.nowMs < endMs;) await simulation.step();
+  }
+  function restart(changes: Partial<BackupOptions> = {}) {
+    cluster.machines[0]!.endProcess('kill');
+    Object.assign(savers.options, changes);
+    cluster.boot(cluster.machines[0]!);
+  }
+  async function damage(path: string) {
+    const file = await files.reader.open(path);
+    await file.write(Buffer.from('damage'), 0, 6, (await file.stat()).size - 8);
+  }
+  cluster.beginHistory();
+  await pass(3000);
+  return {
+    savers,
+    cluster,
+    files,
+    pass,
+    restart,
+    damage,
+    backups: () => savers.running[0]!.backups,
+    paths: (suffix = '.db') => files.paths.filter((path) => path.endsWith(suffix)),
+    logged: (event: string) => log.filter((line) => line.includes(`logs ${event}`)),
+    archive: () => Archive.open(backupDirectory, files.reader),
+  };
+}
+
+type Started = Awaited<ReturnType<typeof started>>;
+
+describe('the backups of a replica', function () {
+  this.timeout(30_000);
+
+  const losses: Record<string, (run: Started) => void> = {
+    'all files': ({ files }) => files.paths.forEach((path) => files.lose(path)),
+    'the backup': ({ files, paths }) => files.lose(paths()[0]!),
+    'the open file': ({ files, paths }) => files.lose(paths('.revisions').at(-1)!),
+    'the directory, which a copy replaces': ({ files }) => files.replaceByCopy(),
+  };
+  for (const [name, lose] of Object.entries(losses))
+    it(`recover from the loss of ${name}`, async () => {
+      const run = await started();
+      lose(run);
+      await run.pass(8000);
+      expect(run.logged('backup-lost')).to.have.length(1);
+      expect(run.logged('backup-saved')).to.have.length(2);
+      const { timeMs, revision } = run.backups().restorable!;
+      expect(timeMs).to.be.closeTo(run.savers.wallClockMs(), 1500);
+      expect(await (await run.archive()).find({ timeMs })).to.include({ revision });
+    });
+
+  for (const archive of [true, false]) {
+    const mode = archive ? 'with the archive' : 'without the archive';
+
+    it(`report nothing as restorable until a lost backup is replaced, ${mode}`, async () => {
+      const { files, paths, pass, backups } = await started({ archive });
+      files.lose(paths()[0]!);
+      files.capacityBytes = 0;
+      await pass(4000);
+      expect(backups()).to.include({
+        lastMs: 0,
+        restorable: undefined,
+        trouble: 'the backup directory is full',
+      });
+      files.capacityBytes = Infinity;
+      await pass(5000);
+      expect([paths().length, backups().trouble]).to.deep.equal([1, '']);
+    });
+
+    it(`keep their schedule across a restart, unless the newest is damaged, ${mode}`, async () => {
+      const { paths, pass, restart, damage } = await started({ archive });
+      restart();
+      await pass(3000);
+      expect(paths()).to.have.length(1);
+      await damage(paths()[0]!);
+      restart();
+      await pass(3000);
+      expect(paths()).to.have.length(2);
+    });
+
+    it(`are dated and pruned correctly after one with the clock a year ahead, ${mode}`, async () => {
+      const run = await started({ archive, intervalMs: 2000, keep: 2 });
+      run.savers.wallClockOffsetMs = yearMs;
+      await run.pass(2500);
+      expect(run.paths().join()).to.include('-2028-');
+      run.savers.wallClockOffsetMs = 0;
+      run.restart();
+      await run.pass(6000);
+      expect(run.backups().lastMs).to.be.closeTo(run.savers.wallClockMs(), 3000);
+      expect(run.files.paths.join()).not.to.include('-2028-');
+    });
+  }
+
+  it('report revisions without a backup as a problem', async () => {
+    const { files, paths, archive, pass } = await started({ intervalMs: 5000 });
+    await pass(5000);
+    expect((await archive()).problems).to.deep.equal([]);
+    for (const path of paths()) {
+      files.lose(path);
+      expect((await archive()).problems.join()).to.match(
+        /cannot be restored, because the backup for .* is missing/,
+      );
+    }
+    await pass(5000);
+    expect((await archive()).problems).to.deep.equal([]);
+  });
+
+  it('make room on a full disk, but not at the cost of an earlier history', async () => {
+    const { files, paths, cluster, pass, restart, logged } = await started({ intervalMs: 1000, keep: 24 });
+    cluster.wipe();
+    const earlier = [...paths(), ...paths('.revisions')];
+    await pass(6000);
+    files.capacityBytes = files.usedBytes;
+    await pass(3000);
+    const { length } = logged('backup-saved');
+    restart({ keep: 1 });
+    await pass(3000);
+    expect(logged('backup-saved')).to.have.length.above(length);
+    expect(files.paths).to.include.members(earlier);
+  });
+
+  it('keep the last one on a full disk, and say what to do', async () => {
+    const { files, paths, pass, logged } = await started({ intervalMs: 1000, keep: 2 });
+    files.capacityBytes = 0;
+    await pass(500);
+    const last = paths().at(-1);
+    await pass(4000);
+    expect(paths()).to.deep.equal([last]);
+    expect(logged('backup-failed').at(-1)).to.include('enlarge the disk');
+  });
+
+  it('keep the last intact one beyond the retention', async () => {
+    const { files, paths, pass, restart, damage } = await started({ intervalMs: 1000, keep: 24 });
+    await pass(2000);
+    restart({ keep: 1 });
+    const saved = paths();
+    await damage(saved.at(-1)!);
+    files.capacityBytes = 0;
+    await pass(4000);
+    expect(paths()).to.deep.equal(saved.slice(-2));
+  });
+});
