@@ -169,6 +169,15 @@ describe('an archive of revisions', () => {
       }
     }));
 
+  it('shows the latest restorable moment in the status', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
+      const { revision } = (await etcdAt(groups)(1).put(put('key', ''))).header!;
+      const line = new RegExp(`^Restorable through .*, revision ${revision} \\(replica 1\\)`, 'm');
+      await eventually('the status has the revision', async () =>
+        line.test((await runCommandLine(['status', '--endpoints', groups.endpoints(1)[0]!])).stdout),
+      );
+    }));
+
   it('reports a gap, and begins a new chain with a backup', () => {
     let isOn = true;
     return Groups.with({ groups: 1, optionsOf: () => (isOn ? archiving() : {}) }, async (groups) => {
