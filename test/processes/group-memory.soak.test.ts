@@ -2,7 +2,14 @@ import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KVService, type RangeRequest } from '../../gen/etcdserverpb/rpc.js';
+import {
+  KVService,
+  WatchCreateRequest,
+  WatchService,
+  type RangeRequest,
+  type WatchRequest,
+  type WatchResponse,
+} from '../../gen/etcdserverpb/rpc.js';
 import { KVServiceService as texts } from '../../gen/synod/kv/v1/kv.js';
 import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
@@ -21,6 +28,18 @@ const value = 'v'.repeat(1_000_000);
 const largeKey = (index: number) => `t/b/large/${100 + index}`;
 const spreadLarge = range('t/a/', largeKey(30));
 const spreadSmall = range('t/b/small/', 't0', { sortOrder: 2 });
+
+const watchOf = (key: string, end: string, startRevision = 0n): WatchRequest => ({
+  requestUnion: {
+    $case: 'createRequest',
+    value: {
+      ...WatchCreateRequest.decode(Buffer.alloc(0)),
+      key: Buffer.from(key),
+      rangeEnd: Buffer.from(end),
+      startRevision,
+    },
+  },
+});
 
 describe('reads of other groups, at replicas with a heap of 256 MiB', function () {
   this.timeout(3 * hangLimitMs);
@@ -56,7 +75,13 @@ describe('reads of other groups, at replicas with a heap of 256 MiB', function (
         '--cluster-id',
         `group-${index}`,
       ];
-      const flags = ['--data-dir', join(directory.path, `${index}`), '--max-txn-ops', '2000'];
+      const flags = [
+        '--data-dir',
+        join(directory.path, `${index}`),
+        '--max-txn-ops',
+        '2000',
+        '--keep-history',
+      ];
       return new RunningCommand(['serve', ...identity, ...flags], {
         NODE_OPTIONS: '--max-old-space-size=256',
       });
@@ -133,7 +158,27 @@ describe('reads of other groups, at replicas with a heap of 256 MiB', function (
       expect(new Set(lengths)).to.deep.equal(new Set([length]));
     });
 
+  it('pass one long value on to 700 watches', async () => {
+    const counts = { created: 0, events: 0 };
+    let broken: Error | undefined;
+    const stream = clients[0]!.watch().on('error', (error) => (broken = error));
+    stream.on('data', ({ created, events }: WatchResponse) => {
+      counts.created += Number(created);
+      counts.events += events.length;
+    });
+    const untilAll = (name: keyof typeof counts) =>
+      until(name, hangLimitMs, () => broken !== undefined || counts[name] === 700 || undefined);
+    for (const _ of numbers(700)) stream.write(watchOf(largeKey(0), ''));
+    await untilAll('created');
+    await clients[1]!.put(put(largeKey(0), value));
+    await untilAll('events');
+    expect(broken).to.equal(undefined);
+    stream.cancel();
+  });
+
   const unread = {
+    'watches of the past': () =>
+      unreadCalls(addresses[0]!, WatchService.watch, watchOf('t/', 't0', 1n), 200, 100),
     'lists over both groups': () => unreadCalls(addresses[0]!, KVService.range, spreadLarge, 100),
     'lists of the other group': () =>
       unreadCalls(addresses[0]!, KVService.range, range(largeKey(0), largeKey(20)), 100),

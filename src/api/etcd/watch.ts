@@ -102,6 +102,12 @@ interface Watch extends Watcher {
   hasGap: boolean;
 }
 
+/** The server counts this much for each response that waits. */
+const shortCopyBytes = 16 * 1024;
+
+const bytesOf = (events: readonly StoreEvent[]): number =>
+  events.reduce((sum, event) => sum + eventBytes(event), 0);
+
 interface Queued {
   readonly request: WatchRequest;
   readonly onTaken: () => void;
@@ -384,7 +390,7 @@ export class WatchStream {
 
   #sendEvents(watch: Watch, events: readonly StoreEvent[], through: number): boolean {
     if (watch.isBusy) return false;
-    if (this.#isFull()) {
+    if (this.#isFull() || this.#postponesCopies(watch, events)) {
       this.#held.add(watch);
       return false;
     }
@@ -404,17 +410,31 @@ export class WatchStream {
     return true;
   }
 
+  /** Events of another group are copies. While the connection is backed up, long ones stay with the feed, which can drop them. */
+  #postponesCopies(watch: Watch, events: readonly StoreEvent[]): boolean {
+    if (this.call.flow?.isBackedUp !== true || this.api.feed.spread?.has(watch) !== true) return false;
+    if (bytesOf(events) <= shortCopyBytes) return false;
+    // The stream has no response in transit, so this one marks its turn.
+    this.#queueResponse(() => undefined, replyOverheadBytes);
+    return true;
+  }
+
   #send(revision: number, fields: Omit<WatchReply, 'header'>): void {
     this.#sendReply({ header: this.api.headers.encodedAt(revision), ...fields });
   }
 
   /** All responses leave in this order. */
   #sendReply(reply: WatchReply, watch?: Watch): void {
-    const bytes =
-      replyOverheadBytes + (reply.events?.reduce((sum, event) => sum + eventBytes(event), 0) ?? 0);
-    this.#unsentBytes += bytes;
     const onSent = reply.events === undefined ? this.#throttle.begin() : undefined;
-    const encode = (): Uint8Array | undefined => this.#encode(reply, watch);
+    this.#queueResponse(
+      () => this.#encode(reply, watch),
+      replyOverheadBytes + bytesOf(reply.events ?? []),
+      onSent,
+    );
+  }
+
+  #queueResponse(encode: () => Uint8Array | undefined, bytes: number, onSent?: () => void): void {
+    this.#unsentBytes += bytes;
     this.#outbox.send(encode, () => {
       this.#unsentBytes -= bytes;
       onSent?.();

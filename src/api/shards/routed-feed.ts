@@ -5,12 +5,14 @@ import { spanOf } from '../../state/shards/spans.js';
 import { WatchFeed, type Watcher, type WatchSource, type WatchStart } from '../etcd/watch-feed.js';
 import { highestRevision, type GroupQueries } from './queries.js';
 import { SpreadWatch } from './spread-watch.js';
+import { WatchCopies } from './watch-copies.js';
 
 const retryMs = 200;
 
 /** Feeds watchers from the local history while this group serves their keys, and from then on from their owners. */
 export class RoutedFeed extends WatchFeed implements WatchSource {
   readonly spread = new Map<Watcher, SpreadWatch>();
+  readonly #copies: WatchCopies;
   #holdings: object | undefined;
 
   constructor(
@@ -18,6 +20,7 @@ export class RoutedFeed extends WatchFeed implements WatchSource {
     ...base: ConstructorParameters<typeof WatchFeed>
   ) {
     super(...base);
+    this.#copies = new WatchCopies(this.settings.pageBytes, queries.local.clock);
   }
 
   /** The longest time for which an event has waited for another group. */
@@ -63,7 +66,7 @@ export class RoutedFeed extends WatchFeed implements WatchSource {
     super.delete(watcher);
     if (watcher.onMoved !== undefined) watcher.onMoved();
     else {
-      this.spread.set(watcher, new SpreadWatch(this.queries, watcher));
+      this.spread.set(watcher, new SpreadWatch(this.queries, watcher, this.#copies));
       this.add(watcher);
     }
   }

@@ -17,6 +17,7 @@ import { movedVersion } from '../../state/shards/pieces.js';
 import { keyRangeOf, partsIn, type Span } from '../../state/shards/spans.js';
 import { ChangesCompacted, cursorAt, type Page } from '../etcd/large-revision.js';
 import type { Watcher, WatchFeed } from '../etcd/watch-feed.js';
+import { eventBytes, versionBytes } from '../etcd/watch-wire.js';
 
 /** Half of the time after which a stream between groups gives up a call. */
 const pollLimitMs = 5000;
@@ -67,7 +68,15 @@ export class SpanChanges {
     const polled = servesSince(this.local.sharding, keyRangeOf(served.span), request.fromRevision)
       ? await this.#pollFeed(served.span, request, signal)
       : await this.#pollMoved(served, request);
-    return toWire(polled, request.hasPrevious);
+    const { limitBytes = Infinity, hasPrevious } = request;
+    const bytes = polled.events.reduce(
+      (sum, event) => sum + (hasPrevious ? eventBytes(event) : versionBytes(event.change)),
+      0,
+    );
+    const [first] = polled.events;
+    if (first === undefined || bytes <= limitBytes) return toWire(polled, hasPrevious);
+    const longRevision = revisionOf(first.change);
+    return { revision: longRevision - 1, longRevision };
   }
 
   /** @throws ReadExpired if the keys have moved since the cursor was returned */

@@ -9,15 +9,20 @@ import { batchLimitBytes, type Watcher } from '../etcd/watch-feed.js';
 import { eventBytes } from '../etcd/watch-wire.js';
 import type { GroupQueries } from './queries.js';
 import { eventsFor, SpreadRevisions, type Announced } from './spread-revision.js';
+import type { WatchCopies } from './watch-copies.js';
+
+type PollKind = 'waiting' | 'urgent' | 'long';
 
 /** The part of a watch that one group serves. */
 interface Source {
   readonly place: Place;
   /** The group has closed this revision, and all changes through it have arrived. */
   through: number;
+  /** If this is above `through`, its next events have this revision, and were too long for a usual poll. */
+  longRevision: number;
   /** It must report its revision for a request for progress. */
   isAsked: boolean;
-  readonly polls: Set<'waiting' | 'urgent'>;
+  readonly polls: Set<PollKind>;
   failedMs: number | undefined;
 }
 
@@ -47,9 +52,17 @@ export class SpreadWatch {
   constructor(
     private readonly queries: GroupQueries,
     private readonly watcher: Watcher,
+    private readonly copies: WatchCopies,
   ) {
     for (const place of queries.placesOf(spanOf(watcher.range)))
-      this.#sources.add({ place, through: 0, isAsked: false, polls: new Set(), failedMs: undefined });
+      this.#sources.add({
+        place,
+        through: 0,
+        longRevision: 0,
+        isAsked: false,
+        polls: new Set(),
+        failedMs: undefined,
+      });
   }
 
   resume(): void {
@@ -60,6 +73,22 @@ export class SpreadWatch {
   close(): void {
     this.#closed.abort();
     this.#sources.clear();
+    this.copies.setHeld(this, 0);
+  }
+
+  /** Goes back to before the first event that it holds. */
+  dropHeld(): void {
+    const first = this.#held[0]?.change.modRevision ?? Infinity;
+    this.#held = [];
+    this.#announced.length = countBefore(this.#announced, ({ cursor }) => cursor.revision < first);
+    this.#heldBytes = this.#announced.length * batchLimitBytes;
+    this.copies.setHeld(this, 0);
+    // The responses to open polls would leave a gap, and are ignored with their sources.
+    for (const source of [...this.#sources].filter(({ through }) => through >= first)) {
+      this.#sources.delete(source);
+      this.#sources.add({ ...source, through: first - 1, longRevision: first, polls: new Set() });
+    }
+    this.queries.local.clock.timer(0, () => this.#proceed());
   }
 
   /** Calls back with a revision through which the watcher has received everything, once each group has reported. */
@@ -75,7 +104,10 @@ export class SpreadWatch {
     const sources = [...this.#sources];
     const through = Math.min(...sources.map((source) => source.through));
     this.#deliver(through);
+    if (this.#sources.size > 0)
+      this.copies.setHeld(this, this.#heldBytes - this.#announced.length * batchLimitBytes);
     const wanted = Math.max(
+      ...sources.map(({ longRevision }) => longRevision),
       this.#held.at(-1)?.change.modRevision ?? 0,
       this.#announced.at(-1)?.cursor.revision ?? 0,
     );
@@ -87,8 +119,10 @@ export class SpreadWatch {
       this.#onProgress = undefined;
     }
     for (const source of sources) {
-      if (this.#heldBytes >= heldLimitBytes && source.through > through) continue;
-      if (source.isAsked || source.through < wanted) void this.#poll(source, 'urgent', wanted);
+      const isLong = source.longRevision > source.through;
+      if ((isLong || this.#heldBytes >= heldLimitBytes) && source.through > through) continue;
+      if (isLong) void this.#poll(source, 'long', wanted);
+      else if (source.isAsked || source.through < wanted) void this.#poll(source, 'urgent', wanted);
       else void this.#poll(source, 'waiting', 0);
     }
   }
@@ -129,7 +163,7 @@ export class SpreadWatch {
     }
   }
 
-  async #poll(source: Source, kind: 'waiting' | 'urgent', closed: number): Promise<void> {
+  async #poll(source: Source, kind: PollKind, closed: number): Promise<void> {
     if (source.polls.has(kind)) return;
     source.polls.add(kind);
     const { queries, watcher } = this;
@@ -141,9 +175,18 @@ export class SpreadWatch {
       waits: kind === 'waiting',
       takesCursor: watcher.large !== undefined,
     };
-    const response = await queries
-      .askAt(source.place, closed, { $case: 'changes', value }, this.#closed)
-      .catch((error: unknown) => this.#replace(source, error));
+    const ask = (limitBytes?: number): Promise<SpanResponse> =>
+      queries.askAt(
+        source.place,
+        closed,
+        { $case: 'changes', value: { ...value, limitBytes } },
+        this.#closed,
+      );
+    const asked =
+      kind === 'long'
+        ? this.copies.longPoll(source.place.group, this.#closed, ask)
+        : this.copies.shortPoll(ask);
+    const response = await asked.catch((error: unknown) => this.#replace(source, error));
     if (response !== undefined && this.#sources.has(source)) {
       if (isAsked) source.isAsked = false;
       this.#take(source, response, value.fromRevision);
@@ -176,6 +219,7 @@ export class SpreadWatch {
     }
     if (events.length > 0) this.#held.sort((one, other) => revisionOf(one) - revisionOf(other));
     source.through = Math.max(source.through, revision);
+    source.longRevision = Math.max(source.longRevision, response.longRevision ?? 0);
     source.failedMs = undefined;
   }
 

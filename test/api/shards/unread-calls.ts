@@ -7,9 +7,10 @@ export function unreadCalls<Request>(
   stub: Stub<Request, unknown>,
   request: NoInfer<Request>,
   count: number,
+  initialWindowSize = 0,
 ) {
   const session = connect(`http://${address}`, {
-    settings: { initialWindowSize: 0 },
+    settings: { initialWindowSize },
     peerMaxConcurrentStreams: count,
   });
   session.on('error', () => undefined);

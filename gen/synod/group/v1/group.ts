@@ -205,7 +205,11 @@ export interface SpanRequest_Changes {
   /** Without changes, the response comes after some seconds. */
   waits: boolean;
   /** The response may have a cursor in place of the events of its last revision. */
-  takesCursor?: boolean | undefined;
+  takesCursor?:
+    | boolean
+    | undefined;
+  /** Longer events are only announced, by long_revision. Earlier releases ignore it. */
+  limitBytes?: number | undefined;
 }
 
 export interface SpanRequest_Events {
@@ -236,7 +240,11 @@ export interface SpanResponse {
   /** For a page without values: the size of each. For events: that of each change, and of the version before it or 0. */
   valueBytes: number[];
   /** For changes and events: present if a large revision has events that this response lacks. */
-  cursor?: RevisionCursor | undefined;
+  cursor?:
+    | RevisionCursor
+    | undefined;
+  /** For changes: the revision of the next events, if they exceed limit_bytes. */
+  longRevision?: number | undefined;
 }
 
 export interface SpanResponse_Event {
@@ -1359,7 +1367,7 @@ export const SpanRequest: MessageFns<SpanRequest> = {
 };
 
 function createBaseSpanRequest_Changes(): SpanRequest_Changes {
-  return { fromRevision: 0, hasPrevious: false, waits: false, takesCursor: undefined };
+  return { fromRevision: 0, hasPrevious: false, waits: false, takesCursor: undefined, limitBytes: undefined };
 }
 
 export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
@@ -1375,6 +1383,9 @@ export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
     }
     if (message.takesCursor !== undefined) {
       writer.uint32(32).bool(message.takesCursor);
+    }
+    if (message.limitBytes !== undefined) {
+      writer.uint32(40).uint64(message.limitBytes);
     }
     return writer;
   },
@@ -1422,6 +1433,14 @@ export const SpanRequest_Changes: MessageFns<SpanRequest_Changes> = {
             }
 
             message.takesCursor = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -1609,7 +1628,15 @@ export const RunningBackup: MessageFns<RunningBackup> = {
 };
 
 function createBaseSpanResponse(): SpanResponse {
-  return { revision: 0, compactRevision: undefined, events: [], keys: [], valueBytes: [], cursor: undefined };
+  return {
+    revision: 0,
+    compactRevision: undefined,
+    events: [],
+    keys: [],
+    valueBytes: [],
+    cursor: undefined,
+    longRevision: undefined,
+  };
 }
 
 export const SpanResponse: MessageFns<SpanResponse> = {
@@ -1635,6 +1662,9 @@ export const SpanResponse: MessageFns<SpanResponse> = {
     }
     if (message.cursor !== undefined) {
       RevisionCursor.encode(message.cursor, writer.uint32(98).fork()).join();
+    }
+    if (message.longRevision !== undefined) {
+      writer.uint32(104).uint64(message.longRevision);
     }
     return writer;
   },
@@ -1708,6 +1738,14 @@ export const SpanResponse: MessageFns<SpanResponse> = {
             }
 
             message.cursor = RevisionCursor.decode(reader, reader.uint32());
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.longRevision = longToNumber(reader.uint64());
             continue;
           }
         }

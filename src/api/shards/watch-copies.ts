@@ -1,0 +1,71 @@
+/**
+ * Each watch of another group's keys gets its own copy of the events, so one put could reach a replica a thousand times at once. The more
+ * polls are open, the shorter their responses must be. Longer ones are fetched a few at a time, and events that cannot be passed on yet are
+ * dropped beyond a limit, to be fetched again.
+ */
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock } from '../../runtime/clock.js';
+import { CopyPool, CopyShare } from './copy-memory.js';
+
+/** These sizes are in pages of the watch settings. */
+const pagesOf = { openPolls: 64, shortestPoll: 1 / 16, heldEvents: 256 } as const;
+const longPollsOfGroup = 8;
+
+interface Holder {
+  dropHeld(): void;
+}
+
+export class WatchCopies {
+  /** A group that is down must not take the turns of the others. */
+  readonly #turns = new Map<number, CopyPool>();
+  /** The watch whose events have not changed for longest comes first. */
+  readonly #holders = new Map<Holder, number>();
+  #heldBytes = 0;
+  #openPolls = 0;
+
+  constructor(
+    private readonly pageBytes: number,
+    private readonly clock: Clock,
+  ) {}
+
+  async shortPoll<Response>(ask: (limitBytes: number) => Promise<Response>): Promise<Response> {
+    this.#openPolls += 1;
+    const pages = Math.max(pagesOf.shortestPoll, pagesOf.openPolls / this.#openPolls);
+    try {
+      return await ask(Math.ceil(pages * this.pageBytes));
+    } finally {
+      this.#openPolls -= 1;
+    }
+  }
+
+  /** @param ask must not wait for new changes */
+  async longPoll<Response>(
+    group: number,
+    signal: CancelSignal,
+    ask: () => Promise<Response>,
+  ): Promise<Response> {
+    const turns = this.#turns.get(group) ?? new CopyPool(longPollsOfGroup, this.clock);
+    this.#turns.set(group, turns);
+    const turn = new CopyShare(() => turns, signal, signal);
+    try {
+      await turn.waitFor(1);
+      return await ask();
+    } finally {
+      turn.end();
+    }
+  }
+
+  /** Records what a watch holds now, and makes others drop their events if that is too much. */
+  setHeld(holder: Holder, bytes: number): void {
+    const earlierBytes = this.#holders.get(holder) ?? 0;
+    if (bytes === earlierBytes) return;
+    this.#heldBytes += bytes - earlierBytes;
+    this.#holders.delete(holder);
+    if (bytes > earlierBytes)
+      for (const other of this.#holders.keys()) {
+        if (this.#heldBytes <= pagesOf.heldEvents * this.pageBytes) break;
+        other.dropHeld();
+      }
+    if (bytes > 0) this.#holders.set(holder, bytes);
+  }
+}
