@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { collectBuffersEarly } from './buffer-collector.js';
 
 /** V8 reports its limit with the young generation, which holds no lasting data and can be larger than a small old one. */
 function oldSpaceFlagBytes(): number {
@@ -35,6 +36,8 @@ export function spareAddressBytes(): number {
  * A small heap only doubles, because it would otherwise always reach that limit, and leave a container no page cache.
  */
 export function spaceOutCollections(): void {
+  const isSmall = usableHeapBytes() < 2 ** 29;
+  if (isSmall) collectBuffersEarly();
   if (!process.execArgv.some((flag) => /^--heap.growing.percent/.test(flag)))
-    setFlagsFromString(`--heap-growing-percent=${usableHeapBytes() < 2 ** 29 ? 100 : 300}`);
+    setFlagsFromString(`--heap-growing-percent=${isSmall ? 100 : 300}`);
 }

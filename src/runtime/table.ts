@@ -99,7 +99,7 @@ export class TableBatch {
     return batch.#changeCount;
   }
 
-  /** @param table makes a large batch cheaper, which must then be committed there */
+  /** @param table makes a large batch cheaper, which must then be committed there, and after that nowhere else */
   constructor(private readonly table?: Table) {}
 
   /** Adds a put, and returns the offset in `buffer` at which the caller writes the value. */
@@ -135,18 +135,6 @@ export class TableBatch {
 
   parts(): Buffer[] {
     return this.#end === 0 ? [] : [...this.#full, this.buffer.subarray(0, this.#end)];
-  }
-
-  /** A commit consumes its batch, so a second table needs a copy. */
-  copy(): TableBatch {
-    const copy = new TableBatch();
-    for (const part of this.parts()) copy.#full.push(Buffer.alloc(part.length, part));
-    copy.buffer = copy.#full.pop() ?? copy.buffer;
-    copy.view = dataViewOf(copy.buffer);
-    copy.#end = this.#end;
-    copy.#changeCount = this.#changeCount;
-    copy.bytes = this.bytes;
-    return copy;
   }
 }
 

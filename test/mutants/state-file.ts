@@ -151,7 +151,13 @@ export const stateFileMutants: readonly Mutant[] = [
     rule: 'R13: a defragmentation receives the commits during its copy',
     engine,
     detectedBy: 'replica/state-file/keeper',
-    edits: [{ file: 'replica/state-file/keeper.js', find: 'if (mirrored)', replace: 'if (false)' }],
+    edits: [
+      {
+        file: 'replica/state-file/keeper.js',
+        find: 'if (copy !== undefined) await copy',
+        replace: 'if (false) await copy',
+      },
+    ],
   },
   {
     name: 'scrub-ignores-the-digest',

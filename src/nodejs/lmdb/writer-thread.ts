@@ -19,6 +19,7 @@ const spares = new Map<WriterThread, NodeJS.Timeout>();
 export class WriterThread {
   #worker: Worker | undefined;
   #sharedCount = 0;
+  readonly #ownParts = new WeakSet<SharedArrayBuffer>();
   readonly #freeParts: SharedArrayBuffer[] = [];
 
   /** Returns a writer for one table, which must `release` it. */
@@ -37,7 +38,9 @@ export class WriterThread {
     if (free !== undefined) return Buffer.from(free);
     if (this.#sharedCount === sharedPartLimit) return undefined;
     this.#sharedCount += 1;
-    return Buffer.from(new SharedArrayBuffer(partLimitBytes));
+    const part = new SharedArrayBuffer(partLimitBytes);
+    this.#ownParts.add(part);
+    return Buffer.from(part);
   }
 
   async commit(path: string, batch: TableBatch): Promise<WriterResponse> {
@@ -55,10 +58,10 @@ export class WriterThread {
     return response;
   }
 
-  /** Takes back the memory of a batch after its last attempt. */
+  /** Takes back its own memory of a batch after its last attempt. */
   recycle(batch: TableBatch): void {
     for (const { buffer } of batch.parts())
-      if (buffer instanceof SharedArrayBuffer) this.#freeParts.push(buffer);
+      if (buffer instanceof SharedArrayBuffer && this.#ownParts.has(buffer)) this.#freeParts.push(buffer);
   }
 
   /** No commit may be running. The next one opens the file again. */

@@ -1,5 +1,5 @@
 import { writeSync } from 'node:fs';
-import { parentPort } from 'node:worker_threads';
+import { MessageChannel, parentPort } from 'node:worker_threads';
 import { crc32 } from 'node:zlib';
 import { bufferOf, dataViewOf } from '../../runtime/bytes.js';
 import { checksumBytes, forEachChange, partLimitBytes } from '../../runtime/table.js';
@@ -48,6 +48,14 @@ function writePart(database: Database, part: Uint8Array): void {
   change.window = copy;
 }
 
+/** What is transferred to a closed port is freed at once. The collector would let 64 MiB of copied parts pile up. */
+const { port1: closedPort } = new MessageChannel();
+closedPort.close();
+
+function free({ buffer }: Uint8Array): void {
+  if (buffer instanceof ArrayBuffer) closedPort.postMessage(undefined, [buffer]);
+}
+
 const received: Uint8Array[] = [];
 let opened: Database | undefined;
 
@@ -57,7 +65,10 @@ function commitReceived(path: string): WriterResponse {
     // The table has the file open, so the size of its map applies.
     const database = (opened ??= openDatabase(path, false, 0, writeKey));
     database.transactionSync(() => {
-      for (const part of parts) writePart(database, part);
+      for (const part of parts) {
+        writePart(database, part);
+        free(part);
+      }
     });
     return null;
   } catch (error) {

@@ -220,21 +220,30 @@ export class StateKeeper {
     }
     const lastValues = commit.takeEarlyValues(true);
     if (lastValues !== undefined) await this.#commitValues(file, lastValues);
-    const copy = this.#copy;
-    const mirrored = copy && commit.batch.copy();
     files.trace?.('state-commit-begun');
-    await file.table.commit(commit.batch);
+    await this.#commitMirrored(file, commit.batch);
     files.trace?.('state-committed');
     files.current = { ...file, through: snapshot.through ?? -1 };
     await this.#betweenSlots(() => commit.complete());
-    if (mirrored) await copy.file.table.commit(mirrored).catch((error: unknown) => (copy.failure = error));
   }
 
   async #commitValues(file: StateFile, values: TableBatch): Promise<void> {
     if (this.#isClosed) throw new ReadExpired();
+    await this.#commitMirrored(file, values);
+  }
+
+  /** A defragmentation gets the batch first, because the current file reuses its memory. */
+  async #commitMirrored(file: StateFile, batch: TableBatch): Promise<void> {
     const copy = this.#copy;
-    await copy?.file.table.commit(values.copy()).catch((error: unknown) => (copy.failure = error));
-    await file.table.commit(values);
+    if (copy !== undefined)
+      await copy.file.table.commit(batch).catch((error: unknown) => (copy.failure = error));
+    try {
+      await file.table.commit(batch);
+    } catch (error) {
+      // The next attempt can have other rows, so the two files would differ.
+      if (copy !== undefined) copy.failure = error;
+      throw error;
+    }
   }
 
   async #move(store: VersionedStore): Promise<void> {

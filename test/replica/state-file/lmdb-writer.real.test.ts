@@ -65,7 +65,7 @@ async function run(path: string, steps: readonly Step[]): Promise<void> {
   let committed = Promise.resolve();
   try {
     for (const { action, changes } of steps) {
-      const [batch, next] = [new TableBatch(table), new Map(rows)];
+      const [batch, next] = [new TableBatch(action === 'commit a copy' ? undefined : table), new Map(rows)];
       for (const {
         key: [start, length],
         value,
@@ -82,7 +82,7 @@ async function run(path: string, steps: readonly Step[]): Promise<void> {
       }
       await committed;
       if (action === 'reopen') table = await table.close().then(() => open(false));
-      else committed = commit(table, action === 'commit' ? batch : batch.copy(), (rows = next));
+      else committed = commit(table, batch, (rows = next));
     }
     await committed;
   } finally {
@@ -91,6 +91,24 @@ async function run(path: string, steps: readonly Step[]): Promise<void> {
 }
 
 describe('the workers of LMDB', () => {
+  it('do not reuse the memory of another table, whose batch they have mirrored', async () => {
+    const directory = await temporaryDirectory();
+    const open = (name: string) =>
+      openLmdbTable(join(directory.path, name), { create: true, readOnly: false, onDamage: () => undefined });
+    const [table, mirror] = [await open('table'), await open('mirror')];
+    const rows = new Map(['a', 'b', 'c', 'd'].map((key) => [key, Buffer.alloc(700_000, key)]));
+    const batch = new TableBatch(table);
+    for (const [key, value] of rows) batch.put(key, value);
+    try {
+      await commit(mirror, batch, rows);
+      mirror.takePart!()!.fill(1, 100);
+      await commit(table, batch, rows);
+    } finally {
+      await Promise.all([table.close(), mirror.close()]);
+      await directory.remove();
+    }
+  });
+
   it('store what a map stores, while two tables commit and reopen at the same time', async () => {
     const steps = fc.array(step, { minLength: 4, maxLength: 8 });
     const property = fc.asyncProperty(fc.tuple(steps, steps), async (tables) => {
