@@ -2,8 +2,14 @@ import type { Clock } from './clock.js';
 
 /** Longest time that a long list blocks the event loop. */
 const sliceMs = 5;
+/** Every paused task continues in the next turn of the event loop, so many of them share this time. */
+const turnMs = 20;
 /** Few, because each item can wait for a page of a state file. */
 const itemsPerCheck = 16;
+
+const pausedCounts = new WeakMap<Clock, number>();
+const pausedAt = (clock: Clock): number => pausedCounts.get(clock) ?? 0;
+const endOfSlice = (clock: Clock): number => clock.now() + Math.min(sliceMs, turnMs / (pausedAt(clock) + 1));
 
 /** Divides long work, so that the replica can vote and answer others meanwhile. */
 export class TimeSlices {
@@ -13,7 +19,7 @@ export class TimeSlices {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#endMs = clock.now() + sliceMs;
+    this.#endMs = endOfSlice(clock);
   }
 
   /** Must be called after each item, with its bytes if they can be many. */
@@ -48,8 +54,11 @@ export class TimeSlices {
 
   /** Yields to the event loop, and begins the next slice. */
   async pause(): Promise<void> {
-    await this.#clock.sleep(0);
-    this.#endMs = this.#clock.now() + sliceMs;
+    const clock = this.#clock;
+    pausedCounts.set(clock, pausedAt(clock) + 1);
+    await clock.sleep(0);
+    pausedCounts.set(clock, pausedAt(clock) - 1);
+    this.#endMs = endOfSlice(clock);
   }
 }
 

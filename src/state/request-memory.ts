@@ -28,27 +28,52 @@ export class MemoryTaken extends Error {
   }
 }
 
-/** A request takes shared memory in steps of this size. The first one is free, so gets and usual pages never wait. */
-const stepBytes = 256 * 1024;
+/** A request takes shared memory in steps of this size. The first one is free, so gets never wait. */
+const stepBytes = 16 * 1024;
+/** Usual pages stay below this size. They have their own pool, so they do not wait for long lists. */
+const pageBytes = 256 * 1024;
+const leastPagePoolBytes = 16 * 2 ** 20;
 /** The header of a string, and its place in a tree. */
 const keyOverheadBytes = 36;
 const pollMs = 20;
 /** A response that its client has not read for this long is cancelled if another request needs its memory. */
 const stallLimitMs = 30_000;
 
+class Pool {
+  readonly holders = new Map<RequestMemory, number>();
+  #usedBytes = 0;
+
+  constructor(readonly limitBytes: number) {}
+
+  /** Gives a request a share of this size in place of its present one, if there is room. */
+  tryTake(holder: RequestMemory, bytes: number): boolean {
+    const usedBytes = this.#usedBytes - (this.holders.get(holder) ?? 0) + bytes;
+    if (usedBytes > this.limitBytes) return false;
+    this.#usedBytes = usedBytes;
+    this.holders.set(holder, bytes);
+    return true;
+  }
+
+  release(holder: RequestMemory): void {
+    this.#usedBytes -= this.holders.get(holder) ?? 0;
+    this.holders.delete(holder);
+  }
+}
+
 /** The memory that the requests of a replica share. */
-export class MemoryBudget {
-  readonly holders = new Set<RequestMemory>();
+export class MemoryBudget extends Pool {
+  readonly #pages: Pool;
 
   constructor(
-    readonly limitBytes: number,
+    limitBytes: number,
     readonly clock: Clock,
-  ) {}
+  ) {
+    super(limitBytes);
+    this.#pages = new Pool(Math.max(leastPagePoolBytes, limitBytes / 4));
+  }
 
-  hasRoom(bytes: number): boolean {
-    let usedBytes = 0;
-    for (const { sharedBytes } of this.holders) usedBytes += sharedBytes;
-    return usedBytes + bytes <= this.limitBytes;
+  poolFor(bytes: number): Pool {
+    return bytes <= pageBytes ? this.#pages : this;
   }
 }
 
@@ -91,7 +116,9 @@ export class RequestMemory {
     this.#bytes += bytes;
     if (this.#bytes > this.limitBytes) throw new TooManyKeys(this.#count);
     if (this.#bytes > this.sharedBytes + stepBytes && !this.#share(this.#bytes))
-      throw new MemoryTaken(Math.min(2 * this.#bytes, this.limitBytes));
+      throw new MemoryTaken(
+        this.#bytes <= pageBytes ? pageBytes : Math.min(2 * this.#bytes, this.limitBytes),
+      );
   }
 
   /** Waits until the shared memory has this much room, and takes it. Returns false if the request is cancelled first. */
@@ -99,7 +126,8 @@ export class RequestMemory {
     const { budget } = this;
     while (budget !== undefined && !signal.aborted && !this.#share(bytes)) {
       const stalledMs = budget.clock.now() - stallLimitMs;
-      for (const holder of budget.holders) if ((holder.#sentMs ?? Infinity) < stalledMs) holder.release();
+      for (const holder of budget.poolFor(bytes).holders.keys())
+        if ((holder.#sentMs ?? Infinity) < stalledMs) holder.release();
       await budget.clock.sleep(pollMs, signal);
     }
     return !signal.aborted;
@@ -120,7 +148,7 @@ export class RequestMemory {
   }
 
   release(): void {
-    this.budget?.holders.delete(this);
+    this.budget?.poolFor(this.sharedBytes).release(this);
     this.sharedBytes = 0;
     this.#bytes = 0;
     this.#count = 0;
@@ -140,8 +168,10 @@ export class RequestMemory {
   }
 
   #share(bytes: number): boolean {
-    if (this.budget?.hasRoom(bytes - this.sharedBytes) === false) return false;
-    this.budget?.holders.add(this);
+    const earlier = this.budget?.poolFor(this.sharedBytes);
+    const pool = this.budget?.poolFor(bytes);
+    if (pool?.tryTake(this, bytes) === false) return false;
+    if (pool !== earlier) earlier?.release(this);
     this.sharedBytes = bytes;
     return true;
   }

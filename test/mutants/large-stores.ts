@@ -98,7 +98,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     rule: 'Limits: large requests share one budget',
     engine,
     detectedBy: 'api/call/memory',
-    edits: [{ file: 'state/request-memory.js', find: 'usedBytes += sharedBytes;', replace: ';' }],
+    edits: [{ file: 'state/request-memory.js', find: 'usedBytes > this.limitBytes', replace: 'false' }],
   },
   {
     name: 'memory-of-a-cancelled-list-kept',
