@@ -43,7 +43,7 @@ describe('long requests in progress', () => {
 
   for (const [heapMebibytes, admitted] of [
     [128, 16],
-    [512, 32],
+    [256, 25],
   ] as const)
     it(`take ${admitted} MiB of a heap of ${heapMebibytes} MiB, and do not stop short ones`, async () => {
       const putAtOnce = replicaWithHeap(heapMebibytes);

@@ -5,6 +5,8 @@ import type { Attempt, TaskStep } from './task.js';
 const longRequestBytes = 1024;
 /** Admits a request of the largest size, however small the heap is. */
 const leastLimitBytes = 16 * 2 ** 20;
+/** Of the limit for lists. This makes a tenth of the heap. */
+const limitShare = 0.4;
 
 /**
  * The stage that bounds the long requests in progress, whether they wait for the log, for a leader or for another group. A write is held
@@ -30,7 +32,7 @@ async function runCounted<Response>(
 ): Promise<Response> {
   const { tasks } = attempt;
   const totalBytes = tasks.longRequestBytes + bytes;
-  if (totalBytes > leastLimitBytes && 4 * totalBytes > tasks.replica.view().copyMemory().limitBytes)
+  if (totalBytes > leastLimitBytes && totalBytes > limitShare * tasks.replica.view().copyMemory().limitBytes)
     throw tooBusy;
   tasks.longRequestBytes = totalBytes;
   try {
