@@ -34,7 +34,9 @@ export const isSelected = ({ lease }: DeletedKeys, version: Version): boolean =>
 
 /** The store, whose state file keeps the deleted versions as long as a reader can need their tombstones. */
 interface PresentStore {
-  readonly stored: { readonly floor: number } | undefined;
+  readonly stored:
+    | { readonly floor: number; keyReader(version: Version): RunEnd['readKey'] | undefined }
+    | undefined;
   readonly reader: {
     liveSteps(range: KeyRange, at: { revision: number; horizon: number }): Steps<Version>;
   };
@@ -50,12 +52,20 @@ interface Run {
   readonly versions: readonly Version[];
 }
 
+/** Where a run has ended within its page. Readers that take turns would otherwise each begin at the start of the page. */
+interface RunEnd {
+  readonly endIndex: number;
+  readonly readKey: () => string | undefined;
+}
+
 /** A run ends with the key that reaches this size. */
 const runKeyBytes = 256 * 1024;
 
 export class RangeDeletion {
   /** Most readers go through the keys in order. */
   #lastRun: Run | undefined;
+  /** By page, and in order. */
+  readonly #runEnds = new Map<number, RunEnd[]>();
 
   constructor(
     readonly record: Deletion,
@@ -80,7 +90,8 @@ export class RangeDeletion {
     for (let next = index; next < keyCount;) {
       const wanted = next;
       const page = countBefore(pages, ({ firstIndex }) => firstIndex <= wanted) - 1;
-      if (run?.page !== page || run.firstIndex > next) run = this.#read(page);
+      if (run?.page !== page || run.firstIndex > next || run.endIndex < next)
+        run = this.#seek(page, ({ endIndex }) => endIndex <= wanted);
       while (run.endIndex <= next) run = this.#read(page, run);
       this.#checkKept();
       for (const version of run.versions.slice(next - run.firstIndex))
@@ -93,7 +104,8 @@ export class RangeDeletion {
     this.#checkKept();
     const page = countBefore(this.record.pages, ({ firstKey }) => firstKey <= key) - 1;
     let run = this.#lastRun;
-    if (run?.page !== page || run.firstKey > key) run = this.#read(page);
+    if (run?.page !== page || run.firstKey > key || run.lastKey < key)
+      run = this.#seek(page, ({ readKey }) => (readKey() ?? key) < key);
     while (run.lastKey < key) run = this.#read(page, run);
     return run.firstIndex + countBefore(run.versions, (version) => version.key < key);
   }
@@ -102,8 +114,24 @@ export class RangeDeletion {
     if ((this.store.stored?.floor ?? 0) > this.record.revision) throw new ReadExpired();
   }
 
+  /** Reads the run after the last known end that lies before a tombstone. */
+  #seek(page: number, isBefore: (end: RunEnd) => boolean): Run {
+    const ends = this.#runEnds.get(page) ?? [];
+    const end = ends[countBefore(ends, isBefore) - 1];
+    const lastKey = end?.readKey();
+    return this.#read(page, end && lastKey !== undefined ? { endIndex: end.endIndex, lastKey } : undefined);
+  }
+
+  #recordEnd(page: number, endIndex: number, last: Version): void {
+    const ends = this.#runEnds.get(page) ?? [];
+    const position = countBefore(ends, (end) => end.endIndex < endIndex);
+    const readKey = this.store.stored?.keyReader(last);
+    if (readKey !== undefined && ends[position]?.endIndex !== endIndex)
+      this.#runEnds.set(page, ends.toSpliced(position, 0, { endIndex, readKey }));
+  }
+
   /** Reads the first run of a page, or the one after `previous`. */
-  #read(page: number, previous?: Run): Run {
+  #read(page: number, previous?: Pick<Run, 'endIndex' | 'lastKey'>): Run {
     const { record, store } = this;
     this.#checkKept();
     const { firstKey = '', firstIndex = 0 } =
@@ -119,6 +147,7 @@ export class RangeDeletion {
       const endIndex = firstIndex + versions.push(version);
       keyBytes += version.key.length;
       if (endIndex < pageEnd && keyBytes < runKeyBytes) continue;
+      if (endIndex < pageEnd) this.#recordEnd(page, endIndex, version);
       this.#lastRun = { page, firstIndex, endIndex, firstKey, lastKey: version.key, versions };
       return this.#lastRun;
     }

@@ -97,6 +97,19 @@ describe('long keys with a common start', () => {
     );
   });
 
+  it('are not read from the start of their page again when readers of a deferred deletion take turns', async () => {
+    const own = await storing(keys);
+    own.run(transaction({ kind: 'delete', range: { key: 'k', end: 'm' } }));
+    const deletion = own.store.deletions[0]!;
+    expect([...deletion.tombstones(0)]).to.have.length(keys.length);
+    const counted = countRows(own, 'kk');
+    for (const at of [250, 13, 14, 249, 120, 126, 125]) {
+      const [tombstone] = deletion.tombstones(at);
+      expect([tombstone!.key === keys[at], deletion.indexOf(keys[at - 13]!)]).to.deep.equal([true, at - 13]);
+      expect(counted.take()).to.be.below(50);
+    }
+  });
+
   it('keep their order for readers that continue across commits, also failed ones', async () => {
     const random = seededRandom(seed);
     // Keys that differ only in their last zeros can have the same hash.

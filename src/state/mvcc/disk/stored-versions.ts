@@ -167,6 +167,13 @@ export class StoredVersions implements VersionSource {
     return StoredVersion.ofRecord(this.recordAt(place), this, place.number);
   }
 
+  /** Returns a function that reads the key of a version again, as long as its record exists. It does not hold the key. */
+  keyReader(version: Version): (() => string | undefined) | undefined {
+    if (!(version instanceof StoredVersion)) return undefined;
+    const place = { modRevision: version.modRevision, number: version.number };
+    return () => this.#ifPresent(place)?.key;
+  }
+
   /** Whether the record of a version may be missing, because it was erased. */
   isPurged(version: Pick<Version, 'key' | 'modRevision'>): boolean {
     return isErasedBy(this.#purged, version);
