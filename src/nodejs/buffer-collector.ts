@@ -1,5 +1,5 @@
 /**
- * V8 begins a collection after 64 MiB of new buffers, whatever the size of the heap, and more arrive before it ends. The C library
+ * V8 begins a collection after 64 MiB of new buffers, regardless of the size of the heap, and more arrive before it ends. The C library
  * seldom returns their memory, so each peak stays. A process with little memory therefore collects sooner while it holds many buffers.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';

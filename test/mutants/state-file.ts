@@ -82,9 +82,9 @@ export const stateFileMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replica/state-file/keeper.js',
-        find: 'await file.table.commit(commit.batch);',
+        find: 'await this.#commitMirrored(file, commit.batch);',
         replace:
-          'await file.table.commit(commit.batch).catch((error) => { commit.complete(); throw error; });',
+          'await this.#commitMirrored(file, commit.batch).catch((error) => { commit.complete(); throw error; });',
       },
     ],
   },
