@@ -22,7 +22,7 @@ export interface KeyState {
 
 export type States = AsyncIterable<KeyState> | Iterable<KeyState>;
 
-const pageSize = 250;
+const pageSize = 100;
 
 export const binaryOf = (text: string): string => toBinaryString(Buffer.from(text));
 
