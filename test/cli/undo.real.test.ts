@@ -87,7 +87,7 @@ describe('synod undo', () => {
         { key, action: 'revert', target, revision },
         { key, action: 'delete', target: undefined, revision },
       ] as const;
-      // The writer is not told about these units.
+      // The writer does not know these units.
       await groups.allow('after');
       for (const step of steps) {
         const outcomes: string[] = [];

@@ -135,7 +135,9 @@ export const operationMutants: readonly Mutant[] = [
     rule: 'undo: a key that has changed since the preview stays',
     engine,
     detectedBy: 'cli/undo.real',
-    edits: [{ file: 'cli/archive/undo-plan.js', find: 'present.revision > seenRevision', replace: 'false' }],
+    edits: [
+      { file: 'cli/archive/undo-plan.js', find: 'present.modRevision > seenRevision', replace: 'false' },
+    ],
   },
   {
     name: 'undo-ignores-a-later-deletion',
@@ -149,9 +151,7 @@ export const operationMutants: readonly Mutant[] = [
     rule: 'undo: a key that changes during the command stays',
     engine,
     detectedBy: 'cli/undo.real',
-    edits: [
-      { file: 'cli/archive/undo-write.js', find: 'if: [{ key, binaryKey, revision }]', replace: 'if: []' },
-    ],
+    edits: [{ file: 'cli/archive/undo-write.js', find: 'if: steps.map(', replace: 'if: [].map(' }],
   },
   {
     name: 'undo-deletes-new-keys',
@@ -167,8 +167,8 @@ export const operationMutants: readonly Mutant[] = [
     detectedBy: 'cli/undo.real',
     edits: [
       {
-        file: 'cli/archive/undo.js',
-        find: 'clusterNumber(archived.file.clusterId) !== cluster',
+        file: 'cli/archive/live-history.js',
+        find: '!isDetermined && (await isKept(revision))',
         replace: 'false',
       },
     ],

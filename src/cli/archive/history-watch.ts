@@ -1,4 +1,4 @@
-/** Reads the past changes of a cluster with a watch. A watch has no end, so requests for its progress tell when it has sent them all. */
+/** Reads the past changes of a cluster with a watch. A watch has no end, so requests for its progress show when it has sent them all. */
 
 import {
   WatchCreateRequest,

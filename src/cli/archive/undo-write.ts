@@ -1,6 +1,6 @@
 /**
  * Writes the steps of an undo in their order, with consecutive keys of one unit in one transaction. A transaction that fails is divided
- * until the key that causes it is alone, so only that key is skipped. No API tells the request limits, so they are learnt from refusals.
+ * until the key that causes it is alone, so only that key is skipped. No API reports the request limits, so they are learnt from refusals.
  */
 
 import type { Clerk } from '../../client/clerk.js';
