@@ -17,8 +17,11 @@ const transferLimitMs = 10 * 60_000;
 /** It may take longer if it sends at least 10 chunks a second. */
 const chunkLimitMs = 100;
 
-/** A long history with few superseded versions yields no chunk for minutes, and the peer would give up. */
+/** A long history with few superseded versions yields no chunk for minutes, and the receiver would give up. */
 const keepaliveMs = 1000;
+
+const isKeepaliveDue = ({ isOnDisk }: StateSnapshot, silentMs: number): boolean =>
+  isOnDisk === true && silentMs >= keepaliveMs;
 
 /** More chunks than a broken connection can lose. */
 const keptChunks = 128;
@@ -101,8 +104,14 @@ export async function* snapshotChunks(state: Snapshotable, clock: Clock): AsyncI
   const snapshot = state.snapshot();
   const { through } = snapshot;
   if (through === undefined) throw unavailable('nothing has been applied yet, so there is nothing to save');
+  let next = 0;
+  let sentMs = clock.now();
   for (const chunk of numberedSteps(snapshot)) {
-    if (chunk !== undefined) yield { through, chunk };
+    if (chunk !== undefined) next += 1;
+    if (chunk !== undefined || isKeepaliveDue(snapshot, clock.now() - sentMs)) {
+      yield { through, chunk: chunk ?? keepaliveFor(next) };
+      sentMs = clock.now();
+    }
     await pauseAfterStep(snapshot, clock);
   }
 }
@@ -171,10 +180,7 @@ export class SnapshotProvider {
     while (!signal.aborted && transfer.hasChunk(next)) {
       const chunk = transfer.approach(next);
       if (chunk !== undefined) next += 1;
-      if (
-        chunk !== undefined ||
-        (transfer.snapshot.isOnDisk === true && clock.now() - sentMs >= keepaliveMs)
-      ) {
+      if (chunk !== undefined || isKeepaliveDue(transfer.snapshot, clock.now() - sentMs)) {
         yield registry.envelope(header.from, {
           through: transfer.through,
           chunk: chunk ?? keepaliveFor(next),

@@ -14,7 +14,8 @@ export function saveBackup(
 ): void {
   const save = async () => {
     const backup: Uint8Array[] = [];
-    for await (const { chunk } of replica.save(new AbortController().signal)) backup.push(chunk.content);
+    for await (const { chunk } of replica.save(new AbortController().signal))
+      if (chunk.content.length > 0) backup.push(chunk.content);
     onSaved(backup);
   };
   process.after(0, () => void save().catch(() => undefined));

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { crc32 } from 'node:zlib';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
+import { snapshotChunks } from '../../../src/replica/snapshots/provider.js';
 import type { TransferChunk } from '../../../src/replica/snapshots/transfer.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { PeerRefusal } from '../../../src/replicated-log/peer-registry.js';
@@ -36,6 +37,29 @@ describe('the snapshot provider', () => {
     server.provider.handlePull(pullRequest(2, clock, through, firstChunk), signal);
   const fetch = async (through?: number, firstChunk = 0): Promise<TransferChunk[]> =>
     (await collected(clock, stream(through, firstChunk))).map(({ body }) => body);
+
+  it('sends keepalives in a backup while it searches a state file', async () => {
+    let nowMs = 0;
+    const slowClock = {
+      now: () => nowMs,
+      sleep: () => Promise.resolve(void (nowMs += 500)),
+      timer: clock.timer.bind(clock),
+    };
+    const snapshot = server.state.snapshot();
+    function* steps() {
+      yield* Array<undefined>(200);
+      yield* snapshot.chunks();
+    }
+    server.state.snapshot = () => ({ ...snapshot, isOnDisk: true, steps });
+    let lastMs = 0;
+    let contents = 0;
+    for await (const { chunk } of snapshotChunks(server.state, slowClock)) {
+      expect(nowMs - lastMs).to.be.at.most(1000);
+      lastMs = nowMs;
+      contents += Number(chunk.content.length > 0);
+    }
+    expect(contents).to.equal([...snapshot.chunks()].length);
+  });
 
   it('sends the state in numbered chunks with checksums, and marks the last one', async () => {
     const chunks = await fetch();
