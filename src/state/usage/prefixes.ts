@@ -28,20 +28,24 @@ export function folderOf(key: string, { prefix, depth }: Grouping): string {
 }
 
 const rowsLimit = 20_000;
+/** The counters for the keys of a row take up to 3 KiB for each measure, so only the larger rows keep them. */
+const countedRowsLimit = 2000;
 
 /** A key with a larger share of its folder dominates it. */
 export const dominantShare = 0.5;
 
 interface Row<Field extends string> {
   readonly amounts: Amounts<Field>;
-  /** One for each measure. */
-  readonly heavyKeys: readonly HeavyKeys<Field>[];
+  /** One for each measure, or none. */
+  heavyKeys: readonly HeavyKeys<Field>[];
 }
 
 /** Sums by name, in bounded memory. Beyond 20,000 names, the smaller half is forgotten, except in the total. */
 export class Sums<Field extends string> {
   readonly total: Amounts<Field>;
   #rows = new Map<string, Row<Field>>();
+  /** The rows that have counters for keys. */
+  readonly #countedRows: Row<Field>[] = [];
 
   /** @param measures the weight of a row is the sum of its shares of the total by each of them */
   constructor(
@@ -59,7 +63,7 @@ export class Sums<Field extends string> {
       row.amounts[field] += amounts[field];
       this.total[field] += amounts[field];
     }
-    if (key !== undefined) for (const heavy of row.heavyKeys) heavy.add(key, amounts);
+    if (key !== undefined) for (const heavy of this.#heavyKeysOf(row)) heavy.add(key, amounts);
   }
 
   /** Adds the rows and the total of other sums, whose rows can be incomplete. */
@@ -72,7 +76,8 @@ export class Sums<Field extends string> {
     const before = { ...this.total };
     for (const [name, amounts, leading] of rows) {
       this.add(name, amounts);
-      if (leading) for (const heavy of this.#rowOf(name).heavyKeys) heavy.add(leading.key, leading.amounts);
+      if (leading)
+        for (const heavy of this.#heavyKeysOf(this.#rowOf(name))) heavy.add(leading.key, leading.amounts);
     }
     for (const field of this.fields) this.total[field] = before[field] + total[field];
   }
@@ -94,16 +99,30 @@ export class Sums<Field extends string> {
     const known = this.#rows.get(name);
     if (known !== undefined) return known;
     if (this.#rows.size === rowsLimit) this.#rows = new Map(this.#largestRows(rowsLimit / 2));
-    const heavyKeys = this.measures.map((measure) => new HeavyKeys(this.fields, measure));
-    const row = { amounts: { ...this.zero }, heavyKeys };
+    const row = { amounts: { ...this.zero }, heavyKeys: [] };
     // A slice of a string keeps the whole string in memory, so the name is copied.
     this.#rows.set(structuredClone(name), row);
     return row;
   }
 
+  #heavyKeysOf(row: Row<Field>): readonly HeavyKeys<Field>[] {
+    if (row.heavyKeys.length > 0) return row.heavyKeys;
+    if (this.#countedRows.length === countedRowsLimit) {
+      this.#countedRows.sort((one, other) => this.#weightOf(other) - this.#weightOf(one));
+      for (const smaller of this.#countedRows.splice(countedRowsLimit / 2)) smaller.heavyKeys = [];
+    }
+    this.#countedRows.push(row);
+    row.heavyKeys = this.measures.map((measure) => new HeavyKeys(this.fields, measure));
+    return row.heavyKeys;
+  }
+
+  #weightOf({ amounts }: Row<Field>): number {
+    return this.measures.reduce((sum, measure) => sum + measure(amounts) / (measure(this.total) || 1), 0);
+  }
+
   #largestRows(count: number): [string, Row<Field>][] {
-    const weightOf = ({ amounts }: Row<Field>): number =>
-      this.measures.reduce((sum, measure) => sum + measure(amounts) / (measure(this.total) || 1), 0);
-    return [...this.#rows].sort(([, one], [, other]) => weightOf(other) - weightOf(one)).slice(0, count);
+    return [...this.#rows]
+      .sort(([, one], [, other]) => this.#weightOf(other) - this.#weightOf(one))
+      .slice(0, count);
   }
 }

@@ -7,6 +7,11 @@ import { addSpace, firstCursor, spaceSums, type SpaceCursor } from '../../../src
 import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../driven-state.js';
 
+const heapBytes = (): number => {
+  gc!();
+  return process.memoryUsage().heapUsed;
+};
+
 describe('the space by prefix', () => {
   it('has one line for each kind of resource of Kubernetes by default', () => {
     const kinds = ['pods/', 'minions/', 'services/specs/', 'cert-manager.io/certificates/'].map(
@@ -34,10 +39,6 @@ describe('the space by prefix', () => {
   });
 
   it('does not retain the long keys from which it has cut the names', () => {
-    const heapBytes = (): number => {
-      gc!();
-      return process.memoryUsage().heapUsed;
-    };
     const sums = spaceSums();
     const beforeBytes = heapBytes();
     for (let index = 0; index < 200; index += 1) {
@@ -46,6 +47,19 @@ describe('the space by prefix', () => {
     }
     expect(heapBytes() - beforeBytes).to.be.below(10_000_000);
     expect(sums.largest()).to.have.length(200);
+  });
+
+  it('counts keys only in the larger of very many folders', () => {
+    const sums = spaceSums();
+    const beforeBytes = heapBytes();
+    for (let index = 0; index < 76_000; index += 1) {
+      const folder = `${index >> 2}/`;
+      const amounts = { keys: 1, bytes: index % 40_000 === 0 ? 9 : 1, historyBytes: 0 };
+      sums.add(folder, amounts, `${folder}${index}`.padEnd(500));
+    }
+    expect(heapBytes() - beforeBytes).to.be.below(15_000_000);
+    const leading = sums.largest(2).map(([folder]) => sums.leadingKey(folder)?.key.trim());
+    expect(leading).to.deep.equal(['0/0', '10000/40000']);
   });
 
   it('keeps the largest of very many prefixes, and the total of all', () => {
