@@ -120,7 +120,8 @@ export class BackupDirectory {
     const readable = backups.filter(({ isReadable }) => isReadable);
     const oldestKept = readable.at(-keep);
     const excess = oldestKept ? backups.slice(0, backups.indexOf(oldestKept)) : [];
-    const unneeded = [...baseless, ...excess.flatMap((backup) => [backup, ...backup.revisions])];
+    // A reader would report revisions whose backup went first.
+    const unneeded = [...baseless, ...excess.flatMap((backup) => [...backup.revisions, backup])];
     for (const retained of readable.toReversed()) {
       const earlier = unneeded.filter((file) => compareStamps(file, retained) < 0);
       if (earlier.length === 0) return;

@@ -80,5 +80,5 @@ export async function listCommand(
     problems,
   };
   printResult(terminal, flags, json, joinLines(lines));
-  return problems.length === 0 ? exitCodes.done : exitCodes.storage;
+  return problems.length === 0 && backups.length > 0 ? exitCodes.done : exitCodes.storage;
 }

@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import { nodeFiles } from '../../etcd-data/file.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Files } from '../../runtime/files.js';
@@ -101,6 +102,23 @@ async function savedMembers(segment: Segment): Promise<string[]> {
   return opening?.header?.membership.replicas.flatMap((replica) => replica.directory ?? []) ?? [];
 }
 
+/** A running replica deletes its oldest files meanwhile, which must not look like damage. @param attempts bounds the repetitions */
+async function readDirectory(
+  directory: string,
+  files: Files,
+  attempts = 2,
+): Promise<{ readonly segments: Segment[]; readonly backups: NamedFile[] }> {
+  const read: Segment[] = [];
+  for (const file of await listFiles(directory, suffixes.revisions, files))
+    read.push(await readSegment(file));
+  const backups = await listFiles(directory, suffixes.backup, files);
+  const remaining = new Set((await listFiles(directory, suffixes.revisions, files)).map(({ path }) => path));
+  const segments = read.filter(({ path }) => remaining.has(path));
+  // The only backup that is kept can be newer than all files that were read.
+  if (segments.length < read.length && attempts > 1) return readDirectory(directory, files, attempts - 1);
+  return { segments, backups };
+}
+
 /** The backups and the files of revisions in a directory, of any replicas and clusters. */
 export class Archive {
   /** @param problems of the files that have been read so far */
@@ -115,10 +133,7 @@ export class Archive {
 
   /** Verifies the files of revisions. A backup is verified when it is needed. */
   static async open(directory: string, files = nodeFiles): Promise<Archive> {
-    const segments: Segment[] = [];
-    for (const file of await listFiles(directory, suffixes.revisions, files))
-      segments.push(await readSegment(file));
-    const backups = await listFiles(directory, suffixes.backup, files);
+    const { segments, backups } = await readDirectory(directory, files);
     const stretches = stretchesOf(segments);
     const histories = await historiesOf(stretches, savedMembers);
     return new Archive(directory, files, backups, histories, problemsOf(segments, stretches, backups));
@@ -145,9 +160,12 @@ export class Archive {
       await file.readChanges(() => Promise.resolve());
       return { ...file, revision: heldRevision(file) };
     };
-    const opened =
-      this.opened.get(path) ??
-      verify().catch((error: unknown) => void this.problems.push(errorMessage(error)));
+    const report = async (error: unknown): Promise<undefined> => {
+      const names = await this.files.readdir(this.directory).catch(() => undefined);
+      // The retention can have deleted the file since it was listed.
+      if (names === undefined || names.includes(basename(path))) this.problems.push(errorMessage(error));
+    };
+    const opened = this.opened.get(path) ?? verify().catch(report);
     this.opened.set(path, opened);
     return opened;
   }

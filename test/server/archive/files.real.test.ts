@@ -1,6 +1,8 @@
 import { expect } from 'chai';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { Changes, Frame } from '../../../gen/synod/archive/v1/archive.js';
+import { exitCodes } from '../../../src/cli/errors.js';
 import { saveAsEtcd } from '../../../src/etcd-data/save.js';
 import { realClock } from '../../../src/nodejs/clock.js';
 import { Appender } from '../../../src/server/archive/appender.js';
@@ -8,6 +10,7 @@ import { Archive, type Target } from '../../../src/server/archive/archive.js';
 import { FileNames, listFiles, ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
 import { encodeRecord } from '../../../src/server/archive/records.js';
 import { realHost } from '../../../src/server/backup-host.js';
+import { runCommandLine } from '../../cli/fake-terminal.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { DrivenState, putting, transaction } from '../../state/driven-state.js';
 
@@ -114,6 +117,37 @@ describe('the files of an archive', () => {
     const archive = await Archive.open(directory.path);
     expect(await archive.find({ revision: 5 })).to.equal(undefined);
     expect(archive.problems.join()).to.include('records at revision 4 are missing');
+  });
+
+  for (const [moment, opensBefore] of Object.entries({
+    'at once': 0,
+    'before the last file': 2,
+    'after all revisions': 3,
+  }))
+    it(`are not damaged if the retention deletes some while they are read, ${moment}`, async () => {
+      await appender.beginFile();
+      await appender.append(...frame(2000, [5]));
+      const expired = readdirSync(directory.path)
+        .sort()
+        .map((name) => join(directory.path, name));
+      copyFileSync(expired[0]!, pathOf(directory.path, owner, await appender.beginFile(), suffixes.backup));
+      await appender.append(...frame(3000, [6]));
+      const opened = new Set<string>();
+      const open = (path: string) => {
+        if (opened.size === opensBefore) for (const each of expired.splice(0)) rmSync(each);
+        opened.add(path);
+        return realHost.files.open(path);
+      };
+      const archive = await Archive.open(directory.path, { ...realHost.files, open });
+      expect(await archive.spans()).to.have.length(1);
+      expect([expired, archive.problems]).to.deep.equal([[], []]);
+    });
+
+  it('are missed by `backup list` if all are deleted', async () => {
+    for (const name of readdirSync(directory.path)) rmSync(join(directory.path, name));
+    const { exitCode, stdout } = await runCommandLine(['backup', 'list', directory.path]);
+    expect(stdout).to.include('There is no intact backup');
+    expect(exitCode).to.equal(exitCodes.storage);
   });
 
   it('assign no revision to a time at which the replica was down or behind', async () => {
