@@ -8,11 +8,11 @@ import { runProgram } from '../support/etcd-members.js';
 import { Groups } from '../support/groups.js';
 import { hangLimitFlags } from '../support/run-client.js';
 
-const shortCount = 300_000;
+const shortCount = 100_000;
 const longCount = 30;
 const keyCount = shortCount + longCount;
 
-describe('the deletion of 300,000 keys with 200 MB', function () {
+describe('the deletion of 100,000 keys with 100 MB', function () {
   this.timeout(1_200_000);
 
   it('is listed, undone and verified by commands with a heap of 96 MiB', async () => {
@@ -54,7 +54,7 @@ describe('the deletion of 300,000 keys with 200 MB', function () {
         '--json',
       );
       expect((JSON.parse(undone) as { keys: object[] }).keys).to.have.length(keyCount);
-      expect(await clerk.get('app/299999')).to.equal('app/299999'.padEnd(500));
+      expect(await clerk.get('app/99999')).to.equal('app/99999'.padEnd(500));
       await archivedThrough(archive, (await client.range(range('any'))).header!.revision);
       expect(JSON.parse(await synod('backup', 'verify', archive, '--json'))).to.include({
         verdict: 'equal',

@@ -42,12 +42,15 @@ export function printVerification(
   const { differences, differentKeys } = result;
   const [exitCode, conclusion] = verdicts[result.verdict];
   const warnings = moment ? uncertaintyWarnings(moment) : [];
-  const time = timeMs && `${formatTime(timeMs)}, ${formatLongDuration(Math.max(0, Date.now() - timeMs))} ago`;
+  const time =
+    timeMs === undefined
+      ? 'unknown'
+      : `${formatTime(timeMs)}, ${formatLongDuration(Math.max(0, Date.now() - timeMs))} ago`;
   const lines = [
     ...alignColumns([
       ['history', printable(result.historyId)],
       ['revision', `${file.revision}`],
-      ['time', time || 'unknown'],
+      ['time', time],
       ['keys', `${result.keys}`],
       ['restored in', formatLongDuration(result.restoreMs)],
     ]),
