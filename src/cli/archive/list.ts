@@ -27,7 +27,7 @@ export async function listCommand(
         file: basename(path),
         timeMs,
         revision: saved.revision,
-        historyId: saved.history.id || null,
+        historyId: archive.historyOfBackup(path)?.id ?? (saved.history.id || null),
       });
   }
   terminal.progress('');

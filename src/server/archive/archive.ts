@@ -152,6 +152,13 @@ export class Archive {
     return Math.max(0, ...this.stretches.map(endOf));
   }
 
+  /** Returns undefined unless revisions continue the backup. After a rollback, the id in its header is that of another history. */
+  historyOfBackup(path: string): ArchivedHistory | undefined {
+    return this.histories.find(({ stretches }) =>
+      stretches.flat().some((segment) => backupPathOf(segment) === path),
+    );
+  }
+
   /** Returns undefined, and records the problem, if the backup is damaged. */
   verified(path: string): Promise<SavedFile | undefined> {
     const verify = async (): Promise<SavedFile> => {

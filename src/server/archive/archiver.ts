@@ -80,6 +80,8 @@ class Run {
 export class Archiver {
   #writing: { readonly appender: Appender; readonly run: Run } | undefined;
   #queue: Promise<unknown> = Promise.resolve();
+  /** The next chain must record that the cluster lacks revisions of the last one. */
+  #isRolledBack = false;
   #warnedMs = -Infinity;
   readonly #journal: Journal;
 
@@ -120,7 +122,7 @@ export class Archiver {
     }
   }
 
-  /** Returns true if the history has lost a change before it was archived. */
+  /** Returns true if the chain cannot be continued. */
   async #follow(hasGap: boolean, signal: AbortSignal): Promise<boolean> {
     const { replica, logger, host, names, health } = this.options;
     await this.#nameHistory(signal);
@@ -143,6 +145,17 @@ export class Archiver {
     );
     if (follower === undefined) return false;
     const { afterRevision } = follower;
+    // The replica has caught up by now. With shards, the archived revision can be that of another group.
+    if (!replica.group.hasLanes && afterRevision > replica.view().revision) {
+      follower.close();
+      this.#isRolledBack = true;
+      logger.warn(
+        'archive-gap',
+        'the archive is ahead of the cluster, whose data must be an older copy; beginning a new chain',
+        { afterRevision },
+      );
+      return true;
+    }
     this.#journal.beginReading();
     const current = (run = new Run(afterRevision, replica, host, this.#journal));
     const appender = new Appender({
@@ -155,8 +168,10 @@ export class Archiver {
       incarnation: replica.registry.incarnation,
       historyId: replica.history.id,
       parentHistoryId: replica.history.parentId,
+      followsRollback: this.#isRolledBack || undefined,
       onWritten: (file) => health.onWritten(file),
     });
+    this.#isRolledBack = false;
     const isOver = (): boolean => gap.signal.aborted || current.hasJoined || signal.aborted;
     if (!gap.signal.aborted) this.#writing = { appender, run };
     try {

@@ -31,6 +31,17 @@ function historyFrom(stretches: readonly Stretch[], names: ReadonlySet<string>):
   };
 }
 
+/** Returns the chain that began when the data directory of a stretch was next replaced by an older copy, if it ever was. */
+function rollbackAfter([first]: Stretch, later: readonly Stretch[]): string | undefined {
+  const openings = later.flatMap(([segment]) => segment?.opening ?? []);
+  return openings.find(
+    ({ followsRollback, incarnation, chain }) =>
+      followsRollback === true &&
+      incarnation === first?.opening?.incarnation &&
+      chain !== first.opening.chain,
+  )?.chain;
+}
+
 /**
  * Groups the stretches that share an id or a data directory.
  * @param membersOf returns the incarnations of the members, as far as the backup of a file records them
@@ -40,7 +51,15 @@ export async function historiesOf(
   membersOf: (segment: Segment) => Promise<readonly string[]>,
 ): Promise<ArchivedHistory[]> {
   let histories: ArchivedHistory[] = [];
-  for (const stretch of stretches) {
+  // The copy has kept the id and the incarnation, so the history before a rollback gets another id.
+  const abandoned = new Map<string, Stretch[]>();
+  for (const [index, stretch] of stretches.entries()) {
+    const chain = rollbackAfter(stretch, stretches.slice(index + 1));
+    if (chain !== undefined) {
+      const id = historyAliasOf(chain);
+      abandoned.set(id, [...(abandoned.get(id) ?? []), stretch]);
+      continue;
+    }
     const names = new Set<string>();
     for (const segment of stretch) {
       const { historyId, incarnation = '' } = segment.opening ?? {};
@@ -53,5 +72,6 @@ export async function historiesOf(
     histories = histories.filter((history) => !same.includes(history));
     histories.push(historyFrom([...same.flatMap((history) => history.stretches), stretch], names));
   }
-  return histories;
+  const earlier = Array.from(abandoned, ([id, own]) => ({ ...historyFrom(own, new Set([id])), id }));
+  return [...earlier, ...histories];
 }

@@ -81,7 +81,9 @@ export class LatestStates {
       .map(historyAliasOf);
     const names = [historyIdOf(header), ...aliases].filter((name) => name !== '');
     const [id = historyAliasOf(backup.owner)] = names;
-    const known = this.histories.find((each) => each.id === id || names.some((name) => each.names.has(name)));
+    const known =
+      this.archive.historyOfBackup(backup.path) ??
+      this.histories.find((each) => each.id === id || names.some((name) => each.names.has(name)));
     const history = known ?? {
       id,
       parentId: administration.parentHistoryId ?? '',

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { AuthService } from '../../../gen/etcdserverpb/rpc.js';
+import { AuthService, KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { liveHistory } from '../../../src/cli/archive/live-history.js';
 import type { ClientFlags } from '../../../src/cli/client.js';
 import { exitCodes } from '../../../src/cli/errors.js';
@@ -176,6 +176,38 @@ describe('an archive of revisions', () => {
       await eventually('the status has the revision', async () =>
         line.test((await runCommandLine(['status', '--endpoints', groups.endpoints(1)[0]!])).stdout),
       );
+    }));
+
+  it('begins another history after the data directory was replaced by an older copy', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
+      const endpoint = groups.endpoints(1)[0]!;
+      const write = (key: string) => callAt(endpoint)(KVService.put, put(key, 'x'));
+      const data = join(groups.directory, '1-1');
+      const copy = join(directory.path, 'copy');
+      await write('shared');
+      await groups.stop(1);
+      cpSync(data, copy, { recursive: true, filter: (path) => path !== join(data, 'lock') });
+      await groups.start(1);
+      await archivedThrough(archive, 2);
+      for (const key of ['lost/1', 'lost/2']) await write(key);
+      const lostMs = await archivedThrough(archive, 4);
+      await groups.stop(1);
+      rmSync(data, { recursive: true });
+      renameSync(copy, data);
+      await groups.start(1);
+      await eventually('a new chain has begun', async () => (await list()).spans.length === 2);
+      await write('new');
+      await eventually('it has the write', async () =>
+        (await list()).spans.every(({ toRevision }) => toRevision >= 3),
+      );
+      const run = (...words: string[]) => runCommandLine([...words, '--endpoints', endpoint]);
+      expect((await run('backup', 'verify', archive)).stdout).to.include('equals the cluster');
+      expect((await restore(directory.path, archive, '--at-revision', '3')).exitCode).to.equal(
+        exitCodes.usage,
+      );
+      await write('newer');
+      const { stdout } = await run('undo', 'lost/', '--to', iso(lostMs), '--archive', archive, '--yes');
+      expect(stdout).to.include('2 keys restored');
     }));
 
   it('reports a gap, and begins a new chain with a backup', () => {

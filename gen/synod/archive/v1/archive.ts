@@ -31,6 +31,10 @@ export interface Opening {
   parentHistoryId?:
     | string
     | undefined;
+  /** The data directory was replaced by an older copy, so its earlier chains are of another history. */
+  followsRollback?:
+    | boolean
+    | undefined;
   /** The bytes of the records in the earlier files of the chain. Earlier releases write 0. */
   afterBytes: number;
 }
@@ -99,6 +103,7 @@ function createBaseOpening(): Opening {
     afterRevision: 0,
     historyId: undefined,
     parentHistoryId: undefined,
+    followsRollback: undefined,
     afterBytes: 0,
   };
 }
@@ -125,6 +130,9 @@ export const Opening: MessageFns<Opening> = {
     }
     if (message.parentHistoryId !== undefined) {
       writer.uint32(58).string(message.parentHistoryId);
+    }
+    if (message.followsRollback !== undefined) {
+      writer.uint32(64).bool(message.followsRollback);
     }
     if (message.afterBytes !== 0) {
       writer.uint32(80).uint64(message.afterBytes);
@@ -199,6 +207,14 @@ export const Opening: MessageFns<Opening> = {
             }
 
             message.parentHistoryId = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.followsRollback = reader.bool();
             continue;
           }
           case 10: {
