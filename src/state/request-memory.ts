@@ -33,6 +33,7 @@ const stepBytes = 16 * 1024;
 /** Usual pages stay below this size. They have their own pool, so they do not wait for long lists. */
 const pageBytes = 256 * 1024;
 const leastPagePoolBytes = 16 * 2 ** 20;
+const pageShareOfClient = 1 / 8;
 /** The header of a string, and its place in a tree. */
 const keyOverheadBytes = 36;
 const pollMs = 20;
@@ -41,22 +42,40 @@ const stallLimitMs = 30_000;
 
 class Pool {
   readonly holders = new Map<RequestMemory, number>();
+  readonly #clientBytes = new WeakMap<object, number>();
   #usedBytes = 0;
 
-  constructor(readonly limitBytes: number) {}
+  /** @param clientShare of the pool, so that a connection that reads nothing leaves room for others */
+  constructor(
+    readonly limitBytes: number,
+    private readonly clientShare = 1,
+  ) {}
 
   /** Gives a request a share of this size in place of its present one, if there is room. */
   tryTake(holder: RequestMemory, bytes: number): boolean {
-    const usedBytes = this.#usedBytes - (this.holders.get(holder) ?? 0) + bytes;
+    const addedBytes = bytes - (this.holders.get(holder) ?? 0);
+    const usedBytes = this.#usedBytes + addedBytes;
     if (usedBytes > this.limitBytes) return false;
-    this.#usedBytes = usedBytes;
+    if (this.clientShare < 1 && this.#bytesOfClient(holder) + addedBytes > this.clientShare * this.limitBytes)
+      return false;
+    this.#add(holder, addedBytes);
     this.holders.set(holder, bytes);
     return true;
   }
 
   release(holder: RequestMemory): void {
-    this.#usedBytes -= this.holders.get(holder) ?? 0;
+    const bytes = this.holders.get(holder);
+    if (bytes !== undefined) this.#add(holder, -bytes);
     this.holders.delete(holder);
+  }
+
+  #bytesOfClient({ client }: RequestMemory): number {
+    return this.#clientBytes.get(client) ?? 0;
+  }
+
+  #add(holder: RequestMemory, bytes: number): void {
+    this.#usedBytes += bytes;
+    this.#clientBytes.set(holder.client, this.#bytesOfClient(holder) + bytes);
   }
 }
 
@@ -69,7 +88,7 @@ export class MemoryBudget extends Pool {
     readonly clock: Clock,
   ) {
     super(limitBytes);
-    this.#pages = new Pool(Math.max(leastPagePoolBytes, limitBytes / 4));
+    this.#pages = new Pool(Math.max(leastPagePoolBytes, limitBytes / 4), pageShareOfClient);
   }
 
   poolFor(bytes: number): Pool {
@@ -80,6 +99,8 @@ export class MemoryBudget extends Pool {
 /** Counts the versions that one request holds. */
 export class RequestMemory {
   sharedBytes = 0;
+  /** The connection of the request. It must be set before anything is counted. */
+  client: object = this;
   #bytes = 0;
   #count = 0;
   /** When the client last took a part of the response; undefined before there is one. */

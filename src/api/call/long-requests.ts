@@ -8,6 +8,9 @@ const leastLimitBytes = 16 * 2 ** 20;
 /** Of the limit for lists. This makes a tenth of the heap. */
 const limitShare = 0.4;
 
+/** A task passes the stages again within its first attempt if its keys have moved, or the permissions have changed. */
+const counted = new WeakSet<object>();
+
 /**
  * The stage that bounds the long requests in progress, whether they wait for the log, for a leader or for another group. A write is held
  * four times meanwhile: as received, encoded, as a command and in its batch. The limits of the queues count it once, and ignore the heap.
@@ -15,7 +18,9 @@ const limitShare = 0.4;
 export function limitLongRequests(next: TaskStep): TaskStep {
   return (attempt) => {
     const bytes = lengthOf(attempt);
-    return bytes < longRequestBytes ? next(attempt) : runCounted(attempt, bytes, next);
+    return bytes < longRequestBytes || counted.has(attempt.task)
+      ? next(attempt)
+      : runCounted(attempt, bytes, next);
   };
 }
 
@@ -35,9 +40,11 @@ async function runCounted<Response>(
   if (totalBytes > leastLimitBytes && totalBytes > limitShare * tasks.replica.view().copyMemory().limitBytes)
     throw tooBusy;
   tasks.longRequestBytes = totalBytes;
+  counted.add(attempt.task);
   try {
     return await next(attempt);
   } finally {
+    counted.delete(attempt.task);
     tasks.longRequestBytes -= bytes;
   }
 }

@@ -52,6 +52,7 @@ function runWithin<Response>(
   next: TaskStep,
 ): Promise<Response> {
   attempt.memory = memory;
+  memory.client = attempt.call.connection;
   return withinMemory(memory, attempt.call.signal, async (hasWaited) => {
     const measured = measure(attempt);
     if (measured !== undefined) await measured;

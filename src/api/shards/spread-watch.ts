@@ -30,6 +30,7 @@ interface Source {
 const urgentIntervalMs = 10;
 const heldLimitBytes = 4 * 1024 * 1024;
 
+const hasLongEvents = ({ longRevision, through }: Source): boolean => longRevision > through;
 const revisionOf = ({ change }: StoreEvent): number => change.modRevision;
 
 /**
@@ -119,7 +120,10 @@ export class SpreadWatch {
       this.#onProgress = undefined;
     }
     for (const source of sources) {
-      const isLong = source.longRevision > source.through;
+      const isLong = hasLongEvents(source);
+      // Events that still wait for another group could be dropped and fetched again and again.
+      if (isLong && sources.some((other) => other.through < source.longRevision && !hasLongEvents(other)))
+        continue;
       if ((isLong || this.#heldBytes >= heldLimitBytes) && source.through > through) continue;
       if (isLong) void this.#poll(source, 'long', wanted);
       else if (source.isAsked || source.through < wanted) void this.#poll(source, 'urgent', wanted);
@@ -229,7 +233,7 @@ export class SpreadWatch {
     await clock.sleep(pauseAfterMs(clock.now() - source.failedMs), this.#closed);
     if (this.#sources.delete(source))
       for (const place of this.queries.placesAfter(error, source.place))
-        this.#sources.add({ ...source, place, polls: new Set() });
+        this.#sources.add({ ...source, place, longRevision: 0, polls: new Set() });
     return undefined;
   }
 }
