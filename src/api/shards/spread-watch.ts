@@ -46,6 +46,8 @@ export class SpreadWatch {
   /** Large revisions, in order. Each counts as a full batch. */
   readonly #announced: Announced[] = [];
   #isPaused = false;
+  /** Also while it waits for one. */
+  #hasLongTurn = false;
   #onProgress: ((revision: number) => void) | undefined;
   /** Since when events have waited for a group without any being passed on. */
   heldSinceMs: number | undefined;
@@ -120,15 +122,30 @@ export class SpreadWatch {
       this.#onProgress = undefined;
     }
     for (const source of sources) {
-      const isLong = hasLongEvents(source);
-      // Events that still wait for another group could be dropped and fetched again and again.
-      if (isLong && sources.some((other) => other.through < source.longRevision && !hasLongEvents(other)))
-        continue;
-      if ((isLong || this.#heldBytes >= heldLimitBytes) && source.through > through) continue;
-      if (isLong) void this.#poll(source, 'long', wanted);
-      else if (source.isAsked || source.through < wanted) void this.#poll(source, 'urgent', wanted);
+      if (hasLongEvents(source) || (this.#heldBytes >= heldLimitBytes && source.through > through)) continue;
+      if (source.isAsked || source.through < wanted) void this.#poll(source, 'urgent', wanted);
       else void this.#poll(source, 'waiting', 0);
     }
+    const [due] = this.#dueLongSources();
+    if (due !== undefined && !this.#hasLongTurn) void this.#pollLong(due.place.group);
+  }
+
+  /** Long events are fetched only when they can be passed on, or they could be dropped and fetched again and again. */
+  #dueLongSources(): Source[] {
+    const sources = [...this.#sources];
+    const revision = Math.min(...sources.filter(hasLongEvents).map(({ longRevision }) => longRevision));
+    const behind = sources.filter(({ through }) => through < revision);
+    return !this.#isPaused && behind.every(hasLongEvents) ? behind : [];
+  }
+
+  /** The parts of one revision share a turn, so that the first is not dropped while the last waits. */
+  async #pollLong(group: number): Promise<void> {
+    this.#hasLongTurn = true;
+    await this.copies.inTurn(group, this.#closed, async () => {
+      for (const source of this.#dueLongSources()) await this.#poll(source, 'long', source.longRevision);
+    });
+    this.#hasLongTurn = false;
+    this.#proceed();
   }
 
   #deliver(through: number): void {
@@ -186,10 +203,7 @@ export class SpreadWatch {
         { $case: 'changes', value: { ...value, limitBytes } },
         this.#closed,
       );
-    const asked =
-      kind === 'long'
-        ? this.copies.longPoll(source.place.group, this.#closed, ask)
-        : this.copies.shortPoll(ask);
+    const asked = kind === 'long' ? ask() : this.copies.shortPoll(ask);
     const response = await asked.catch((error: unknown) => this.#replace(source, error));
     if (response !== undefined && this.#sources.has(source)) {
       if (isAsked) source.isAsked = false;

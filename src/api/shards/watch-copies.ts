@@ -38,21 +38,15 @@ export class WatchCopies {
     }
   }
 
-  /** @param ask must not wait for new changes */
-  async longPoll<Response>(
-    group: number,
-    signal: CancelSignal,
-    ask: () => Promise<Response>,
-  ): Promise<Response> {
+  /** Does nothing if the signal aborts first. @param fetch must not wait for new changes */
+  async inTurn(group: number, signal: CancelSignal, fetch: () => Promise<void>): Promise<void> {
     const turns = this.#turns.get(group) ?? new CopyPool(longPollsOfGroup, this.clock);
     this.#turns.set(group, turns);
     const turn = new CopyShare(() => turns, signal, signal);
-    try {
-      await turn.waitFor(1);
-      return await ask();
-    } finally {
-      turn.end();
-    }
+    await turn
+      .waitFor(1)
+      .then(fetch, () => undefined)
+      .finally(turn.end);
   }
 
   /** Records what a watch holds now, and makes others drop their events if that is too much. */

@@ -4,9 +4,8 @@ import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
 import type { ExchangeRequest, ExchangeResponse } from '../../../gen/synod/group/v1/group.js';
 import { KVServiceService as texts } from '../../../gen/synod/kv/v1/kv.js';
-import { itWhenExhaustive } from '../../support/exhaustive.js';
 import { put, range, remove } from '../etcd/etcd-client.js';
-import { eventually, watchStream, withGroups } from './three-groups.js';
+import { withGroups } from './three-groups.js';
 import { unreadCalls } from './unread-calls.js';
 
 const entries = ['t/a/1', 't/a/2', 't/a/3', 't/a/4', 't/b/1'].map((key) => ({
@@ -44,33 +43,6 @@ describe('long responses of other groups', () => {
     stateMemoryBytes: 2 ** 20,
     peerInterceptors: (peer: number) => (peer === 0 ? [observe] : []),
   };
-
-  itWhenExhaustive('reach many watches in order, also after a pause in which their copies were dropped', () =>
-    withGroups(async (groups, at) => {
-      const watches = Array.from({ length: 60 }, (_, index) => BigInt(index + 1));
-      const stream = watchStream(groups, at(1));
-      for (const watchId of watches) await stream.create('t/', 't0', { watchId });
-      stream.call.pause();
-      groups.responseBytes = 0;
-      const revisions: bigint[] = [];
-      for (const [key, length] of [
-        ['t/a/1', 1_000_000],
-        ['t/b/1', 1],
-        ['t/a/2', 1],
-      ] as const)
-        revisions.push((await at(1).put(put(key, 'v'.repeat(length)))).header!.revision);
-      await eventually('each watch has its copy', () => groups.responseBytes > 60_000_000);
-      stream.call.resume();
-      await stream.events(3 * watches.length);
-      for (const id of watches) {
-        const received = stream.responses.flatMap(({ watchId, events }) => (watchId === id ? events : []));
-        expect(received.map(({ kv }) => kv!.modRevision)).to.deep.equal(
-          revisions.toSorted((one, other) => Number(one - other)),
-        );
-      }
-      expect(groups.responseBytes, 'some copies were fetched again').to.be.above(61_000_000);
-    }),
-  );
 
   it('reach their clients whole, also from an earlier release', () =>
     withGroups(async (groups, at) => {
