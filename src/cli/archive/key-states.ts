@@ -1,5 +1,6 @@
 /** Lists of keys in their order, from a cluster or from files, which are compared without holding them in memory. */
 
+import { tmpdir } from 'node:os';
 import type { Clerk } from '../../client/clerk.js';
 import { ClerkError } from '../../client/errors.js';
 import type { ListOptions } from '../../client/store-client.js';
@@ -7,7 +8,9 @@ import type { Keys } from '../../client/store.js';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { SavedFile } from '../../server/saved-file.js';
+import { SnapshotError } from '../../server/snapshot-load.js';
 import { CommandFailure } from '../errors.js';
+import { describeSystemError } from '../format.js';
 
 /** The key and the value are binary strings. */
 export interface KeyState {
@@ -61,19 +64,23 @@ export async function* savedStates(
   file: SavedFile,
   select: (change: KeyState) => KeyState | undefined,
   signal: AbortSignal,
-  directory?: string,
+  directory = tmpdir(),
 ): AsyncGenerator<KeyState> {
   const sort = new ExternalSort<KeyState>({
     compare: (one, other) => compareKeys(one.key, other.key),
     bytesOf: bytesOfState,
     directory,
   });
+  // The reader would report any other error as one of the backup.
+  const blameDirectory = (error: unknown): never => {
+    throw new SnapshotError(`cannot write temporary files in ${directory}: ${describeSystemError(error)}`);
+  };
   try {
     await file.readChanges(async (changes) => {
       for await (const change of changes) {
         if (signal.aborted) return;
         const selected = select(change);
-        if (selected !== undefined) await sort.add(selected);
+        if (selected !== undefined) await sort.add(selected).catch(blameDirectory);
       }
     });
     checkInterruption(signal);
