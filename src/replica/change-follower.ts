@@ -5,6 +5,11 @@ import type { StoreEvent } from '../state/mvcc/chunk.js';
 export interface ChangeReceiver {
   /** Receives whole revisions. Returns false to get them again after `resume`. */
   receive(events: readonly StoreEvent[], through: number): boolean;
+  /**
+   * Receives one large revision. Returns undefined to get it again after `resume`. Nothing else arrives until the promise settles, and after
+   * a rejection the revision is offered again.
+   */
+  receiveLarge(pages: AsyncIterable<readonly StoreEvent[]>, revision: number): Promise<void> | undefined;
   /** The history has lost changes that were not received. Nothing follows. */
   onCompacted(): void;
 }

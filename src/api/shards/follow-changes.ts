@@ -1,14 +1,18 @@
 import type { FollowChanges } from '../../replica/change-follower.js';
+import type { Clock } from '../../runtime/clock.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import { lengthenHistory } from '../call/availability.js';
 import { internalCall } from '../call/call.js';
 import type { TaskRunner } from '../call/task.js';
-import type { Watcher } from '../etcd/watch-feed.js';
+import { ChangesCompacted } from '../etcd/large-revision.js';
+import { batchLimitBytes, type Watcher } from '../etcd/watch-feed.js';
 import type { RoutedFeed } from './routed-feed.js';
+
+const retryMs = 1000;
 
 /** Lets the replica itself watch all keys, as a client would. */
 export const followChanges =
-  (tasks: TaskRunner, feed: RoutedFeed): FollowChanges =>
+  (tasks: TaskRunner, feed: RoutedFeed, clock: Clock): FollowChanges =>
   async (after, receiver, signal) => {
     const barrier = (): Promise<{ readonly revision: number }> =>
       tasks.replica.frontend.read(false, { signal });
@@ -18,11 +22,32 @@ export const followChanges =
     const start = await feed.prepare(everyKey, after === undefined ? 0 : after + 1, signal);
     const { revision, compactRevision } = start ?? tasks.replica.view();
     const afterRevision = after ?? revision;
+    let isClosed = false;
+    const resumeAfter = async (reading: Promise<void>, largeRevision: number): Promise<void> => {
+      try {
+        await reading;
+      } catch (error) {
+        feed.delete(watcher);
+        if (error instanceof ChangesCompacted) return receiver.onCompacted();
+        // The keys have moved, or their group is unavailable. The feed looks for the revision again.
+        watcher.next = largeRevision;
+        await clock.sleep(retryMs, signal);
+      }
+      if (!isClosed && !signal.aborted) feed.add(watcher);
+    };
     const watcher: Watcher = {
       range: everyKey,
       next: afterRevision + 1,
       accepts: () => true,
       receive: (events, through) => receiver.receive(events, through),
+      large: {
+        limitBytes: batchLimitBytes,
+        receive(large): boolean {
+          const reading = receiver.receiveLarge(large.pages(true), large.revision);
+          if (reading !== undefined) void resumeAfter(reading, large.revision);
+          return reading !== undefined;
+        },
+      },
       onCompacted: () => receiver.onCompacted(),
     };
     if (watcher.next < compactRevision) receiver.onCompacted();
@@ -30,7 +55,10 @@ export const followChanges =
     return {
       afterRevision,
       resume: () => feed.add(watcher),
-      close: () => feed.delete(watcher),
+      close(): void {
+        isClosed = true;
+        feed.delete(watcher);
+      },
       async confirm(onConfirmed): Promise<void> {
         await barrier();
         const spread = feed.spread.get(watcher);

@@ -7,6 +7,7 @@ import type { ChangeFollower } from '../../replica/change-follower.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Logger } from '../../runtime/logger.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
+import type { StoreEvent } from '../../state/mvcc/chunk.js';
 import { rootGroup } from '../../state/shards/map.js';
 import type { BackupHealth } from '../backup-health.js';
 import type { BackupHost } from '../backup-host.js';
@@ -27,6 +28,8 @@ const warningIntervalMs = 60_000;
 /** A frame is closed at this size, and no changes are taken while four of them wait for the disk. */
 const frameLimitBytes = 4 * 2 ** 20;
 const waitingLimitBytes = 4 * frameLimitBytes;
+/** A frame has whole revisions. After a larger one, a new chain begins. */
+const revisionLimitBytes = 64 * 2 ** 20;
 
 export interface ArchiverOptions {
   readonly host: BackupHost;
@@ -63,6 +66,22 @@ class Run {
   /** A cluster that has joined another as a group has the revisions of that one, which its group 1 archives. */
   get hasJoined(): boolean {
     return this.replica.group.number !== rootGroup;
+  }
+
+  add(events: readonly StoreEvent[], through: number): void {
+    this.pending.add(events, through);
+    if (this.pending.bytes >= frameLimitBytes) this.closeFrame();
+  }
+
+  /** @throws Error after `onTooLarge`, so that the follower does not pass the revision */
+  async addLarge(
+    pages: AsyncIterable<readonly StoreEvent[]>,
+    revision: number,
+    onTooLarge: () => void,
+  ): Promise<void> {
+    if (await this.pending.addPages(pages, revision, revisionLimitBytes)) return this.closeFrame();
+    onTooLarge();
+    throw new RangeError(`revision ${revision} is too large for the archive`);
   }
 
   closeFrame(isForced = false): void {
@@ -130,15 +149,21 @@ export class Archiver {
     const continued = hasGap ? undefined : last;
     const gap = new AbortController();
     let run: Run | undefined = undefined;
+    /** Returns undefined if no changes can be taken now. */
+    const takingRun = (): Run | undefined => {
+      if (run === undefined) return undefined;
+      run.isPaused = run.isFull || gap.signal.aborted;
+      return run.isPaused ? undefined : run;
+    };
     const follower = await replica.group.followChanges?.(
       continued?.through,
       {
         receive(events, through): boolean {
-          if (run === undefined || (run.isPaused = run.isFull)) return false;
-          run.pending.add(events, through);
-          if (run.pending.bytes >= frameLimitBytes) run.closeFrame();
-          return true;
+          const taking = takingRun();
+          taking?.add(events, through);
+          return taking !== undefined;
         },
+        receiveLarge: (pages, revision) => takingRun()?.addLarge(pages, revision, () => gap.abort()),
         onCompacted: () => gap.abort(),
       },
       signal,
@@ -187,7 +212,7 @@ export class Archiver {
     if (gap.signal.aborted)
       logger.warn(
         'archive-gap',
-        'revisions were compacted before they were archived; beginning a new chain',
+        'revisions were compacted before they were archived, or one was too large; beginning a new chain',
         {
           afterRevision: current.pending.through,
         },

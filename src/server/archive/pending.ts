@@ -66,6 +66,29 @@ export class PendingFrame {
     for (const { change } of events) if (change.lease !== undefined) this.#addLease(change.lease);
   }
 
+  /** Adds one revision, whose encoded pages wait outside the heap. Adds nothing, and returns false, if they exceed the limit. */
+  async addPages(
+    pages: AsyncIterable<readonly StoreEvent[]>,
+    revision: number,
+    limitBytes: number,
+  ): Promise<boolean> {
+    const changes: Uint8Array[] = [];
+    const leases = new Set<LeaseId>();
+    let bytes = 0;
+    for await (const events of pages) {
+      const encoded = encodeChanges(events);
+      bytes += encoded.length;
+      if (bytes > limitBytes) return false;
+      changes.push(encoded);
+      for (const { change } of events) if (change.lease !== undefined) leases.add(change.lease);
+    }
+    this.#changes = this.#changes.concat(changes);
+    this.bytes += bytes;
+    this.through = Math.max(this.through, revision);
+    for (const id of leases) this.#addLease(id);
+    return true;
+  }
+
   /** Returns what must be called once the changes until now have been added, because a lease ends after its keys. */
   async compareLeases(slices: TimeSlices): Promise<(confirmedRevision: number) => void> {
     const {

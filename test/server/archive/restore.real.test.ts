@@ -267,6 +267,11 @@ describe('an archive of revisions', () => {
         for (const key of ['a/1', 'b/1', `a/${revisions.length}`])
           revisions.push(Number((await client.put(put(key, `${group}`))).header!.revision));
       }
+      // The deletion is so large that it arrives in pages.
+      for (let count = 0; count < 12; count += 1)
+        await client.put(put(`a/long/${count}`.padEnd(100_000), ''));
+      revisions.push(Number((await client.deleteRange(remove('a/long/', 'a/long0'))).header!.revision));
+      revisions.push(Number((await client.put(put('a/last', ''))).header!.revision));
       await archivedThrough(archive, Math.max(...revisions));
       const flags = { endpoints: groups.endpoints(2), timeout: hangLimitMs } as unknown as ClientFlags;
       const { names } = await liveHistory(flags, new FakeTerminal());
