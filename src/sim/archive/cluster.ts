@@ -16,7 +16,7 @@ import type { Savers } from './savers.js';
 /** No message of the wiped cluster is still on its way after this time. */
 const wipeMs = 500;
 
-/** The groups, their client, and a model of each history. Groups other than group 1 have a single replica, to keep the runs short. */
+/** The groups, their client, and a model of each history. With shards, most groups have a single replica, to keep the runs short. */
 export class ArchivedCluster {
   readonly machines: readonly Machine[];
   readonly archiving: readonly Machine[];
@@ -34,7 +34,7 @@ export class ArchivedCluster {
   ) {
     this.#groups = Array.from({ length: plan.groups }, (_, index) => this.#newGroup(engine, index));
     this.machines = this.#groups.flatMap(({ machines }) => machines);
-    this.archiving = this.machines.slice(0, plan.seed % 3 === 0 ? 2 : 1);
+    this.archiving = this.machines.slice(0, plan.seed % 4 === 0 ? 2 : 1);
   }
 
   get model(): HistoryModel {
@@ -81,15 +81,20 @@ export class ArchivedCluster {
   }
 
   #newGroup(engine: EngineName, index: number): VotingCluster {
+    const { seed, groups, replicas, stateMemoryBytes } = this.plan;
+    const isReplicated = index === 0 && (groups === 1 || seed % 2 === 0);
     return new VotingCluster(this.simulation, {
       ...this.plan,
       engine,
-      replicaCount: index === 0 ? this.plan.replicas : 1,
+      replicaCount: isReplicated ? replicas : 1,
+      // An archiver can then catch up from the history in a snapshot, which has no past users or leases.
+      usedHistoryLimitBytes: 50_000,
       reads: 'barrier',
       // Other runs test agreement and the state machine, so these settings save time.
       electionTimeoutMs: 200,
       checkpointIntervalSlots: 100,
       sliceLimits: undefined,
+      stateMemoryBytes: seed % 3 === 0 ? stateMemoryBytes : undefined,
       enablesAuth: true,
       proposedLimits: undefined,
       group: {

@@ -333,6 +333,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       ...this.software.on(host.machine),
       chunkLimitFragments: this.software.chunkLimitFragments,
       ...history,
+      usedHistoryLimitBytes: this.#options.usedHistoryLimitBytes ?? history.usedHistoryLimitBytes,
       changeDistanceSlots,
       directory,
       rebuild: false,

@@ -22,7 +22,7 @@ export interface GroupOptions {
 
 export interface VotingClusterOptions extends Pick<
   ReplicaSettings,
-  'proposedLimits' | 'stateMemoryBytes' | 'slotLimitBytes' | 'diskQueueBytes'
+  'proposedLimits' | 'stateMemoryBytes' | 'slotLimitBytes' | 'diskQueueBytes' | 'usedHistoryLimitBytes'
 > {
   readonly engine: EngineName;
   readonly replicaCount: number;
