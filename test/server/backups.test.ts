@@ -121,6 +121,7 @@ describe('the backups of a replica', function () {
     const { files, paths, archive, pass } = await started({ intervalMs: 5000 });
     await pass(5000);
     expect((await archive()).problems).to.deep.equal([]);
+    expect(paths()).to.have.length(2);
     for (const path of paths()) {
       files.lose(path);
       expect((await archive()).problems.join()).to.match(
