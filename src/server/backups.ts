@@ -154,7 +154,8 @@ export class Backups {
       const mustWait = startMs < retryMs || (lacksChain && startMs < chainlessSinceMs + chainWaitLimitMs);
       if (this.#isActive() && !mustWait && (startMs >= dueMs || this.#needsBackup)) {
         const hasSucceeded = await this.#attempt(signal);
-        if (hasSucceeded) dueMs = startMs + intervalMs;
+        // A failed backup stays due even if its cause has passed, because only a success ends the warning.
+        dueMs = startMs + (hasSucceeded ? intervalMs : 0);
         retryDelayMs = hasSucceeded
           ? 0
           : Math.min(2 * retryDelayMs || firstRetryMs, intervalMs, retryLimitMs);

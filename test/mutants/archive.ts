@@ -31,7 +31,8 @@ export const archiveMutants: readonly Mutant[] = [
     ],
   },
   {
-    ...simulated,
+    engine: 'paxos',
+    detectedBy: 'server/archive/journal.real',
     name: 'unknown-lease-ends-at-once',
     rule: 'archive: a key whose lease is unknown outlives its restore',
     edits: [

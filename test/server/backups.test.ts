@@ -117,6 +117,18 @@ describe('the backups of a replica', function () {
     });
   }
 
+  it('repeat a failed backup although the clock that caused it is right again', async () => {
+    const { savers, files, pass, backups } = await started({ archive: false });
+    files.capacityBytes = 0;
+    savers.wallClockOffsetMs = -yearMs;
+    await pass(1000);
+    expect(backups().trouble).not.to.equal('');
+    files.capacityBytes = Infinity;
+    savers.wallClockOffsetMs = 0;
+    await pass(3000);
+    expect(backups().trouble).to.equal('');
+  });
+
   it('report revisions without a backup as a problem', async () => {
     const { files, paths, archive, pass } = await started({ intervalMs: 5000 });
     await pass(5000);
