@@ -110,7 +110,10 @@ export class Backups {
     this.lastMs = timeMs;
     const verified = await this.#directory.verify(backup, signal);
     if (signal.aborted) return;
-    if (verified === undefined) return this.#reportLoss(path);
+    if (verified === undefined) {
+      this.#reportLoss(path);
+      return;
+    }
     const { bytes, revision, segments } = verified;
     this.#health.onFound({ path, timeMs, era, bytes, revision }, segments);
     // A lower --backup-keep must make room for the archive before the next backup is due.

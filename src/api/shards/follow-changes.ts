@@ -28,7 +28,10 @@ export const followChanges =
         await reading;
       } catch (error) {
         feed.delete(watcher);
-        if (error instanceof ChangesCompacted) return receiver.onCompacted();
+        if (error instanceof ChangesCompacted) {
+          receiver.onCompacted();
+          return;
+        }
         // The keys have moved, or their group is unavailable. The feed looks for the revision again.
         watcher.next = largeRevision;
         await clock.sleep(retryMs, signal);

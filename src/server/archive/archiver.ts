@@ -79,9 +79,11 @@ class Run {
     revision: number,
     onTooLarge: () => void,
   ): Promise<void> {
-    if (await this.pending.addPages(pages, revision, revisionLimitBytes)) return this.closeFrame();
-    onTooLarge();
-    throw new RangeError(`revision ${revision} is too large for the archive`);
+    if (!(await this.pending.addPages(pages, revision, revisionLimitBytes))) {
+      onTooLarge();
+      throw new RangeError(`revision ${revision} is too large for the archive`);
+    }
+    this.closeFrame();
   }
 
   closeFrame(isForced = false): void {
