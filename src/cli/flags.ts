@@ -139,7 +139,9 @@ export const connectionOptions = (timeoutMs: number): Option[] => [
   jsonOption(),
 ];
 
-export const clientOptions = (): Option[] => [...connectionOptions(5000), logLevelOption('warn')];
+export const defaultTimeoutMs = 5000;
+
+export const clientOptions = (): Option[] => [...connectionOptions(defaultTimeoutMs), logLevelOption('warn')];
 
 /** Undefined if absent: an existing data directory knows its engine. */
 export const engineOption = (): Option =>

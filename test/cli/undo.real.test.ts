@@ -49,6 +49,7 @@ describe('synod undo', () => {
       expect(preview.stdout).to.include(
         'skip (its lease has ended) "t/b/lock"\nkeep (created since) "t/b/new"\n',
       );
+      expect(preview.stdout).to.include(' --timeout 2m ');
       expect(await values()).to.deep.equal(before);
       await client.put(put('t/b/late', 'later'));
       await client.deleteRange(remove('t/b/late-gone'));
