@@ -185,6 +185,9 @@ async function askMember(url: string, request: JoinRequest, tlsFor: TlsForScheme
     const beside = peerAddressBeside(endpoint);
     if (isRefusal(error) || isPostponed(error) || beside === undefined) throw error;
     return await ask(beside, request, tls).catch((other: unknown) => {
+      // A member that is busy or has no majority must not count as one that accepts no replicas, or the replica would soon give up.
+      const isListening = !errorMessage(other).includes('ECONNREFUSED');
+      if (isUnimplemented(error) && isListening) throw other;
       throw isRefusal(other) || isPostponed(other) || isUnimplemented(other) ? other : error;
     });
   }

@@ -265,7 +265,7 @@ export const stateFileMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replica/snapshots/provider.js',
-        find: 'clock.now() - sentMs >= keepaliveMs',
+        find: 'silentMs >= keepaliveMs',
         replace: 'false',
       },
     ],
