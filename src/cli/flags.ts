@@ -139,7 +139,9 @@ export const connectionOptions = (timeoutMs: number): Option[] => [
   jsonOption(),
 ];
 
-export const defaultTimeoutMs = 5000;
+const defaultTimeoutMs = 5000;
+/** For commands that read past a large deletion. Until a compaction, one request can have to skip all of its keys. */
+export const scanTimeoutMs = 60_000;
 
 export const clientOptions = (): Option[] => [...connectionOptions(defaultTimeoutMs), logLevelOption('warn')];
 

@@ -1,17 +1,19 @@
 import { Argument, Option } from 'commander';
 import type { Target } from '../../server/archive/archive.js';
 import {
-  clientOptions,
   connectionOptions,
   integer,
   jsonOption,
   logLevelOption,
   parseDirectory,
   repeated,
+  scanTimeoutMs,
   valueOption,
 } from '../flags.js';
 import type { CommandDefinition, CommandGroup } from '../parser.js';
 import { parseTime } from './time.js';
+
+const scanOptions = (): Option[] => [...connectionOptions(scanTimeoutMs), logLevelOption('warn')];
 
 export const parseRevision = integer(1, Number.MAX_SAFE_INTEGER);
 
@@ -48,7 +50,7 @@ export const backupDefinition = (): CommandGroup => ({
       description: 'rehearse a restore of the latest moment; with --endpoints, compare it with the cluster',
       arguments: [new Argument('<directory>')],
       options: [
-        ...clientOptions(),
+        ...scanOptions(),
         historyOption(),
         valueOption(
           '--scratch-dir <directory>',
@@ -67,8 +69,7 @@ export const historyDefinition = (): CommandDefinition => ({
   description: 'list the changes of a key or a prefix, newest first',
   arguments: [new Argument('<key>')],
   options: [
-    ...connectionOptions(60_000),
-    logLevelOption('warn'),
+    ...scanOptions(),
     new Option('--prefix', 'all keys that begin with <key>'),
     new Option(
       '--archive <directory>',
@@ -87,7 +88,7 @@ export const undoDefinition = (): CommandDefinition => ({
   description: 'bring back keys as they were, by new writes',
   arguments: [new Argument('[prefixes...]')],
   options: [
-    ...clientOptions(),
+    ...scanOptions(),
     new Option('--exact <key>', 'also this key, without those that begin with it; can be repeated').argParser(
       repeated(parseKey),
     ),
