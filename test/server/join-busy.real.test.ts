@@ -33,7 +33,7 @@ describe('a replica that joins by the client address of a member', () => {
       await forPeers.listen(parseAddress(peerAddressOf(endpoint)));
       expect(await problem()).to.include('no member of the cluster responded');
     } finally {
-      await Promise.all([forClients.close(), forPeers.close()]);
+      await Promise.all([forClients.close(0), forPeers.close(0)]);
     }
   });
 });
