@@ -106,7 +106,7 @@ const testPrograms = [
   '^test/linux/docs/expiring-certificate\\.ts$',
   '^test/(setup|no-sockets|progress-reporter|scenarios/run|compatibility/(write-fixtures|surface-write))\\.ts$',
   '^test/mutants/(run|subject|substitution-hook)\\.ts$',
-  '^test/(fuzz/run|stress/run|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/(many-calls|collect-garbage)|scenarios/durability/(replica-main|slow-sync))\\.ts$',
+  '^test/(fuzz/run|stress/(run|memory-log)|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/(many-calls|collect-garbage)|scenarios/durability/(replica-main|slow-sync))\\.ts$',
 ];
 
 /** @type {import('dependency-cruiser').IConfiguration} */

@@ -7,6 +7,7 @@ export {
   lowestRequestLimits,
   defaultRevisionBump,
   lostAfterMs,
+  unknownLeaseTtlSeconds,
 } from '../state/limits.js';
 
 /** The engine of new clusters. */

@@ -1,6 +1,6 @@
 import type { Moment } from '../../server/archive/archive.js';
 import type { UsersGap } from '../../server/archive/users-at.js';
-import { unknownLeaseTtlSeconds } from '../../state/limits.js';
+import { unknownLeaseTtlSeconds } from '../../server/defaults.js';
 import { counted } from '../format.js';
 
 const namedLeasesLimit = 10;

@@ -2,6 +2,8 @@ import { historyAliasOf, type HistoryName } from '../../state/history-id.js';
 import { SnapshotError } from '../snapshot-load.js';
 import type { Segment } from './segment.js';
 
+export { historyAliasOf };
+
 /** Files that continue each other without a gap. */
 export type Stretch = readonly Segment[];
 
