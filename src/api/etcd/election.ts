@@ -91,10 +91,7 @@ export class ElectionApi {
     const range = oneKey(leader.key);
     let last = leader;
     while (!isAborted(signal)) {
-      const {
-        revision,
-        versions: [newest],
-      } = await this.queue.keys.list(range, signal);
+      const { revision, version: newest } = await this.queue.keys.get(leader.key, signal);
       if (newest?.createRevision !== leader.createRevision) return;
       const versions = await this.#versionsAfter(last, newest, signal);
       if (versions.length === 0) await this.queue.keys.feed.nextChange([range], revision, signal);
@@ -123,7 +120,7 @@ export class ElectionApi {
       ) {
         versions.push(version);
         if (version.version === last.version + 1) break;
-        [version] = (await this.queue.keys.list(oneKey(last.key), signal, revisionOf(version) - 1)).versions;
+        ({ version } = await this.queue.keys.get(last.key, signal, revisionOf(version) - 1));
       }
     } catch (error) {
       if (toCallError(toEtcdError(error)).reason !== 'REVISION_COMPACTED') throw error;
@@ -132,10 +129,14 @@ export class ElectionApi {
   }
 
   async #leaderOf(name: string, call: Call) {
-    const { revision, versions } = await this.queue.keys.read(keysOfLock(name), call, call.signal);
+    const { keys, scans } = this.queue;
     let leader: Version | undefined;
-    for (const version of versions)
+    const visit = (version: Version): void => {
       if (version.createRevision < (leader?.createRevision ?? Infinity)) leader = version;
+    };
+    const revision = await keys.confirmed(keysOfLock(name), call, () =>
+      scans.visit(name, visit, call.signal),
+    );
     return { revision, leader };
   }
 

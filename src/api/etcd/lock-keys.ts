@@ -6,11 +6,12 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { KeyRange } from '../../state/mvcc/key-range.js';
+import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { Outcome } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
 import { rightsOf, type Call } from '../call/call.js';
 import { changeTask, noRanges, stateTask, unchanged, type Detour, type TaskRunner } from '../call/task.js';
+import type { Visit } from './shared-scans.js';
 import { transactionOf } from './transaction-wire.js';
 import type { WatchFeed } from './watch-feed.js';
 
@@ -27,9 +28,9 @@ export interface Changed {
   readonly succeeded: boolean;
 }
 
-export interface Listed {
+export interface Found {
   readonly revision: number;
-  readonly versions: readonly Version[];
+  readonly version: Version | undefined;
 }
 
 function requestOf({ key: text, createRevision, put }: ClaimChange): TxnRequest {
@@ -72,21 +73,27 @@ export class LockKeys {
 
   protected detourOf?(request: TxnRequest): Detour<Changed>;
 
-  /** Includes all changes that this replica has made or applied. It checks no rights. */
-  async list(range: KeyRange, _signal: CancelSignal, revision?: number): Promise<Listed> {
+  /** Includes all changes that this replica has made or applied, and returns its revision. It checks no rights. */
+  async scan(range: KeyRange, visit: Visit, signal: CancelSignal, revision?: number): Promise<number> {
     const view = this.tasks.replica.view();
-    const versions: Version[] = [];
-    await view.scan(range, (version) => versions.push(version), revision);
-    return { revision: view.revision, versions };
+    await view.scan(range, visit, revision, () => signal.aborted);
+    return view.revision;
   }
 
-  /** As `list`, but linearizable, and only for a client that may read the keys. */
-  async read(range: KeyRange, call: Call, signal: CancelSignal): Promise<Listed> {
+  /** As `scan`, for one key. */
+  async get(key: string, signal: CancelSignal, atRevision?: number): Promise<Found> {
+    let version: Version | undefined;
+    const revision = await this.scan(oneKey(key), (found) => (version = found), signal, atRevision);
+    return { revision, version };
+  }
+
+  /** Makes a read linearizable, and runs it only for a client that may read the keys. */
+  async confirmed<Result>(range: KeyRange, call: Call, read: () => Promise<Result>): Promise<Result> {
     await this.tasks.run(stateTask(unchanged), call);
     rightsOf(call)?.checkRead([range]);
-    const listed = await this.list(range, signal);
+    const result = await read();
     // Permissions can have changed meanwhile.
     rightsOf(call)?.checkRead([range]);
-    return listed;
+    return result;
   }
 }

@@ -4,7 +4,8 @@ import type { Clock } from '../../runtime/clock.js';
 import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { Version } from '../../state/mvcc/version.js';
 import { internalCall, type Call } from '../call/call.js';
-import type { Listed, LockKeys } from './lock-keys.js';
+import type { Found, LockKeys } from './lock-keys.js';
+import { SharedScans } from './shared-scans.js';
 import { TextMap } from '../../runtime/text-map.js';
 
 export interface LockClaim {
@@ -39,22 +40,14 @@ interface Callers {
 export const lockError = (message: string): CallError =>
   new CallError({ code: 'UNKNOWN', reason: 'UNKNOWN', message });
 
+const cancelled = (): CallError => lockError('context canceled');
+
 export const keysOfLock = (name: string): KeyRange => withPrefix(`${name}/`);
 
 /** @throws CallError if the caller has given up, or the key is gone */
-function checkClaim(own: ClaimKey, { versions }: Listed, signal: CancelSignal): void {
-  if (signal.aborted) throw lockError('context canceled');
-  if (!versions.some(({ key, createRevision }) => key === own.key && createRevision === own.createRevision))
-    throw lockError('mutex: session is expired');
-}
-
-/** The last claim before another one. Further ones cannot appear. */
-function lastBefore(own: ClaimKey, { versions }: Listed): Version | undefined {
-  let last: Version | undefined;
-  for (const version of versions)
-    if (version.createRevision < own.createRevision && version.createRevision > (last?.createRevision ?? 0))
-      last = version;
-  return last;
+function checkClaim(own: ClaimKey, { version }: Found, signal: CancelSignal): void {
+  if (signal.aborted) throw cancelled();
+  if (version?.createRevision !== own.createRevision) throw lockError('mutex: session is expired');
 }
 
 const removalAttempts = 3;
@@ -65,6 +58,10 @@ const removalPauseMs = 500;
  * until the key before it is gone.
  */
 export class LockQueue {
+  readonly scans = new SharedScans(
+    (name, visit, signal) => this.keys.scan(keysOfLock(name), visit, signal),
+    cancelled,
+  );
   /** By key. */
   readonly #callers = new TextMap<Callers>();
 
@@ -106,11 +103,13 @@ export class LockQueue {
     if (isNew) callers.unused = own;
     let hasWaited = false;
     for (;;) {
-      const listed = await this.keys.list(keysOfLock(claim.name), signal);
-      const before = lastBefore(own, listed);
+      const listed = await this.#placeOf(own, claim.name, signal);
+      const { before } = listed;
       if (before === undefined) {
         // This replica can be behind the others, where the lease may have ended.
-        const latest = hasWaited ? await this.keys.read(oneKey(key), call, signal) : listed;
+        const latest = hasWaited
+          ? await this.keys.confirmed(oneKey(key), call, () => this.keys.get(key, signal))
+          : listed;
         checkClaim(own, latest, signal);
         return { ...own, claimedRevision, revision: latest.revision };
       }
@@ -118,6 +117,24 @@ export class LockQueue {
       checkClaim(own, listed, signal);
       await this.keys.feed.nextChange([oneKey(before.key), oneKey(key)], listed.revision, signal);
     }
+  }
+
+  /** Finds the key of a claim, and the last claim before it. Further ones cannot appear. */
+  async #placeOf(
+    own: ClaimKey,
+    name: string,
+    signal: CancelSignal,
+  ): Promise<Found & { readonly before: Version | undefined }> {
+    let version: Version | undefined;
+    let before: Version | undefined;
+    const visit = (other: Version): void => {
+      const { createRevision } = other;
+      if (createRevision === own.createRevision && other.key === own.key) version = other;
+      if (createRevision < own.createRevision && createRevision > (before?.createRevision ?? 0))
+        before = other;
+    };
+    const revision = await this.scans.visit(name, visit, signal);
+    return { revision, version, before };
   }
 
   /** Creates the key, unless the lease has claimed the lock before. */
@@ -129,13 +146,13 @@ export class LockQueue {
       ]);
       if (succeeded)
         return { own: { key, createRevision: revision }, isNew: true, claimedRevision: revision };
-      const [present] = (await this.keys.list(oneKey(key), signal)).versions;
+      const { version: present } = await this.keys.get(key, signal);
       if (present === undefined) continue;
       const own: ClaimKey = { key, createRevision: present.createRevision };
       if (value !== undefined && present.value !== value) await this.keys.change({ ...own, put }, call);
       return { own, isNew: false, claimedRevision: revision };
     }
-    throw lockError('context canceled');
+    throw cancelled();
   }
 
   #leave(key: string, callers: Callers): void {

@@ -1,10 +1,12 @@
 import { KVService as service, type TxnRequest } from '../../../gen/etcdserverpb/rpc.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { Detour, TaskRunner } from '../call/task.js';
-import { LockKeys, type Changed, type Listed } from '../etcd/lock-keys.js';
+import { LockKeys, type Changed } from '../etcd/lock-keys.js';
 import { requestFor } from '../etcd/range.js';
+import type { Visit } from '../etcd/shared-scans.js';
 import type { WatchFeed } from '../etcd/watch-feed.js';
 import type { GroupQueries } from './queries.js';
 import { SpreadRange } from './spread-range.js';
@@ -30,7 +32,12 @@ export class SpreadLockKeys extends LockKeys {
   }
 
   /** Waits for groups that are down. */
-  override async list(range: KeyRange, signal: CancelSignal, revision?: number): Promise<Listed> {
+  override async scan(
+    range: KeyRange,
+    visit: Visit,
+    signal: CancelSignal,
+    revision?: number,
+  ): Promise<number> {
     const { queries } = this;
     while (queries.local.hasLanes) {
       const share = queries.router.memory.forList(this, signal);
@@ -39,13 +46,15 @@ export class SpreadLockKeys extends LockKeys {
           ...requestFor({ key: range.key, end: range.end ?? `${range.key}\0` }),
           revision: BigInt(revision ?? 0),
         };
-        return await new SpreadRange(queries, request, share).read();
+        const selected = await new SpreadRange(queries, request, share).read();
+        await new TimeSlices(queries.local.clock).forEach(selected.versions, visit);
+        return selected.revision;
       } catch (error) {
         if (!(error instanceof GroupUnavailable) || signal.aborted) throw error;
       } finally {
         share.end();
       }
     }
-    return super.list(range, signal, revision);
+    return super.scan(range, visit, signal, revision);
   }
 }
