@@ -94,10 +94,12 @@ export class Savers {
     for (const path of this.files.paths) if (this.saverOf(path) === saver) this.#interrupted.add(path);
   }
 
-  #onRemove(saver: Saver, path: string): void {
+  /** Pruning deletes the revisions of a backup before the backup itself, so the same rules apply to both. */
+  #onRemove(saver: Saver, removed: string): void {
+    const path = removed.replace(/revisions$/, 'db');
     const report = (message: string): void =>
       this.simulation.reportViolation('pruning keeps what is needed', `${saver.host} ${message}: ${path}`);
-    if (!path.endsWith('.db')) return;
+    if (!path.endsWith('.db') || (path !== removed && !this.files.paths.includes(path))) return;
     if (this.saverOf(path) !== saver) report('deletes a backup of another replica or history');
     const own = this.files.paths.filter((other) => other.endsWith('.db') && this.saverOf(other) === saver);
     const later = own.length - 1 - own.indexOf(path);
@@ -106,7 +108,7 @@ export class Savers {
     const isJustLost = this.simulation.time.nowMs - (this.lastLossMs ?? -Infinity) < pruningLimitMs;
     if (later < needed && !isJustLost) report(`deletes a backup that has only ${later} successors`);
     this.ledger.forget((entry) => entry.path === path);
-    this.simulation.counters.add('archive: backups pruned');
+    if (path === removed) this.simulation.counters.add('archive: backups pruned');
   }
 
   #loggerOf(saver: Saver): Logger {
