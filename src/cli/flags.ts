@@ -139,9 +139,7 @@ export const connectionOptions = (timeoutMs: number): Option[] => [
   jsonOption(),
 ];
 
-const defaultTimeoutMs = 5000;
-/** For commands that read past a large deletion. Until a compaction, one request can have to skip all of its keys. */
-export const scanTimeoutMs = 60_000;
+export const defaultTimeoutMs = 5000;
 
 export const clientOptions = (): Option[] => [...connectionOptions(defaultTimeoutMs), logLevelOption('warn')];
 

@@ -1,19 +1,17 @@
 import { Argument, Option } from 'commander';
 import type { Target } from '../../server/archive/archive.js';
 import {
+  clientOptions,
   connectionOptions,
   integer,
   jsonOption,
   logLevelOption,
   parseDirectory,
   repeated,
-  scanTimeoutMs,
   valueOption,
 } from '../flags.js';
 import type { CommandDefinition, CommandGroup } from '../parser.js';
 import { parseTime } from './time.js';
-
-const scanOptions = (): Option[] => [...connectionOptions(scanTimeoutMs), logLevelOption('warn')];
 
 export const parseRevision = integer(1, Number.MAX_SAFE_INTEGER);
 
@@ -50,7 +48,8 @@ export const backupDefinition = (): CommandGroup => ({
       description: 'rehearse a restore of the latest moment; with --endpoints, compare it with the cluster',
       arguments: [new Argument('<directory>')],
       options: [
-        ...scanOptions(),
+        ...connectionOptions(60_000),
+        logLevelOption('warn'),
         historyOption(),
         valueOption(
           '--scratch-dir <directory>',
@@ -69,7 +68,8 @@ export const historyDefinition = (): CommandDefinition => ({
   description: 'list the changes of a key or a prefix, newest first',
   arguments: [new Argument('<key>')],
   options: [
-    ...scanOptions(),
+    ...connectionOptions(60_000),
+    logLevelOption('warn'),
     new Option('--prefix', 'all keys that begin with <key>'),
     new Option(
       '--archive <directory>',
@@ -88,7 +88,7 @@ export const undoDefinition = (): CommandDefinition => ({
   description: 'bring back keys as they were, by new writes',
   arguments: [new Argument('[prefixes...]')],
   options: [
-    ...scanOptions(),
+    ...clientOptions(),
     new Option('--exact <key>', 'also this key, without those that begin with it; can be repeated').argParser(
       repeated(parseKey),
     ),

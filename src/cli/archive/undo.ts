@@ -6,7 +6,7 @@ import { unitNamer, type UnitNamer } from '../../client/units.js';
 import { CallError } from '../../rpc/call-error.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
-import { scanTimeoutMs } from '../flags.js';
+import { defaultTimeoutMs } from '../flags.js';
 import { counted, formatDuration, shellWord } from '../format.js';
 import { callAnyReplica } from '../member/calls.js';
 import { refused } from '../shards/calls.js';
@@ -34,7 +34,7 @@ function commandFor(prefixes: readonly string[], { to, seen, history }: Undo, fl
     archive: flags.archive,
     history,
     endpoints: flags.endpoints.join(),
-    timeout: flags.timeout === scanTimeoutMs ? undefined : formatDuration(flags.timeout),
+    timeout: flags.timeout === defaultTimeoutMs ? undefined : formatDuration(flags.timeout),
     ca: flags.ca,
     cert: flags.cert,
     key: flags.key,
