@@ -25,6 +25,8 @@ export class MemoryTaken extends Error {
   constructor(readonly neededBytes: number) {
     super('other large requests hold the memory');
     this.name = 'MemoryTaken';
+    // The frames of a stack refer to their objects, and would keep what the request has read while it waits.
+    this.stack = this.message;
   }
 }
 

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { NoRoom } from '../../src/api/shards/copy-memory.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { MemoryBudget, MemoryTaken, RequestMemory } from '../../src/state/request-memory.js';
 
@@ -35,4 +36,22 @@ describe('the memory of many pages', () => {
     expect(() => [take(256), take(256)]).not.to.throw();
     expect(() => take(17)).to.throw(MemoryTaken);
   });
+});
+
+describe('a request that waits for memory', () => {
+  for (const Refusal of [MemoryTaken, NoRoom])
+    it(`does not keep its keys through the stack of ${Refusal.name}`, async () => {
+      const attempt = () => {
+        const selection = {
+          add() {
+            return new Refusal(1);
+          },
+        };
+        return { error: selection.add(), selection: new WeakRef(selection) };
+      };
+      const { error, selection } = attempt();
+      await new Promise(setImmediate);
+      globalThis.gc!();
+      expect([selection.deref(), error.neededBytes]).to.deep.equal([undefined, 1]);
+    });
 });

@@ -19,6 +19,8 @@ export class NoRoom extends Error {
   constructor(readonly neededBytes: number) {
     super('other responses hold the memory');
     this.name = 'NoRoom';
+    // The frames of a stack refer to their objects, and would keep what the request has read while it waits.
+    this.stack = this.message;
   }
 }
 
