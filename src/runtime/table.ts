@@ -136,6 +136,18 @@ export class TableBatch {
   parts(): Buffer[] {
     return this.#end === 0 ? [] : [...this.#full, this.buffer.subarray(0, this.#end)];
   }
+
+  /** The copy can be committed after the table of this batch has reused its memory. */
+  copy(): TableBatch {
+    const copy = new TableBatch();
+    for (const part of this.parts()) copy.#full.push(Buffer.alloc(part.length, part));
+    copy.buffer = copy.#full.pop() ?? copy.buffer;
+    copy.view = dataViewOf(copy.buffer);
+    copy.#end = this.#end;
+    copy.#changeCount = this.#changeCount;
+    copy.bytes = this.bytes;
+    return copy;
+  }
 }
 
 /**

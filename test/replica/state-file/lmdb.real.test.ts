@@ -28,7 +28,7 @@ describe('a table', () => {
       const model = new Map<string, string>();
       let table = await open(disk, true);
       for (let round = 1; round <= 20; round += 1) {
-        const batch = new TableBatch(round % 2 === 0 ? table : undefined);
+        const batch = new TableBatch(table);
         for (let change = 0; change < 100; change += 1) {
           const bytes =
             change === 0 && round % 8 === 0 ? 10 * 2 ** 20 : [0, 1, 200, 5000, 70_000][random.below(7)];
@@ -38,7 +38,7 @@ describe('a table', () => {
             batch.delete(key);
           } else batch.put(key, model.set(key, ''.padEnd(bytes, random.hex(7))).get(key)!);
         }
-        await table.commit(batch);
+        await table.commit(round % 2 === 0 ? batch : batch.copy());
         if (round % 7 === 0) table = await table.close().then(() => open(disk));
         const [from, to] = [anyKey(), anyKey()];
         await Promise.all([table.prefetch(from), table.prefetch(to), table.readAhead([...model.keys()])]);
