@@ -124,7 +124,13 @@ export class KeyValueFrontend implements Frontend {
       wasPostponed = result === postponed;
       return unlessPostponed(result);
     };
-    return this.#inTurn(origin, bytes, run, respond, isRetryable);
+    const result = this.#inTurn(origin, bytes, run, respond, isRetryable);
+    return proposal.kind === 'renew-lease' ? this.#leaseRenewals.whilePending(proposal.id, result) : result;
+  }
+
+  /** Whether a client waits for a renewal of the lease. */
+  isRenewalPending(id: LeaseId): boolean {
+    return this.#leaseRenewals.isPending(id);
   }
 
   read(isSerializable: boolean, origin: Origin): Promise<ReadView> {

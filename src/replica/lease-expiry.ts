@@ -14,6 +14,7 @@ import {
   type RenewalTime,
 } from './lease-ages.js';
 import { LeaseClock, type LeaseClockOptions } from './lease-clock.js';
+import { queryLimitLeases } from './pending-renewals.js';
 
 export interface LeaseExpiryOptions extends LeaseClockOptions {
   /** The versioned store; undefined as long as there is none. */
@@ -22,6 +23,8 @@ export interface LeaseExpiryOptions extends LeaseClockOptions {
   readonly stateChanged: Listeners<[]>;
   /** Resolves when the command is applied. */
   readonly propose: (command: LeaseCommand) => Promise<unknown>;
+  /** See `PendingRenewals.find`. */
+  readonly findRenewals: (ids: readonly LeaseId[]) => Promise<ReadonlySet<LeaseId>>;
   /** How many other replicas propose an expiry before this one. */
   readonly precedence: () => number;
   readonly random: Random;
@@ -37,6 +40,8 @@ interface Deadline {
   renewedMs: number;
   /** When this replica will look at the lease, on the lease clock. */
   dueMs: number;
+  /** The time on the lease clock at which no replica had a pending renewal. */
+  unrenewedMs?: number;
 }
 
 interface ReceivedAges {
@@ -63,7 +68,8 @@ const compareDue = (one: Deadline, other: Deadline): number =>
 /**
  * Proposes the expiry of leases whose time to live has passed on the lease clock. A lease's age counts from the apply of its last
  * renewal, or is what a peer reports if that is more. No replica overestimates an age, so no lease expires early. The expiry is a
- * command that names the renewal: one that is in the log before it wins, however late this replica learns of it.
+ * command that names the renewal: one that is in the log before it wins, however late this replica learns of it. The expiry is not
+ * proposed while a renewal is on its way to the log.
  */
 export class LeaseExpiry {
   readonly #options: LeaseExpiryOptions;
@@ -71,7 +77,7 @@ export class LeaseExpiry {
   #leases: Leases | undefined;
   /** In the order of their renewals. */
   #deadlines = new Map<LeaseId, Deadline>();
-  /** In the order in which they are due. Those with a proposal under way are missing. */
+  /** In the order in which they are due. Those with a query or a proposal under way are missing. */
   readonly #order = new sortedBTree.default<Deadline, undefined>(undefined, compareDue);
   /** Whether some deadlines may be due earlier than `#order` says. */
   #needsReordering = false;
@@ -81,6 +87,7 @@ export class LeaseExpiry {
   /** Remaining times that are read together refer to one moment, so leases of the same age compare as equal. */
   #readMs: number | undefined;
   #proposals = 0;
+  #isQuerying = false;
   #isClosed = false;
 
   constructor(options: LeaseExpiryOptions) {
@@ -235,13 +242,38 @@ export class LeaseExpiry {
   /** Handles what was due at the last probe. A proposal made in an outage could be committed after it, despite the grace period. */
   #endDue(): void {
     const { probedMs } = this.#leaseClock;
-    for (let count = 0; count < sliceLimit && this.#proposals < proposalLimit; count += 1) {
+    const toQuery: Deadline[] = [];
+    for (let count = 0; count < queryLimitLeases && this.#proposals < proposalLimit; count += 1) {
       const next = this.#order.minKey();
-      if (next === undefined || next.dueMs > probedMs || this.#isClosed) return;
+      if (next === undefined || next.dueMs > probedMs || this.#isClosed) break;
       const dueMs = this.#endMs(next) + next.waitMs;
       if (dueMs > probedMs) this.#move(next, dueMs);
-      else this.#expire(next);
+      else if ((next.unrenewedMs ?? -Infinity) >= next.dueMs) this.#expire(next);
+      else if (this.#isQuerying) break;
+      else {
+        this.#order.delete(next);
+        toQuery.push(next);
+      }
     }
+    if (toQuery.length > 0) void this.#queryRenewals(toQuery, probedMs);
+  }
+
+  /** Postpones the deadlines of leases with a pending renewal, and allows the expiry of the others. */
+  async #queryRenewals(deadlines: readonly Deadline[], askedMs: number): Promise<void> {
+    this.#isQuerying = true;
+    const pending = await this.#options.findRenewals(deadlines.map(({ lease }) => lease.id));
+    this.#isQuerying = false;
+    for (const deadline of deadlines) {
+      const { id } = deadline.lease;
+      if (this.#deadlines.get(id) !== deadline) continue;
+      if (pending.has(id)) this.#move(deadline, this.#leaseClock.now() + turnMs);
+      else {
+        deadline.unrenewedMs = askedMs;
+        this.#order.set(deadline, undefined);
+      }
+    }
+    // An outage may have begun during a long query. The next probe decides then.
+    if (this.#leaseClock.uptime() !== undefined) this.#endDue();
   }
 
   #expire(deadline: Deadline): void {

@@ -4,6 +4,8 @@ import type { Clock } from '../runtime/clock.js';
 
 interface Batch {
   readonly ids: Set<LeaseId>;
+  /** The number of renewals. Several can name the same lease, and each costs a response. */
+  count: number;
   /** The lowest fence at which one of the clients was checked (R23). */
   fence: number;
   /** The leases that existed. */
@@ -24,6 +26,8 @@ export class LeaseRenewals {
   #next: Batch | undefined;
   /** Settles when the next batch may be proposed. */
   #turn: Promise<unknown> = Promise.resolve();
+  /** The number of requests that wait for the renewal of each lease. */
+  readonly #pending = new Map<LeaseId, number>();
 
   constructor(clock: Clock, propose: (command: LeaseCommand, fence: number) => Promise<Result>) {
     this.#clock = clock;
@@ -35,8 +39,29 @@ export class LeaseRenewals {
     const batch =
       this.#next !== undefined && this.#next.ids.size < batchLimitIds ? this.#next : this.#begin();
     batch.ids.add(id);
+    batch.count += 1;
     batch.fence = Math.min(batch.fence, fence);
     return (await batch.renewed).has(id);
+  }
+
+  isPending(id: LeaseId): boolean {
+    return this.#pending.has(id);
+  }
+
+  /** Counts a renewal as pending until its request has ended, wherever that waits. */
+  async whilePending(id: LeaseId, request: Promise<Result>): Promise<Result> {
+    this.#countPending(id, 1);
+    try {
+      return await request;
+    } finally {
+      this.#countPending(id, -1);
+    }
+  }
+
+  #countPending(id: LeaseId, change: number): void {
+    const count = (this.#pending.get(id) ?? 0) + change;
+    if (count === 0) this.#pending.delete(id);
+    else this.#pending.set(id, count);
   }
 
   #begin(): Batch {
@@ -46,11 +71,11 @@ export class LeaseRenewals {
       const result = await this.#propose({ kind: 'renew-leases', ids: [...ids] }, batch.fence);
       return new Set(result.kind === 'leases-renewed' ? result.ids : []);
     });
-    const batch: Batch = { ids, fence: Infinity, renewed };
+    const batch: Batch = { ids, count: 0, fence: Infinity, renewed };
     this.#next = batch;
     const settled = renewed.catch(() => undefined);
     const delayed = this.#turn.then(() => {
-      const delayMs = Math.min(delayLimitMs, (ids.size - 1) * delayPerRenewalMs);
+      const delayMs = Math.min(delayLimitMs, (batch.count - 1) * delayPerRenewalMs);
       return delayMs === 0 ? undefined : this.#clock.sleep(delayMs);
     });
     this.#turn = Promise.all([settled, delayed]);

@@ -1,6 +1,13 @@
-import type { LeaseReport as ReportMessage } from '../../gen/synod/peer/v1/peer.js';
-import { plausible } from '../replicated-log/wire.js';
+import type {
+  FindRenewalsRequest,
+  FindRenewalsResponse,
+  LeaseReport as ReportMessage,
+} from '../../gen/synod/peer/v1/peer.js';
+import { headerFromWire, headerToWire, plausible } from '../replicated-log/wire.js';
+import type { Codec } from '../rpc/peer-method.js';
+import type { LeaseId } from '../state/mvcc/version.js';
 import { reportLimitAges, type LeaseReport, type RenewalAge } from './lease-ages.js';
+import { queryLimitLeases, type RenewalQuery } from './pending-renewals.js';
 
 export const leaseReportToWire = ({ ages, uptime }: LeaseReport): ReportMessage => ({
   renewals: ages.map(({ renewal }) => renewal),
@@ -23,3 +30,25 @@ export function leaseReportFromWire({ renewals, agesMs, uptime }: ReportMessage)
   if (uptime !== undefined) plausible('uptime', uptime.lengthMs);
   return { ages, uptime };
 }
+
+function checkedIds(ids: readonly LeaseId[]): readonly LeaseId[] {
+  if (ids.length > queryLimitLeases) throw new Error(`a query for renewals names ${ids.length} leases`);
+  return ids;
+}
+
+export const renewalQueryCodec: Codec<RenewalQuery, FindRenewalsRequest> = {
+  write: ({ header, body }) => ({
+    header: headerToWire(header),
+    leaseIds: [...body.ids],
+    forwardTo: [...body.forwardTo],
+  }),
+  read: ({ header, leaseIds, forwardTo }) => ({
+    header: headerFromWire(header),
+    body: { ids: checkedIds(leaseIds), forwardTo },
+  }),
+};
+
+export const foundRenewalsCodec: Codec<readonly LeaseId[], FindRenewalsResponse> = {
+  write: ({ header, body }) => ({ header: headerToWire(header), leaseIds: [...body] }),
+  read: ({ header, leaseIds }) => ({ header: headerFromWire(header), body: checkedIds(leaseIds) }),
+};

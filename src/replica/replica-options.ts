@@ -11,12 +11,13 @@ import type { SliceLimits } from '../runtime/time-slices.js';
 import type { DataDirectory } from './directory/data-directory.js';
 import type { Engine, EngineFactory, RecoveredEngine } from './engine.js';
 import type { HelloLink, LimitsProposal, MemberListing } from './membership/handshake.js';
+import type { RenewalLink } from './pending-renewals.js';
 import type { LogLimits } from './snapshots/compactor.js';
 import type { SnapshotLink } from './snapshots/transfer.js';
 import type { LogObserver } from '../replicated-log/observer.js';
 
 /** Peer calls that do not depend on the engine. */
-export type CommonLink = HelloLink & SnapshotLink;
+export type CommonLink = HelloLink & SnapshotLink & RenewalLink;
 
 /** All peer calls, those of the engine included. */
 export type ReplicaLink<Link> = Link & CommonLink;

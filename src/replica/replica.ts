@@ -37,6 +37,7 @@ import type { MemberOperations } from './membership/operations.js';
 import { initialStateVersionOf, maximumStateVersionOf, ownHello } from './membership/own-hello.js';
 import { raiseStateVersion } from './membership/state-version.js';
 import { newState, registryOf, spareHeapBytes } from './opening.js';
+import { PendingRenewals } from './pending-renewals.js';
 import { actingReplica, precedenceOf } from './precedence.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { BackendIdentity, Space } from './service-backend.js';
@@ -74,6 +75,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly engine: Opened;
   readonly helloProtocol: HelloProtocol;
   readonly frontend: KeyValueFrontend;
+  readonly pendingRenewals: PendingRenewals;
   readonly handover: Handover;
   readonly group: LocalGroup;
   readonly diskHealth: DiskHealth;
@@ -190,7 +192,14 @@ export class Replica<Opened extends Engine = Engine> {
       clusterId: () => registry.clusterId,
       ...{ log, clock, random: settings.random, closing: this.#closing.signal },
     });
+    this.pendingRenewals = new PendingRenewals({
+      registry,
+      links,
+      isPending: (id) => this.frontend.isRenewalPending(id),
+      contactLimitMs: () => this.helloProtocol.contactLimitMs,
+    });
     this.#leaseExpiry = new LeaseExpiry({
+      findRenewals: (ids) => this.pendingRenewals.find(ids),
       versions: () => state.versions,
       stateChanged: state.changed,
       propose: (command: LeaseCommand) => log.propose(encodeCommand(command), this.#closing.signal),

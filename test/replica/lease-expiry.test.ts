@@ -21,6 +21,7 @@ class Replica {
   precedence = 0;
   isServing = true;
   canPropose = true;
+  hasPendingRenewal = false;
   /** What the lease clock sees of the log. */
   readonly probed = { barriers: 0, applied: 0, lastSlot: 0, readBarrier: () => this.#barrier() };
   readonly expiry: LeaseExpiry;
@@ -35,6 +36,7 @@ class Replica {
         log.push(command);
         return Promise.resolve();
       },
+      findRenewals: (ids) => Promise.resolve(new Set(this.hasPendingRenewal ? ids : [])),
       precedence: () => this.precedence,
       isServing: () => this.isServing,
       clock: this.clock,
@@ -134,6 +136,15 @@ describe('LeaseExpiry', () => {
     expect(replica.expiry.remainingMs('7')).to.equal(undefined);
     await replica.pass(100);
     expect(replica.clock.waiting).to.equal(0);
+  });
+
+  it('does not end a lease while a renewal is pending, and ends it soon if that is lost', async () => {
+    replica.hasPendingRenewal = true;
+    await replica.pass(8000);
+    expect(replica.proposed).to.deep.equal([]);
+    replica.hasPendingRenewal = false;
+    await replica.pass(500);
+    expect(replica.hasLease).to.equal(false);
   });
 
   it('does not end a lease whose renewal is first in the log', async () => {

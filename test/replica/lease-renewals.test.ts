@@ -46,6 +46,14 @@ describe('LeaseRenewals', () => {
     expect(proposed.slice(1)).to.deep.equal([{ kind: 'renew-leases', ids: ['4', '5'] }]);
   });
 
+  it('pauses as long after many renewals of one lease', async () => {
+    await Promise.all(Array.from({ length: 1000 }, () => renewals.renew('2')));
+    void renewals.renew('2');
+    clock.advance(49);
+    await turns();
+    expect(proposed).to.have.length(1);
+  });
+
   it('has one proposal under way, and goes on after one that failed', async () => {
     let fail: (error: Error) => void = () => undefined;
     answer = () => new Promise((_, reject) => (fail = reject));

@@ -4,17 +4,23 @@ import {
   type JoinRequest,
   type JoinResponse,
 } from '../../../gen/synod/peer/v1/peer.js';
-import type { HelloLink } from '../../replica/membership/handshake.js';
+import { foundRenewalsCodec, renewalQueryCodec } from '../../replica/lease-wire.js';
 import { helloCodec } from '../../replica/membership/handshake-wire.js';
 import { joinedClusterToWire, joinRequestFromWire } from '../../replica/membership/join-wire.js';
 import type { Replica } from '../../replica/replica.js';
-import type { SnapshotLink } from '../../replica/snapshots/transfer.js';
+import type { CommonLink } from '../../replica/replica-options.js';
 import { pullRequestCodec, transferChunkCodec } from '../../replica/snapshots/transfer-wire.js';
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import { invalidArgument } from '../../replica/call-errors.js';
 import { serveUnary, type CallContext } from '../../rpc/handlers.js';
-import { countMalformed, peerStream, servePeerStream } from '../../rpc/peer-method.js';
+import {
+  countMalformed,
+  peerCall,
+  peerStream,
+  servePeerMethod,
+  servePeerStream,
+} from '../../rpc/peer-method.js';
 import { periodicCall, servePeriodicMethod } from '../../rpc/periodic-method.js';
 import type { Server } from '../../rpc/server.js';
 import { errorMessage } from '../../runtime/errors.js';
@@ -22,12 +28,15 @@ import { errorMessage } from '../../runtime/errors.js';
 /** Serves `synod.peer.v1.PeerService`. */
 export function servePeer(
   server: Server,
-  { registry, helloProtocol, snapshotProvider: provider, memberOperations }: Replica,
+  { registry, helloProtocol, snapshotProvider: provider, memberOperations, pendingRenewals }: Replica,
 ): void {
-  const { hello, pullSnapshot, join } = definition;
+  const { hello, pullSnapshot, join, findRenewals } = definition;
   servePeriodicMethod(server, registry, hello, helloCodec, (request) => helloProtocol.handleHello(request));
   servePeerStream(server, registry, pullSnapshot, pullRequestCodec, transferChunkCodec, (request, signal) =>
     provider.handlePull(request, signal),
+  );
+  servePeerMethod(server, registry, findRenewals, renewalQueryCodec, foundRenewalsCodec, (request) =>
+    pendingRenewals.handleQuery(request),
   );
   const handleJoin = async (message: JoinRequest, { signal }: CallContext): Promise<JoinResponse> => {
     const { directory, address, joined } = checkedJoin(registry, message);
@@ -48,13 +57,17 @@ function checkedJoin(registry: PeerRegistry, message: JoinRequest) {
   }
 }
 
-export function peerServiceLink(
-  registry: PeerRegistry,
-  peer: ReplicaId,
-  channel: Client,
-): HelloLink & SnapshotLink {
+export function peerServiceLink(registry: PeerRegistry, peer: ReplicaId, channel: Client): CommonLink {
   return {
     hello: periodicCall(registry, peer, channel, definition.hello, helloCodec),
+    findRenewals: peerCall(
+      registry,
+      peer,
+      channel,
+      definition.findRenewals,
+      renewalQueryCodec,
+      foundRenewalsCodec,
+    ),
     pullSnapshot: peerStream(
       registry,
       peer,

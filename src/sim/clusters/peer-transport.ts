@@ -29,6 +29,11 @@ export const transportFrom =
           handle: (request) => replicaAt(host).helloProtocol.handleHello(request),
           mayDuplicate: true,
         }),
+        findRenewals: peerCall({
+          name: 'find-renewals',
+          handle: (request) => replicaAt(host).pendingRenewals.handleQuery(request),
+          mayDuplicate: true,
+        }),
         pullSnapshot: remoteStream({
           ...ends,
           name: 'pull-snapshot',

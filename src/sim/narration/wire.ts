@@ -42,6 +42,7 @@ const methods: Readonly<Record<string, readonly [Topic, string]>> = {
     'reads',
     'A read asks a majority for the highest slot with a vote, and waits until that slot is applied.',
   ],
+  'find-renewals': ['clients', 'A lease does not expire while its renewal waits at a replica.'],
   'pull-snapshot': ['recovery', snapshotRule],
   'pull-state': ['recovery', transferRule],
   'get-view': ['clients', 'A client asks the view service for the primary.'],

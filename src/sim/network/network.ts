@@ -3,6 +3,7 @@ import type { SimulatedProcess } from '../core/process.js';
 import type { Recording } from '../core/recording.js';
 import { traceText, type TraceHash } from '../core/trace.js';
 import type { VirtualTime } from '../core/virtual-time.js';
+import { Bandwidth } from './bandwidth.js';
 import { Connections, type Connection, type DirectedLink } from './connection.js';
 
 /** Loss, duplication and delay of messages. */
@@ -45,6 +46,8 @@ export class Network {
   readonly #options: NetworkOptions;
   /** Number of faults that block each link, by sender and receiver. */
   readonly #blocks = new Map<string, Map<string, number>>();
+  /** By sender and receiver. */
+  readonly #bandwidths = new Map<string, Map<string, Bandwidth>>();
   /** By message name. */
   readonly #messageFaults = new Map<string, MessageFault>();
   readonly #activeConditions: NetworkConditions[];
@@ -97,6 +100,17 @@ export class Network {
     return () => change(-1);
   }
 
+  /** Limits one direction of a link. All its messages wait in one queue, whatever their connection. */
+  limitBandwidth(from: string, to: string, bytesPerSecond: number): void {
+    const bandwidths = this.#bandwidths.get(from) ?? new Map<string, Bandwidth>();
+    bandwidths.set(to, new Bandwidth(bytesPerSecond));
+    this.#bandwidths.set(from, bandwidths);
+  }
+
+  #transmissionMs({ from, to }: DirectedLink, message: unknown): number {
+    return this.#bandwidths.get(from)?.get(to)?.transmit(message, this.nowMs) ?? 0;
+  }
+
   isBlocked(from: string, to: string): boolean {
     return (this.#blocks.get(from)?.get(to) ?? 0) > 0;
   }
@@ -118,7 +132,7 @@ export class Network {
     connection?: Connection,
   ): void {
     const fault = this.#messageFaults.get(link.name);
-    const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0);
+    const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0) + this.#transmissionMs(link, message);
     const isLost = this.#options.random.between(0, 1) < this.#conditions.lossRate || fault?.isLost === true;
     this.#record(link, () => (isLost ? 'lost' : delayMs.toFixed(3)), message);
     this.recording?.add({ kind: 'sent', id: arrive, link, message });
@@ -153,7 +167,7 @@ export class Network {
     message: unknown,
   ): { readonly delayMs: number; readonly draw: number; readonly isLost: boolean } {
     const fault = this.#messageFaults.get(link.name);
-    const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0);
+    const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0) + this.#transmissionMs(link, message);
     const delivery = { delayMs, draw: this.#options.random.between(0, 1), isLost: fault?.isLost === true };
     this.#record(link, () => `${delivery.delayMs.toFixed(3)} ${delivery.draw.toFixed(3)}`, message);
     return delivery;

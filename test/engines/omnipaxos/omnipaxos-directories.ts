@@ -64,7 +64,7 @@ export async function reopen(
 ): Promise<ReopenedReplica> {
   const clock = new FakeClock();
   const directory = await openOn(disk, { clock, expected: expectedIdentity(memberCount, { engine }) });
-  const { hello, pullSnapshot } = unreachableLink;
+  const { hello, pullSnapshot, findRenewals } = unreachableLink;
   try {
     const replica: Replica<OmnipaxosEngine> = await Replica.open({
       members: membersOf(memberCount),
@@ -83,7 +83,7 @@ export async function reopen(
       random: seededRandom(1),
       logger: silentLogger,
       engine: omnipaxosEngine,
-      link: () => ({ exchange: unanswered, hello, pullSnapshot }),
+      link: () => ({ exchange: unanswered, hello, pullSnapshot, findRenewals }),
       onFailure: () => undefined,
     });
     const { log, nextClientId } = replica.status();

@@ -26,6 +26,21 @@ export const protobufPackage = "synod.peer.v1";
 
 export const protobufFileName = "synod/peer/v1/peer.proto";
 
+export interface FindRenewalsRequest {
+  header:
+    | Header
+    | undefined;
+  /** At most 4,096. */
+  leaseIds: string[];
+  /** Replicas that the sender does not reach. The receiver asks them in its place. */
+  forwardTo: number[];
+}
+
+export interface FindRenewalsResponse {
+  header: Header | undefined;
+  leaseIds: string[];
+}
+
 export interface JoinRequest {
   /** Random id of the data directory; in memory, of the process. */
   incarnation: string;
@@ -246,6 +261,165 @@ export interface Pin {
   /** Highest end of the synced log that the replica reported in that start. */
   durableLsn: number;
 }
+
+function createBaseFindRenewalsRequest(): FindRenewalsRequest {
+  return { header: undefined, leaseIds: [], forwardTo: [] };
+}
+
+export const FindRenewalsRequest: MessageFns<FindRenewalsRequest> = {
+  encode(message: FindRenewalsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.leaseIds) {
+      writer.uint32(16).int64(v!);
+    }
+    if (message.forwardTo.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.forwardTo) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindRenewalsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindRenewalsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.leaseIds.push(reader.int64().toString());
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.leaseIds.push(reader.int64().toString());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.forwardTo.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.forwardTo.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFindRenewalsResponse(): FindRenewalsResponse {
+  return { header: undefined, leaseIds: [] };
+}
+
+export const FindRenewalsResponse: MessageFns<FindRenewalsResponse> = {
+  encode(message: FindRenewalsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.leaseIds) {
+      writer.uint32(16).int64(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindRenewalsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindRenewalsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.leaseIds.push(reader.int64().toString());
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.leaseIds.push(reader.int64().toString());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
 
 function createBaseJoinRequest(): JoinRequest {
   return { incarnation: "", address: "", clusterId: "", replicaId: undefined };
@@ -1708,6 +1882,20 @@ export const PeerServiceService = {
     responseSerialize: (value: JoinResponse): Buffer => Buffer.from(JoinResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): JoinResponse => JoinResponse.decode(value),
   },
+  /**
+   * FindRenewals returns the leases for whose renewal a client waits. A replica
+   * calls it before it proposes their expiry.
+   */
+  findRenewals: {
+    path: "/synod.peer.v1.PeerService/FindRenewals" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: FindRenewalsRequest): Buffer => Buffer.from(FindRenewalsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): FindRenewalsRequest => FindRenewalsRequest.decode(value),
+    responseSerialize: (value: FindRenewalsResponse): Buffer =>
+      Buffer.from(FindRenewalsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): FindRenewalsResponse => FindRenewalsResponse.decode(value),
+  },
 } as const;
 
 export interface PeerServiceServer extends UntypedServiceImplementation {
@@ -1727,6 +1915,11 @@ export interface PeerServiceServer extends UntypedServiceImplementation {
    * members.
    */
   join: handleUnaryCall<JoinRequest, JoinResponse>;
+  /**
+   * FindRenewals returns the leases for whose renewal a client waits. A replica
+   * calls it before it proposes their expiry.
+   */
+  findRenewals: handleUnaryCall<FindRenewalsRequest, FindRenewalsResponse>;
 }
 
 export interface PeerServiceClient extends Client {
@@ -1778,6 +1971,25 @@ export interface PeerServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: JoinResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * FindRenewals returns the leases for whose renewal a client waits. A replica
+   * calls it before it proposes their expiry.
+   */
+  findRenewals(
+    request: FindRenewalsRequest,
+    callback: (error: ServiceError | null, response: FindRenewalsResponse) => void,
+  ): ClientUnaryCall;
+  findRenewals(
+    request: FindRenewalsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: FindRenewalsResponse) => void,
+  ): ClientUnaryCall;
+  findRenewals(
+    request: FindRenewalsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: FindRenewalsResponse) => void,
   ): ClientUnaryCall;
 }
 
