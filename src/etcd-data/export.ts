@@ -102,15 +102,15 @@ const authBuckets = ({ isEnabled, revision, users, roles }: Auth): Record<string
 
 /** A snapshot in Synod's format without what the other buckets hold, and without sessions, which no restore keeps. */
 function* ownEntries(state: StateView, { limits }: StoreView): Generator<Entry> {
-  const { layout, parentHistoryId } = state.administration;
+  const { layout, parentHistoryId, quotas } = state.administration;
   const rest = createSnapshot({
     ...state,
     store: new VersionedTexts(emptyStore(limits)).snapshot(),
     // The counters name the history.
     sessions: new Sessions(state.sessionParameters, state.sessions).view(),
     administration:
-      (layout ?? parentHistoryId)
-        ? { ...initialAdministration, layout, parentHistoryId }
+      (layout ?? parentHistoryId ?? quotas)
+        ? { ...initialAdministration, layout, parentHistoryId, quotas }
         : initialAdministration,
   });
   let number = 0;

@@ -39,6 +39,7 @@ import { raiseStateVersion } from './membership/state-version.js';
 import { newState, registryOf, spareHeapBytes } from './opening.js';
 import { PendingRenewals } from './pending-renewals.js';
 import { actingReplica, precedenceOf } from './precedence.js';
+import { countNewQuotas } from './quota-counting.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { BackendIdentity, Space } from './service-backend.js';
 import { backupChunks } from './shards/backup.js';
@@ -264,6 +265,13 @@ export class Replica<Opened extends Engine = Engine> {
       helloProtocol: this.helloProtocol,
       log: this.engine.log,
       intervalMs: this.#settings.helloIntervalMs,
+      closing: this.#closing.signal,
+    });
+    countNewQuotas({
+      settings: this.#settings,
+      state: this.#state,
+      log: this.engine.log,
+      isActing: () => actingReplica(this) === this.registry.me,
       closing: this.#closing.signal,
     });
     void maintainLimits({

@@ -10,6 +10,7 @@ import type { Administration } from '../state/administration.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
+import { revisionOfQuotas } from '../state/quotas/table.js';
 import { groupOf, rootGroup, vacancy } from '../state/shards/map.js';
 import { layoutOf, newestParts, restoredGroup, restoredRoot } from '../state/shards/restore.js';
 import { partAt } from '../state/shards/search.js';
@@ -132,6 +133,7 @@ export async function loadGroup(
   for (const action of leasesInSteps(restoredLeases)) await apply(action);
   const { auth } = newestBy(files, (file) => file.auth.revision) ?? state.administration;
   await apply({ kind: 'finish', auth });
+  state.restoreQuotas(newestBy(files, (file) => revisionOfQuotas(file.quotas))?.quotas);
   state.recordParent(opened.history);
 
   const place = (clusterId: string, restore: string): void => {

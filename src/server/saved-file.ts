@@ -22,7 +22,7 @@ import { readSnapshot } from '../storage/snapshots/stream.js';
 import { explained, SnapshotError } from './snapshot-load.js';
 
 /** A snapshot in either format, of which only the small parts are in memory. */
-export interface SavedFile extends SavedPart, Pick<Administration, 'auth' | 'layout'> {
+export interface SavedFile extends SavedPart, Pick<Administration, 'auth' | 'layout' | 'quotas'> {
   readonly path: string;
   /** Of group 1, or of a cluster without shards. Empty if the file does not record it. */
   readonly clusterId: string;
@@ -95,6 +95,7 @@ async function openOwn(path: string): Promise<Content> {
     ...{ sharding, layout, auth, leases, revision: header.revisions.revision },
     clusterId: sharding?.rootClusterId ?? header.clusterId ?? '',
     history: historyOf(header, administration),
+    quotas: administration.quotas,
     readChanges: (use) => use(presentKeys(path)),
   };
 }
@@ -118,6 +119,7 @@ async function openOfEtcd(path: string, database: EtcdDatabase, files: Files): P
   return {
     ...{ sharding: undefined, layout, revision, clusterId: header?.clusterId ?? '' },
     history: historyOf(header, administration),
+    quotas: administration.quotas,
     auth: await database.auth(),
     leases: await database.leases(),
     readChanges: (use) =>

@@ -7,6 +7,8 @@ import type { StoreOperation } from './mvcc/operation.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
+import type { PrefixUse } from './quotas/meter.js';
+import type { QuotaTable } from './quotas/table.js';
 import type { DataOrigin, Sharding, ShardMap } from './shards/messages.js';
 import type { StateVersion } from './versions.js';
 
@@ -31,6 +33,10 @@ export interface Administration {
   readonly parentHistoryId?: string | undefined;
   /** Only in a backup of several groups. */
   readonly layout?: ShardMap | undefined;
+  /** Absent until the first quota of a prefix is set. */
+  readonly quotas?: QuotaTable | undefined;
+  /** Only in a snapshot, and valid only for its store. A running state has them in its `QuotaMeter`. */
+  readonly prefixUses?: readonly PrefixUse[] | undefined;
 }
 
 export const initialAdministration: Administration = {

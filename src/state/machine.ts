@@ -15,6 +15,7 @@ import { Listeners } from '../runtime/events.js';
 import { atOnce, type SliceBudget, type Sliced } from '../runtime/time-slices.js';
 import type { Administration, Login } from './administration.js';
 import { CheckpointSchedule } from './checkpoint-schedule.js';
+import { withPrefixUses } from './codec/administration-wire.js';
 import { commandProblem } from './command-check.js';
 import { digestOf } from './digest.js';
 import { historyOf, type HistoryName } from './history-id.js';
@@ -25,8 +26,11 @@ import { ruleOf } from './parts/all.js';
 import { readText } from './parts/keys.js';
 import { clearAlarm } from './parts/limits.js';
 import type { SlotContext } from './parts/part.js';
+import { followQuotas } from './parts/quotas.js';
 import { setVersion } from './parts/version.js';
 import { inheritedLimits, usedBytes, type ClusterLimits } from './quota.js';
+import type { PrefixUse, QuotaMeter } from './quotas/meter.js';
+import type { QuotaTable } from './quotas/table.js';
 import type { RecentRequests } from './recent-requests.js';
 import { Sessions } from './sessions.js';
 import { configureStore } from './shards/commands.js';
@@ -127,6 +131,16 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#state.administration;
   }
 
+  get meter(): Pick<QuotaMeter, 'uncounted' | 'activityOf'> {
+    return this.#state.meter;
+  }
+
+  /** The counters of the quotas after the last complete slot (R22). */
+  get prefixUses(): readonly PrefixUse[] {
+    if (this.#beforeSlot === undefined) return this.#state.meter.uses;
+    return this.#beforeSlot.view.administration.prefixUses ?? [];
+  }
+
   get history(): HistoryName {
     return historyOf(this.#state.sessions, this.#state.administration);
   }
@@ -157,7 +171,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       version,
       membership,
       limits,
-      administration,
+      administration: withPrefixUses(administration, this.prefixUses),
     });
   }
 
@@ -256,7 +270,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       version: this.#state.version,
       membership: this.#state.membership,
       limits: this.#state.limits,
-      administration: this.#state.administration,
+      administration: withPrefixUses(this.#state.administration, this.prefixUses),
       sessionParameters: this.#options.sessionParameters,
       clusterId: this.#clusterId,
       store: this.#state.store.snapshot(),
@@ -278,7 +292,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#state.store = store;
     this.#state.sessions = sessions;
     this.#state.requests = requests;
-    this.#state.administration = built.administration;
+    const { prefixUses, ...administration } = built.administration;
+    this.#state.administration = prefixUses ? administration : built.administration;
+    this.#state.meter.restore(administration.quotas, store.versions, prefixUses ?? []);
     if (store.versions) configureStore(store.versions, built.administration.sharding);
     this.#state.version = version;
     this.#state.membership = version.hasMembership
@@ -327,6 +343,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const parentHistoryId = saved.id || saved.parentId || undefined;
     if (this.version.hasParentHistory)
       this.#state.administration = { ...this.administration, parentHistoryId };
+  }
+
+  /** For a restore whose quotas come from elsewhere than its keys. The change is not in the log. */
+  restoreQuotas(quotas: QuotaTable | undefined): void {
+    if (quotas === undefined || !this.version.hasQuotas) return;
+    this.#state.administration = { ...this.administration, quotas };
+    followQuotas(this.#state);
   }
 
   /** After `beginCluster`, for keys that were imported from several files, or for one group. The change is not in the log. */

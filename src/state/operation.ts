@@ -6,6 +6,8 @@ import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { MemberCommand, MemberResult } from '../replicated-log/membership.js';
 import type { LimitsCommand } from './quota.js';
+import type { CountPrefix } from './quotas/meter.js';
+import type { QuotaChange } from './quotas/table.js';
 import type { ShardCommand, ShardResult } from './shards/messages.js';
 
 declare const brand: unique symbol;
@@ -70,10 +72,15 @@ export type Command =
   | Login
   | ImportStep
   /** From state version 9 on. */
-  | { readonly kind: 'shard'; readonly command: ShardCommand };
+  | { readonly kind: 'shard'; readonly command: ShardCommand }
+  /** From state version 15 on. */
+  | CountPrefix;
 
-/** What a `store-write` runs once. Users can change from state version 7 on. */
-export type SessionOperation = StoreOperation | { readonly kind: 'change-auth'; readonly change: AuthChange };
+/** What a `store-write` runs once. Users can change from state version 7 on, and quotas from 15 on. */
+export type SessionOperation =
+  | StoreOperation
+  | { readonly kind: 'change-auth'; readonly change: AuthChange }
+  | { readonly kind: 'change-quota'; readonly change: QuotaChange };
 
 /** Proposed by the replicas themselves, and safe to repeat. */
 export type LeaseCommand =
@@ -92,7 +99,7 @@ export type WriteResult =
 
 /**
  * `value-limit`: an Append would exceed the limit. `not-text`: the value, written through another API, is not UTF-8.
- * `request-id-reused`: the request id belongs to another write. `no-space`: the quota or an alarm forbids more data.
+ * `request-id-reused`: the request id belongs to another write. `no-space`: a quota or an alarm forbids more data.
  * `not-here`: the group does not serve the key.
  */
 export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused' | 'no-space' | 'not-here';
@@ -120,7 +127,7 @@ export type Result =
   | MemberResult
   /** Of a `LimitsCommand`, which has no effect before state version 6. */
   | { readonly kind: 'limits-set' }
-  /** Of a `Login` or an `ImportStep`, with the reason if it was rejected. */
+  /** Of a `Login`, a `CountPrefix` or an `ImportStep`, with the reason if it was rejected. */
   | { readonly kind: 'administered'; readonly problem?: string }
   | { readonly kind: 'sharded'; readonly result: ShardResult }
   | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };

@@ -67,6 +67,7 @@ export function spendIfShort(
   const work = new SliceBudget(budget.limits);
   for (const entry of entries) {
     const action = actionOf(entry);
+    if (action.kind === 'count-prefix') return false;
     const lease = endedLease(action);
     if (action.kind === 'transaction') spendOnTransaction(store, action.transaction, work);
     else if (lease !== undefined) spendOnLease(store, lease, work);

@@ -16,6 +16,7 @@ import { lastRevision } from './mvcc/lanes.js';
 import { emptyStore } from './mvcc/store.js';
 import type { Admission } from './mvcc/transaction.js';
 import { newLimits, hasAlarm, exceedsQuota, usedBytes, entryBytes, type ClusterLimits } from './quota.js';
+import { QuotaMeter } from './quotas/meter.js';
 import { RecentRequests } from './recent-requests.js';
 import { Sessions } from './sessions.js';
 import type { StateStore } from './store.js';
@@ -31,6 +32,7 @@ export class State {
   /** Undefined before state version 6. */
   limits: ClusterLimits | undefined;
   administration = initialAdministration;
+  readonly meter = new QuotaMeter();
 
   constructor(readonly options: KeyValueStateOptions) {
     this.version = stateVersionOf(options.initialStateVersion ?? stateVersions.maximum);

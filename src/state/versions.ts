@@ -53,6 +53,8 @@ export interface StateVersion {
   readonly importsInParts: boolean;
   /** A restored state names the history from which it was restored. */
   readonly hasParentHistory: boolean;
+  /** A prefix can have a quota; see quotas/. */
+  readonly hasQuotas: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -89,6 +91,7 @@ const initial: StateVersion = {
   boundsSlots: false,
   importsInParts: false,
   hasParentHistory: false,
+  hasQuotas: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -176,6 +179,7 @@ const withBoundedSlots: StateVersion = {
   importsInParts: true,
   hasParentHistory: true,
   boundsSlots: true,
+  hasQuotas: true,
 };
 
 const all = [

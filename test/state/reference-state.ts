@@ -79,6 +79,7 @@ export class ReferenceState {
       case 'set-alarm':
       case 'log-in':
       case 'import':
+      case 'count-prefix':
       case 'shard':
         throw new RangeError(`the reference has no ${command.kind}`);
       case 'register':

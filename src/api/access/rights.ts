@@ -159,6 +159,7 @@ function permitsOperation(user: User, operation: SessionOperation, keysOf: KeysO
     case 'grant-lease':
       return mayHaveLeases(user);
     case 'change-auth':
+    case 'change-quota':
       return user.isAdmin;
     case 'compact':
       return user.needsAdminToCompact === true ? user.isAdmin : !user.write.isEmpty;

@@ -116,7 +116,7 @@ function leasesToList(task: Task<unknown>, call: Call): LeaseId[] | undefined {
   const rights = rightsOf(call);
   if (rights === undefined) return undefined;
   let ids = task.kind === 'renew' ? [task.id] : [];
-  if (task.kind === 'change' && task.operation.kind !== 'change-auth') ids = leasesOf(task.operation);
+  if (task.kind === 'change' && !('change' in task.operation)) ids = leasesOf(task.operation);
   return ids.length === 0 || rights.user().write.covers(everyKey) ? undefined : ids;
 }
 

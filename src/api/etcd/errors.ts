@@ -2,6 +2,8 @@ import { CallError, type CallCode, type CallErrorDetails, type CallReason } from
 import { errorMessage } from '../../runtime/errors.js';
 import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import type { StoreRefusal } from '../../state/mvcc/transaction.js';
+import { isPrefixQuotaMessage } from '../../state/quotas/check.js';
+import { quotaCountLimit } from '../../state/quotas/table.js';
 import { StoreRefused } from '../../state/read-view.js';
 import { TooManyKeys } from '../../state/request-memory.js';
 import { NoSpaceError } from '../../storage/disk.js';
@@ -90,6 +92,17 @@ const refusals: Record<StoreRefusal, CallErrorDetails> = {
   'permission-not-granted': ofUsers('permission is not granted to the role'),
   'invalid-auth-change': ofUsers('invalid auth management', 'INVALID_ARGUMENT'),
   'auth-full': ofUsers('users and roles would exceed 4 MiB', 'RESOURCE_EXHAUSTED'),
+  'quota-nested': {
+    code: 'FAILED_PRECONDITION',
+    reason: 'BAD_REQUEST',
+    message: 'quotas cannot nest: a shorter or longer prefix has one',
+  },
+  'quota-not-found': { code: 'NOT_FOUND', reason: 'BAD_REQUEST', message: 'the prefix has no quota' },
+  'quotas-full': {
+    code: 'FAILED_PRECONDITION',
+    reason: 'BAD_REQUEST',
+    message: `a cluster has at most ${quotaCountLimit} quotas`,
+  },
   'key-not-found': {
     code: 'INVALID_ARGUMENT',
     reason: 'KEY_NOT_FOUND',
@@ -190,7 +203,7 @@ export function toEtcdError(error: unknown): unknown {
       return translated({ message: tooMany });
     case 'DISK_FULL':
     case 'QUOTA_EXCEEDED':
-      return translated({ message: spaceExceeded });
+      return isPrefixQuotaMessage(error.message) ? error : translated({ message: spaceExceeded });
     case 'ACCESS_DENIED':
       return translated({ message: permissionDenied });
     default:
@@ -213,10 +226,11 @@ export function toCancelReason(error: unknown): string {
 
 const accessReasons: ReadonlySet<CallReason> = new Set(['ACCESS_DENIED', 'INVALID_CREDENTIALS']);
 
-/** The same for locks and elections: etcd passes on the text of an error, but not its code. Refused access keeps it here. */
+/** The same for locks and elections: etcd passes on the text of an error, but not its code. Refused access and quotas of prefixes keep it here. */
 export function toLockError(error: unknown): unknown {
   const translated = toEtcdError(error);
   if (!(translated instanceof CallError) || accessReasons.has(translated.reason)) return translated;
   const { reason, message } = translated;
+  if (isPrefixQuotaMessage(message)) return translated;
   return new CallError({ code: 'UNKNOWN', reason, message });
 }

@@ -120,7 +120,8 @@ export async function readAllGroups(
   for (const lease of view.store.versions?.leases.entries() ?? [])
     if (isTimed(lease)) store.leases.renew(lease.id, lease.ttlSeconds);
   const layout = view.version.hasVacantGroups ? layoutOf(mapOf(view.administration.sharding)) : undefined;
-  const administration = { ...view.administration, sharding: undefined, layout };
+  // The counters of the quotas cover only this group, so the restored cluster counts again.
+  const administration = { ...view.administration, sharding: undefined, prefixUses: undefined, layout };
   return {
     async *pages(hasValues): AsyncGenerator<Version[]> {
       for await (const versions of pagesAt(queries, revision, hasValues, signal)) {

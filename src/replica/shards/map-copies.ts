@@ -2,6 +2,7 @@ import type { Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { initialAdministration } from '../../state/administration.js';
 import { encodeAdministration } from '../../state/codec/administration-wire.js';
+import { revisionOfQuotas } from '../../state/quotas/table.js';
 import { copyStamp } from '../../state/shards/commands.js';
 import { emptyMap, rootGroup } from '../../state/shards/map.js';
 import { differenceOf } from '../../state/shards/map-differences.js';
@@ -18,7 +19,7 @@ interface Confirmed {
 const eagerGroups = 32;
 const lazyMsPerGroup = 30;
 
-/** Brings the map and the users from group 1 to the others. */
+/** Brings the map, the users and the quotas from group 1 to the others. */
 export class MapCopies {
   /** By cluster id. */
   readonly #confirmed = new Map<string, Confirmed>();
@@ -77,17 +78,20 @@ export class MapCopies {
     if (mapOf(this.local.sharding).groups.length > eagerGroups)
       await (this.#lastTurn = this.#lastTurn.then(() => this.local.clock.sleep(0)));
     const { revision, clock, options } = this.local;
-    const { auth, fence, sharding } = options.state.administration;
+    const { auth, fence, quotas, sharding } = options.state.administration;
     const [stamp, map] = [copyStamp(options.state.administration), mapOf(sharding)];
     const isNews = (): boolean => (this.#confirmed.get(clusterId)?.stamp ?? 0) < stamp;
     if (!isNews()) return;
-    const administration = bufferOf(encodeAdministration({ ...initialAdministration, auth, fence }));
+    const administration = bufferOf(encodeAdministration({ ...initialAdministration, auth, fence, quotas }));
     const whole = { group, map, administration, revision };
     // After a restart of this replica, most groups are up to date.
     const basis = this.#confirmed.get(clusterId)?.map ?? map;
     const value = { ...whole, map: differenceOf(basis, map), basis: basis.version };
-    if ((await this.applyIn(group, { kind: { $case: 'copy', value } })).hasMore)
-      await this.applyIn(group, { kind: { $case: 'copy', value: whole } });
-    if (isNews()) this.#confirmed.set(clusterId, { stamp, map, atMs: clock.now() });
+    let result = await this.applyIn(group, { kind: { $case: 'copy', value } });
+    if (result.hasMore) result = await this.applyIn(group, { kind: { $case: 'copy', value: whole } });
+    // A group that is not upgraded ignores the quotas, so they stay due.
+    const takenStamp = result.hasQuotas === true ? stamp : stamp - revisionOfQuotas(quotas);
+    if (takenStamp > (this.#confirmed.get(clusterId)?.stamp ?? 0))
+      this.#confirmed.set(clusterId, { stamp: takenStamp, map, atMs: clock.now() });
   }
 }

@@ -6,8 +6,10 @@ import type { TimeSlices } from '../../runtime/time-slices.js';
 import { initialAdministration } from '../../state/administration.js';
 import type { Auth } from '../../state/auth/auth.js';
 import { encodeAdministration } from '../../state/codec/administration-wire.js';
+import { quotasToWire } from '../../state/codec/quota-wire.js';
 import type { StoreEvent } from '../../state/mvcc/chunk.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
+import type { QuotaTable } from '../../state/quotas/table.js';
 import type { Journal } from './journal.js';
 import { encodeRecord } from './records.js';
 import { usersVersionOf } from './users-at.js';
@@ -44,6 +46,7 @@ export class PendingFrame {
   readonly #knownLeases = new Set<LeaseId>();
   #knownLeasesStamp = '';
   #knownAuth: Auth | undefined;
+  #knownQuotas: QuotaTable | undefined;
   /** The versions of the users that the last frame has named. */
   #namedVersions = new Set<number>();
   /** The number of the last gap of the journal after which all leases were listed. */
@@ -120,15 +123,17 @@ export class PendingFrame {
     // While the changes of the past arrive, the users are already those of the present.
     const auth = isCurrent ? journal.replica.administration.auth : this.#knownAuth;
     const administration = auth && auth !== this.#knownAuth ? encodeUsers(auth) : undefined;
+    const quotas = this.#takeQuotas();
     const leaseChanges = journal.takeLeaseChanges();
     const changeCount = this.#changes.length + this.#leases.length + leaseChanges.length;
-    if (!isForced && !administration && changeCount === 0) return undefined;
+    if (!isForced && !administration && !quotas && changeCount === 0) return undefined;
     const hasAllLeases = this.#listedGap !== journal.leaseGaps;
     if (hasAllLeases) this.#listAllLeases();
     const head = Frame.encode({
       timeMs,
       isCurrent,
       administration,
+      quotas,
       through,
       leases: this.#leases,
       usersBounds: this.#takeUsersBounds(isCurrent),
@@ -139,6 +144,13 @@ export class PendingFrame {
     const record = encodeRecord(head.finish(), this.#changes);
     [this.#changes, this.#leases, this.#knownAuth, this.bytes] = [[], [], auth, 0];
     return record;
+  }
+
+  #takeQuotas(): Frame['quotas'] {
+    const { quotas } = this.journal.replica.administration;
+    if (quotas === this.#knownQuotas) return undefined;
+    this.#knownQuotas = quotas;
+    return quotas && quotasToWire(quotas);
   }
 
   #takeUsersBounds(isCurrent: boolean): UsersBound[] {

@@ -3,6 +3,7 @@ import type { LeaseId } from '../../state/mvcc/version.js';
 import type { SavedFile } from '../saved-file.js';
 import { changesAfter, type ReplayRange } from './frames.js';
 import { leasesAt } from './leases-at.js';
+import { quotasAt } from './quotas-at.js';
 import { usersAtRevision, usersAtTime, type GapEnd, type UsersGap } from './users-at.js';
 
 /** What the archive cannot know about a moment. The keys are always exact. */
@@ -39,10 +40,11 @@ export async function replayed(
     ? usersAtTime(range)
     : usersAtRevision(range, usersChoice));
   const { leases, unknown, hasGap } = await leasesAt(range);
+  const quotas = await quotasAt(range);
   const readChanges: SavedFile['readChanges'] = (use) =>
     backup.readChanges((saved) => use(continued(saved, range)));
   return {
-    file: { ...backup, revision, auth, leases, readChanges },
+    file: { ...backup, revision, auth, leases, quotas, readChanges },
     uncertainty: { users: gap, isAuthEnabledNext: isEnabledNext, leases: unknown, hasLeaseGap: hasGap },
   };
 }

@@ -57,6 +57,7 @@ function stateHashOf({ file }: Moment, { group, peers }: RestoredMembers): strin
     usersVersionOf(file.auth),
     leases,
     group === 0 ? peers : '',
+    ...(file.quotas ? [file.quotas.revision] : []),
   ]);
 }
 

@@ -5,6 +5,8 @@ import { byName, type Auth, type Permission } from '../auth/auth.js';
 import { isAuthAction, type AuthChange } from '../auth/changes.js';
 import type { ImportAction, ImportStep } from '../import-steps.js';
 import type { ImportedChange } from '../mvcc/import.js';
+import type { PrefixUse } from '../quotas/meter.js';
+import { quotasFromWire, quotasToWire, usesFromWire, usesToWire } from './quota-wire.js';
 
 const optionalBytes = (text: string | undefined): Buffer | undefined =>
   text === undefined ? undefined : bytesOf(text);
@@ -165,16 +167,38 @@ export function encodeAdministration(value: Administration): Uint8Array {
       sharding: value.sharding,
       auth: authToWire(value.auth),
       pending: value.pending.map(changeToWire),
+      quotas: value.quotas && quotasToWire(value.quotas),
+      prefixUses: value.prefixUses && usesToWire(value.prefixUses),
     }).finish();
   encodings.set(value, bytes);
   return bytes;
 }
 
+/** The counters change with each write, so their encoding is appended to the cached one of the users and the map. */
+export function withPrefixUses(value: Administration, prefixUses: readonly PrefixUse[]): Administration {
+  if (prefixUses.length === 0) return value;
+  const result = { ...value, prefixUses };
+  const empty = wire.Administration.decode(new Uint8Array());
+  const lastField = wire.Administration.encode({ ...empty, prefixUses: usesToWire(prefixUses) }).finish();
+  encodings.set(result, Buffer.concat([encodeAdministration(value), lastField]));
+  return result;
+}
+
 /** @throws Error if the bytes are invalid */
 export function decodeAdministration(bytes: Uint8Array): Administration {
   if (bytes.length === 0) return initialAdministration;
-  const { auth, pending, importedPart, sharding, origin, layout, parentHistoryId, ...rest } =
-    wire.Administration.decode(bytes);
+  const {
+    auth,
+    pending,
+    importedPart,
+    sharding,
+    origin,
+    layout,
+    parentHistoryId,
+    quotas,
+    prefixUses,
+    ...rest
+  } = wire.Administration.decode(bytes);
   if (auth === undefined) throw new Error('the users and roles are missing');
   return {
     ...rest,
@@ -185,5 +209,7 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     ...(origin && { origin }),
     ...(layout && { layout }),
     ...(parentHistoryId && { parentHistoryId }),
+    ...(quotas && { quotas: quotasFromWire(quotas) }),
+    ...(prefixUses && { prefixUses: usesFromWire(prefixUses) }),
   };
 }

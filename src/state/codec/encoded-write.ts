@@ -109,8 +109,8 @@ export const encodeWriteCommand: (
 ) => Uint8Array = Writer.encoder((writer, { kind, fields, requestId = '', issuer }, session) => {
   if (issuer !== undefined) writer.fields(issuer);
   if (session !== undefined) writeSession(writer, commandTags.session, session);
-  // This kind brings its own tag.
-  if (kind === 'change-auth') writer.fields(fields);
+  // These kinds bring their own tags.
+  if (kind === 'change-auth' || kind === 'change-quota') writer.fields(fields);
   else writer.bytes(commandTags[kind], fields);
   writer.text(commandTags.requestId, requestId);
 });

@@ -15,6 +15,7 @@ import type { SessionOperation } from '../operation.js';
 import { relations, encodeTransaction } from '../writes/transaction-codec.js';
 import { authChangeFromWire, authChangeToWire } from './administration-wire.js';
 import type { EncodedStoreOperation } from './encoded-write.js';
+import { quotaChangeFromWire, quotaChangeToWire } from './quota-wire.js';
 
 type Kind = CommandMessage['kind'];
 
@@ -98,6 +99,11 @@ export function encodeStoreOperation(operation: SessionOperation): EncodedStoreO
       return { kind, fields: GrantLeaseOperation.encode(operation).finish() };
     case 'revoke-lease':
       return { kind, fields: RevokeLeaseOperation.encode(operation).finish() };
+    case 'change-quota':
+      return {
+        kind,
+        fields: encodeKind({ $case: 'changeQuota', value: quotaChangeToWire(operation.change) }),
+      };
     case 'change-auth':
       return { kind, fields: encodeKind({ $case: 'changeAuth', value: authChangeToWire(operation.change) }) };
   }
@@ -114,6 +120,8 @@ export function storeOperationFromWire(kind: Kind): SessionOperation | undefined
       return { kind: 'grant-lease', ...kind.value };
     case 'revokeLease':
       return { kind: 'revoke-lease', id: kind.value.id };
+    case 'changeQuota':
+      return { kind: 'change-quota', change: quotaChangeFromWire(kind.value) };
     case 'changeAuth':
       return { kind: 'change-auth', change: authChangeFromWire(kind.value) };
     default:

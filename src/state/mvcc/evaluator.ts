@@ -31,6 +31,11 @@ import { copiedBytes, readBytes, writtenBytes } from './work.js';
 /** Visits the keys of a compare until `visit` returns false, and returns whether it never did. */
 export type Scan = (compare: Compare, visit: (version: Version) => boolean) => Sliced<boolean>;
 
+/** Can reject a valid transaction by the operations of its branches taken. */
+export interface WriteGuard {
+  admits(taken: readonly Taken[], budget: SliceBudget | undefined): Sliced<boolean>;
+}
+
 export interface Decision {
   /** See `Outcome`. */
   readonly succeeded: boolean[];
@@ -79,11 +84,15 @@ export function* transact(
   transaction: Transaction,
   admits?: Admission,
   budget?: SliceBudget,
+  guard?: WriteGuard,
 ): Sliced<Outcome | StoreRefusal> {
   const decision: Decision = { succeeded: [], taken: [] };
   const scan: Scan = (compare, visit) =>
     scanNewest(store, compare.range, compare.target === 'value', budget, visit);
   yield* decide(transaction, decision, scan, budget ? undefined : store);
+  // The guard precedes `admits`, which can raise the alarm.
+  const isGuarded = guard !== undefined && refusalOfTaken(store, decision.taken) === undefined;
+  if (isGuarded && !(yield* guard.admits(decision.taken, budget))) return 'no-space';
   const refusal = refusalOfTaken(store, decision.taken, admits);
   if (refusal !== undefined) return refusal;
   const range = store.canDefer ? onlyDeletionOf(decision.taken) : undefined;

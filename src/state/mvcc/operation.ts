@@ -1,5 +1,5 @@
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
-import { transact } from './evaluator.js';
+import { transact, type WriteGuard } from './evaluator.js';
 import { withPrefix } from './key-range.js';
 import { deleteLeased } from './large-deletions.js';
 import { isTimed, type LeaseShare } from './leases.js';
@@ -28,9 +28,10 @@ export const runOperation = (
   operation: StoreOperation,
   admits?: Admission,
   budget?: SliceBudget,
+  guard?: WriteGuard,
 ): Sliced<Outcome | StoreRefusal> =>
   operation.kind === 'transaction'
-    ? transact(store, operation.transaction, admits, budget)
+    ? transact(store, operation.transaction, admits, budget, guard)
     : runOther(store, operation, admits, budget);
 
 function* runOther(

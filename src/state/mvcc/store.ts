@@ -54,6 +54,11 @@ export interface RestoredStore {
   readonly erasures?: readonly Erasure[];
 }
 
+/** Sees every change of `keyCount` and `liveBytes`, also those of a draft. Either version can be a tombstone. */
+export interface SizeObserver {
+  onChange(change: Version, superseded: Version | undefined): void;
+}
+
 /** The position that includes the changes of a draft. */
 export const latest: Position = { revision: Infinity };
 
@@ -88,6 +93,7 @@ export class VersionedStore implements StoreCounters {
   deletedKeyBytes = 0;
   /** Versions through this revision can be missing from the ranges that the group does not serve. It differs between replicas. */
   purgeRevision: number;
+  sizeObserver: SizeObserver | undefined;
   /** The newest version of each key, unless it is in the state file. */
   #newest: Tree;
   #reader: VersionReader;
@@ -395,6 +401,7 @@ export class VersionedStore implements StoreCounters {
     this.#keyCount += added;
     this.#versionCount += added;
     this.#liveBytes += liveBytesOf(version) - liveBytesOf(before);
+    this.sizeObserver?.onChange(version, before);
     if (before !== undefined) this.#sum.subtract(before);
     if (before?.lease !== undefined) this.leases.detach(before.lease, key);
     if (!isTombstone(version)) this.#sum.add(version);
@@ -632,6 +639,7 @@ export class VersionedStore implements StoreCounters {
     this.changedBytes += costOfChange(change.key.length, valueBytesOf(change));
     this.#versionCount += 1;
     this.#liveBytes += liveBytesOf(change) - liveBytesOf(superseded);
+    this.sizeObserver?.onChange(change, superseded);
     this.#sum.add(change);
   }
 

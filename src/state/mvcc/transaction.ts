@@ -66,6 +66,10 @@ const storeRefusals = [
   'permission-not-granted',
   'invalid-auth-change',
   'auth-full',
+  /** The following concern changes of the quotas of prefixes. */
+  'quota-nested',
+  'quota-not-found',
+  'quotas-full',
 ] as const;
 
 /** Reasons to refuse an operation of the store. It has changed nothing then. */

@@ -4,6 +4,7 @@ import { keysPart } from './keys.js';
 import { limitsPart } from './limits.js';
 import { membersPart } from './members.js';
 import type { Rules, Commands, Rule, WireKind } from './part.js';
+import { quotasPart } from './quotas.js';
 import { sessionsPart } from './sessions.js';
 import { shardsPart } from './shards.js';
 import { usersPart } from './users.js';
@@ -14,6 +15,7 @@ const parts = [
   sessionsPart,
   membersPart,
   limitsPart,
+  quotasPart,
   usersPart,
   importPart,
   shardsPart,
@@ -25,6 +27,7 @@ const rules: Rules<keyof Commands> = {
   ...sessionsPart.rules,
   ...membersPart.rules,
   ...limitsPart.rules,
+  ...quotasPart.rules,
   ...usersPart.rules,
   ...importPart.rules,
   ...shardsPart.rules,

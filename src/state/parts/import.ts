@@ -2,6 +2,7 @@ import { importStepToWire, importStepFromWire } from '../codec/administration-wi
 import { importStepProblem, applyImportStep } from '../import-steps.js';
 import { VersionedTexts } from '../versioned-texts.js';
 import type { Part } from './part.js';
+import { followQuotas } from './quotas.js';
 
 export const importPart: Part<'import'> = {
   rules: {
@@ -16,6 +17,7 @@ export const importPart: Part<'import'> = {
         if (typeof next === 'string') return { kind: 'administered', problem: next };
         state.administration = next.administration;
         if (next.store !== store) state.store = new VersionedTexts(next.store);
+        followQuotas(state);
         next.store.raiseHistoryLimit(state.usedHistoryLimitBytes);
         return { kind: 'administered' };
       },

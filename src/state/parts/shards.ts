@@ -7,6 +7,7 @@ import { withCompaction, noResult, notUpgraded, applyShardCommand } from '../sha
 import { beginEnding } from '../shards/leases.js';
 import type { State } from '../state.js';
 import type { Part } from './part.js';
+import { followQuotas } from './quotas.js';
 
 /** Records what other groups must do for an operation. Returns its result if nothing is left to do in this group. */
 export function runOverGroups(
@@ -43,6 +44,7 @@ export const shardsPart: Part<'shard'> = {
         const context = { store, requests, lengthenHistory, hasRoom, admits, version, budget };
         const { administration, result } = yield* applyShardCommand(state.administration, context, command);
         state.administration = administration;
+        followQuotas(state);
         return { kind: 'sharded', result };
       },
     },

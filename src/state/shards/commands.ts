@@ -14,6 +14,7 @@ import type { Administration } from '../administration.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { initialCounters, type VersionedStore } from '../mvcc/store.js';
+import { revisionOfQuotas } from '../quotas/table.js';
 import { awaitsRoot, holdingOf, isLeaving, noKeys, unjoined } from './holdings.js';
 import { applyLeaseStep } from './leases.js';
 import { firstMap, groupOf, rootGroup } from './map.js';
@@ -37,9 +38,9 @@ export const onlyGroup = (root: Group): Sharding => ({
   holdings: [{ ...noKeys, phase: Phase.SERVING }],
 });
 
-/** Rises with every change of the map or the users. */
-export const copyStamp = ({ sharding, auth, fence }: Administration): number =>
-  mapOf(sharding).version + auth.revision + fence;
+/** Rises with every change of the map, the users or the quotas. */
+export const copyStamp = ({ sharding, auth, fence, quotas }: Administration): number =>
+  mapOf(sharding).version + auth.revision + fence + revisionOfQuotas(quotas);
 
 /** Describes why a cluster cannot become a group. */
 export function enrolmentProblem(
@@ -81,6 +82,15 @@ function withCopy(before: Administration, store: VersionedStore, copy: Copy): Ad
     holding.phase === Phase.COMPLETE ? { ...holding, phase: Phase.SERVING } : holding,
   );
   return { ...next, sharding: { ...next.sharding, holdings } };
+}
+
+/** The quotas have their own revision, because a group can have taken the rest of a copy before its state version had them. */
+function withCopiedQuotas(before: Administration, copy: Copy, result: ShardResult): Administration {
+  const { quotas } = decodeAdministration(copy.administration);
+  if (quotas !== undefined) result.hasQuotas = true;
+  const isFirstCopy = before.sharding?.group === 0;
+  const isNewer = revisionOfQuotas(quotas) > revisionOfQuotas(before.quotas);
+  return isFirstCopy || isNewer ? { ...before, quotas } : before;
 }
 
 /** Records a client's compaction, which the other groups repeat (S3). */
@@ -139,7 +149,8 @@ function* applied(
     case 'copy': {
       const map = wholeMap(mapOf(before.sharding), kind.value);
       if (map === undefined) result.hasMore = true;
-      return map ? withCopy(before, store, { ...kind.value, map }) : before;
+      const next = context.version.hasQuotas ? withCopiedQuotas(before, kind.value, result) : before;
+      return map ? withCopy(next, store, { ...kind.value, map }) : before;
     }
     case 'step': {
       const { move } = kind.value;

@@ -20,6 +20,7 @@ import {
   type WriteResult,
 } from '../operation.js';
 import type { SlotContext } from '../parts/part.js';
+import { applyQuotaChange, quotaCheckOf } from '../parts/quotas.js';
 import { runOverGroups } from '../parts/shards.js';
 import { isFenced, rightsChanged, applyAuthChange } from '../parts/users.js';
 import { notHere, acceptsKey, acceptsOperation, readsLostHistory, footprintOf } from '../shards/ownership.js';
@@ -127,7 +128,8 @@ function isOwned({ administration: { sharding } }: State, operation: Prepared): 
 }
 
 const runText = (state: State, write: BytesWrite): WriteResult =>
-  state.admits(1, write.key.text.length + write.value.text.length) ? state.store.apply(write) : noSpace;
+  quotaCheckOf(state)?.refusalOfText(write) ??
+  (state.admits(1, write.key.text.length + write.value.text.length) ? state.store.apply(write) : noSpace);
 
 function* runOnStore(
   { state, budget }: SlotContext,
@@ -139,6 +141,7 @@ function* runOnStore(
   const store = state.store.versions;
   if (store === undefined) return notAvailable;
   if (operation.kind === 'change-auth') return applyAuthChange(state, operation.change, store);
+  if (operation.kind === 'change-quota') return applyQuotaChange(state, operation.change, store);
   if (sharding && operation.kind === 'transaction' && readsLostHistory(sharding, operation.transaction))
     return { kind: 'stored', outcome: 'revision-compacted' };
   const denial =
@@ -147,10 +150,11 @@ function* runOnStore(
       : yield* leaseDenial(administration, issuer, operation, store, version, budget);
   const early = denial ?? runOverGroups(state, operation, store);
   if (early !== undefined) return early;
-  const outcome = yield* runOperation(store, operation, state.admits, budget);
+  const quotaCheck = quotaCheckOf(state);
+  const outcome = yield* runOperation(store, operation, state.admits, budget, quotaCheck);
   if (operation.kind === 'compact' && version.dropsLargeCompactedRevisions && sharding === undefined)
     store.dropLargeCompactedRevision();
-  return { kind: 'stored', outcome };
+  return quotaCheck?.refusal ?? { kind: 'stored', outcome };
 }
 
 function recordRequest(

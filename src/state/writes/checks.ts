@@ -2,6 +2,7 @@ import type { KeyRange } from '../mvcc/key-range.js';
 import type { TransactionOperation, Transaction } from '../mvcc/transaction.js';
 import type { LeaseId } from '../mvcc/version.js';
 import type { SessionOperation } from '../operation.js';
+import { prefixProblem } from '../quotas/table.js';
 
 export const leaseProblem = (id: LeaseId): string | undefined =>
   id === '0' ? 'the number 0 stands for no lease' : undefined;
@@ -50,6 +51,8 @@ export function storeOperationProblem(operation: SessionOperation): string | und
       return operation.ttlSeconds < 1
         ? 'the lease has no time to live'
         : (leaseProblem(operation.id) ?? numberProblem(operation.ttlSeconds));
+    case 'change-quota':
+      return prefixProblem(operation.change.prefix);
     case 'change-auth':
       return undefined;
     case 'revoke-lease':

@@ -111,7 +111,54 @@ export interface Administration {
     | ImportedPart
     | undefined;
   /** From state version 15 on, and absent unless the cluster was restored from a known history. */
-  parentHistoryId?: string | undefined;
+  parentHistoryId?:
+    | string
+    | undefined;
+  /** From state version 15 on, and absent until the first quota is set. */
+  quotas?:
+    | QuotaTable
+    | undefined;
+  /** Only in a snapshot. It must stay the last field, because it is encoded separately. */
+  prefixUses?: PrefixUses | undefined;
+}
+
+/** QuotaTable contains the quotas of prefixes, ordered by prefix. */
+export interface QuotaTable {
+  /** Counts the changes. */
+  revision: number;
+  entries: Quota[];
+  /** The revision of the store at the last change. With shards, it is that of group 1. */
+  storeRevision: number;
+}
+
+/** Quota limits the keys with one prefix. A limit of 0 means none. */
+export interface Quota {
+  prefix: Buffer;
+  limitBytes: number;
+  limitKeys: number;
+  rateBytesPerSecond: number;
+}
+
+/** QuotaChange sets or removes a quota. An absent limit stays as it is. */
+export interface QuotaChange {
+  prefix: Buffer;
+  limitBytes?: number | undefined;
+  limitKeys?: number | undefined;
+  rateBytesPerSecond?: number | undefined;
+  isRemoval: boolean;
+}
+
+/** PrefixUses contains the counters of the quotas. A prefix without an entry is counted anew. */
+export interface PrefixUses {
+  entries: PrefixUse[];
+}
+
+export interface PrefixUse {
+  prefix: Buffer;
+  keys: number;
+  bytes: number;
+  /** The keys from this one on are not counted yet. Absent once the count is complete. */
+  cursor?: Buffer | undefined;
 }
 
 /** ImportedPart describes the changes of an incomplete revision that an import has applied. */
@@ -658,6 +705,8 @@ function createBaseAdministration(): Administration {
     layout: undefined,
     importedPart: undefined,
     parentHistoryId: undefined,
+    quotas: undefined,
+    prefixUses: undefined,
   };
 }
 
@@ -695,6 +744,12 @@ export const Administration: MessageFns<Administration> = {
     }
     if (message.parentHistoryId !== undefined) {
       writer.uint32(90).string(message.parentHistoryId);
+    }
+    if (message.quotas !== undefined) {
+      QuotaTable.encode(message.quotas, writer.uint32(162).fork()).join();
+    }
+    if (message.prefixUses !== undefined) {
+      PrefixUses.encode(message.prefixUses, writer.uint32(170).fork()).join();
     }
     return writer;
   },
@@ -798,6 +853,390 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.parentHistoryId = reader.string();
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.quotas = QuotaTable.decode(reader, reader.uint32());
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.prefixUses = PrefixUses.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuotaTable(): QuotaTable {
+  return { revision: 0, entries: [], storeRevision: 0 };
+}
+
+export const QuotaTable: MessageFns<QuotaTable> = {
+  encode(message: QuotaTable, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    for (const v of message.entries) {
+      Quota.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.storeRevision !== 0) {
+      writer.uint32(24).uint64(message.storeRevision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QuotaTable {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuotaTable();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.entries.push(Quota.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.storeRevision = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuota(): Quota {
+  return { prefix: Buffer.alloc(0), limitBytes: 0, limitKeys: 0, rateBytesPerSecond: 0 };
+}
+
+export const Quota: MessageFns<Quota> = {
+  encode(message: Quota, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.limitBytes !== 0) {
+      writer.uint32(16).uint64(message.limitBytes);
+    }
+    if (message.limitKeys !== 0) {
+      writer.uint32(24).uint64(message.limitKeys);
+    }
+    if (message.rateBytesPerSecond !== 0) {
+      writer.uint32(32).uint64(message.rateBytesPerSecond);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Quota {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuota();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.limitKeys = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.rateBytesPerSecond = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuotaChange(): QuotaChange {
+  return {
+    prefix: Buffer.alloc(0),
+    limitBytes: undefined,
+    limitKeys: undefined,
+    rateBytesPerSecond: undefined,
+    isRemoval: false,
+  };
+}
+
+export const QuotaChange: MessageFns<QuotaChange> = {
+  encode(message: QuotaChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.limitBytes !== undefined) {
+      writer.uint32(16).uint64(message.limitBytes);
+    }
+    if (message.limitKeys !== undefined) {
+      writer.uint32(24).uint64(message.limitKeys);
+    }
+    if (message.rateBytesPerSecond !== undefined) {
+      writer.uint32(32).uint64(message.rateBytesPerSecond);
+    }
+    if (message.isRemoval !== false) {
+      writer.uint32(40).bool(message.isRemoval);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QuotaChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuotaChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.limitKeys = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.rateBytesPerSecond = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isRemoval = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePrefixUses(): PrefixUses {
+  return { entries: [] };
+}
+
+export const PrefixUses: MessageFns<PrefixUses> = {
+  encode(message: PrefixUses, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.entries) {
+      PrefixUse.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PrefixUses {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePrefixUses();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.entries.push(PrefixUse.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePrefixUse(): PrefixUse {
+  return { prefix: Buffer.alloc(0), keys: 0, bytes: 0, cursor: undefined };
+}
+
+export const PrefixUse: MessageFns<PrefixUse> = {
+  encode(message: PrefixUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(16).uint64(message.keys);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(24).uint64(message.bytes);
+    }
+    if (message.cursor !== undefined) {
+      writer.uint32(34).bytes(message.cursor);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PrefixUse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePrefixUse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.keys = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.cursor = Buffer.from(reader.bytes());
             continue;
           }
         }

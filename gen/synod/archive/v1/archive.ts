@@ -6,6 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { QuotaTable } from "../../admin/v1/admin.js";
 import { LeaseName, MovedVersion } from "../../shard/v1/state.js";
 
 export const protobufPackage = "synod.archive.v1";
@@ -62,7 +63,11 @@ export interface Frame {
     | number
     | undefined;
   /** The leases that `leases` does not name have ended. */
-  hasAllLeases?: boolean | undefined;
+  hasAllLeases?:
+    | boolean
+    | undefined;
+  /** The quotas of prefixes, if they have changed. They can be ahead of `through`. */
+  quotas?: QuotaTable | undefined;
 }
 
 /** UsersBound relates one version of the users and roles to the revisions of the keys. */
@@ -249,6 +254,7 @@ function createBaseFrame(): Frame {
     leaseChanges: [],
     leasesExactAfter: undefined,
     hasAllLeases: undefined,
+    quotas: undefined,
   };
 }
 
@@ -280,6 +286,9 @@ export const Frame: MessageFns<Frame> = {
     }
     if (message.hasAllLeases !== undefined) {
       writer.uint32(72).bool(message.hasAllLeases);
+    }
+    if (message.quotas !== undefined) {
+      QuotaTable.encode(message.quotas, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -367,6 +376,14 @@ export const Frame: MessageFns<Frame> = {
             }
 
             message.hasAllLeases = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.quotas = QuotaTable.decode(reader, reader.uint32());
             continue;
           }
         }

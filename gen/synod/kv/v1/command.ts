@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { AuthChange, ImportStep, Issuer, Login } from "../../admin/v1/admin.js";
+import { AuthChange, ImportStep, Issuer, Login, QuotaChange } from "../../admin/v1/admin.js";
 import { RequestLimits } from "../../peer/v1/peer.js";
 import { ShardCommand } from "../../shard/v1/state.js";
 import { AppendOperation, GetOperation, PutHashOperation, PutOperation, Session } from "./kv.js";
@@ -58,6 +58,10 @@ export interface Command {
     | //
     /** From state version 9 on. */
     { $case: "shard"; value: ShardCommand }
+    | //
+    /** The following exist from state version 15 on. */
+    { $case: "changeQuota"; value: QuotaChange }
+    | { $case: "countPrefix"; value: CountPrefixOperation }
     | undefined;
   /**
    * Id with which a client without a session identifies a write, so that retries do
@@ -279,6 +283,13 @@ export interface SetAlarmOperation {
   isActive: boolean;
 }
 
+/** CountPrefixOperation counts the next keys of a prefix whose quota is new. */
+export interface CountPrefixOperation {
+  prefix: Buffer;
+  /** The first key of the next page; absent for the last page. */
+  end?: Buffer | undefined;
+}
+
 function createBaseCommand(): Command {
   return { session: undefined, kind: undefined, requestId: "", issuer: undefined, batchSession: undefined };
 }
@@ -360,6 +371,12 @@ export const Command: MessageFns<Command> = {
         break;
       case "shard":
         ShardCommand.encode(message.kind.value, writer.uint32(218).fork()).join();
+        break;
+      case "changeQuota":
+        QuotaChange.encode(message.kind.value, writer.uint32(234).fork()).join();
+        break;
+      case "countPrefix":
+        CountPrefixOperation.encode(message.kind.value, writer.uint32(242).fork()).join();
         break;
     }
     if (message.requestId !== "") {
@@ -588,6 +605,22 @@ export const Command: MessageFns<Command> = {
             }
 
             message.kind = { $case: "shard", value: ShardCommand.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            message.kind = { $case: "changeQuota", value: QuotaChange.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.kind = { $case: "countPrefix", value: CountPrefixOperation.decode(reader, reader.uint32()) };
             continue;
           }
           case 15: {
@@ -1952,6 +1985,63 @@ export const SetAlarmOperation: MessageFns<SetAlarmOperation> = {
             }
 
             message.isActive = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCountPrefixOperation(): CountPrefixOperation {
+  return { prefix: Buffer.alloc(0), end: undefined };
+}
+
+export const CountPrefixOperation: MessageFns<CountPrefixOperation> = {
+  encode(message: CountPrefixOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.end !== undefined) {
+      writer.uint32(18).bytes(message.end);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CountPrefixOperation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCountPrefixOperation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.end = Buffer.from(reader.bytes());
             continue;
           }
         }

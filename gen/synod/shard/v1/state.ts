@@ -359,7 +359,7 @@ export interface Copy {
   map:
     | ShardMap
     | undefined;
-  /** A synod.admin.v1.Administration with the users and the fence. */
+  /** A synod.admin.v1.Administration with the users, the fence and the quotas. */
   administration: Buffer;
   /** The revision of group 1. */
   revision: number;
@@ -416,7 +416,11 @@ export interface ShardResult {
     | number
     | undefined;
   /** The enrolled cluster was restored for the vacancy with this cluster id. */
-  vacancy?: string | undefined;
+  vacancy?:
+    | string
+    | undefined;
+  /** After a copy with quotas: the state version of the group has them. Earlier ones ignore them. */
+  hasQuotas?: boolean | undefined;
 }
 
 function createBaseSharding(): Sharding {
@@ -3195,6 +3199,7 @@ function createBaseShardResult(): ShardResult {
     isUnlisted: undefined,
     spareBytes: undefined,
     vacancy: undefined,
+    hasQuotas: undefined,
   };
 }
 
@@ -3229,6 +3234,9 @@ export const ShardResult: MessageFns<ShardResult> = {
     }
     if (message.vacancy !== undefined) {
       writer.uint32(82).string(message.vacancy);
+    }
+    if (message.hasQuotas !== undefined) {
+      writer.uint32(88).bool(message.hasQuotas);
     }
     return writer;
   },
@@ -3324,6 +3332,14 @@ export const ShardResult: MessageFns<ShardResult> = {
             }
 
             message.vacancy = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.hasQuotas = reader.bool();
             continue;
           }
         }
