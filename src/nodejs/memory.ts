@@ -1,7 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { collectBuffersEarly } from './buffer-collector.js';
+import { freeMemoryAbove } from './memory-pressure.js';
+
+/** Of the usable heap. This makes 70 % of the memory of a container. */
+const pressureFactor = 1.4;
+/** The program and its fixed buffers can take this much, however small the heap is. */
+const leastPressureBytes = 192 * 2 ** 20;
 
 /** V8 reports its limit with the young generation, which holds no lasting data and can be larger than a small old one. */
 function oldSpaceFlagBytes(): number {
@@ -37,7 +42,7 @@ export function spareAddressBytes(): number {
  */
 export function spaceOutCollections(): void {
   const isSmall = usableHeapBytes() < 2 ** 29;
-  if (isSmall) collectBuffersEarly();
+  if (isSmall) freeMemoryAbove(Math.max(leastPressureBytes, pressureFactor * usableHeapBytes()));
   if (!process.execArgv.some((flag) => /^--heap.growing.percent/.test(flag)))
     setFlagsFromString(`--heap-growing-percent=${isSmall ? 100 : 300}`);
 }
