@@ -203,7 +203,7 @@ export class Replica<Opened extends Engine = Engine> {
       findRenewals: (ids) => this.pendingRenewals.find(ids),
       versions: () => state.versions,
       stateChanged: state.changed,
-      propose: (command: LeaseCommand) => log.propose(encodeCommand(command), this.#closing.signal),
+      propose: (command: LeaseCommand) => log.propose(encodeCommand(command), closing),
       ...{ ...turns, log, random: settings.random },
     });
     this.#membership = new MembershipManager({
