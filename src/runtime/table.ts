@@ -51,8 +51,8 @@ export class TableDamage extends Error {
 
 /** What a reader needs is gone: the table was closed, or a compaction has overtaken the reader. */
 export class ReadExpired extends Error {
-  constructor() {
-    super('the state that was being read has been compacted or replaced');
+  constructor(message = 'the state that was being read has been compacted or replaced') {
+    super(message);
     this.name = 'ReadExpired';
   }
 }

@@ -1,4 +1,6 @@
+import type { CancelSignal } from './cancellation.js';
 import type { Clock } from './clock.js';
+import { ReadExpired } from './table.js';
 
 /** Longest time that a long list blocks the event loop. */
 const sliceMs = 5;
@@ -14,10 +16,13 @@ const endOfSlice = (clock: Clock): number => clock.now() + Math.min(sliceMs, tur
 /** Divides long work, so that the replica can vote and answer others meanwhile. */
 export class TimeSlices {
   readonly #clock: Clock;
+  readonly #signal: CancelSignal | undefined;
   #endMs: number;
   #untilCheck = itemsPerCheck;
 
-  constructor(clock: Clock) {
+  /** @param signal ends a read at its next pause, with `ReadExpired` */
+  constructor(clock: Clock, signal?: CancelSignal) {
+    this.#signal = signal;
     this.#clock = clock;
     this.#endMs = endOfSlice(clock);
   }
@@ -58,6 +63,7 @@ export class TimeSlices {
     pausedCounts.set(clock, pausedAt(clock) + 1);
     await clock.sleep(0);
     pausedCounts.set(clock, pausedAt(clock) - 1);
+    if (this.#signal?.aborted === true) throw new ReadExpired('the read was cancelled');
     this.#endMs = endOfSlice(clock);
   }
 }

@@ -1,3 +1,4 @@
+import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { memoryBytesOfKey } from './mvcc/chunk.js';
@@ -68,10 +69,11 @@ export async function evaluateInSlices(
   transaction: Transaction,
   clock: Clock,
   memory = new RequestMemory(Infinity),
+  signal?: CancelSignal,
 ): Promise<TransactionReply | StoreRefusal> {
   const { revision, compactRevision } = store;
   const reader = store.frozen();
-  const slices = new TimeSlices(clock);
+  const slices = new TimeSlices(clock, signal);
   const decision: Decision = { succeeded: [], taken: [] };
   const scan: Scan = ({ range }, visit) => visitEach(reader.liveSteps(range, { revision }), visit);
   await slices.forEach(decide(transaction, decision, scan), () => undefined);

@@ -1,4 +1,5 @@
 import { copyOf } from '../runtime/bytes.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
@@ -89,6 +90,8 @@ export class ReadView {
 
   /** What the request of this view holds. Default: it shares no memory with others. */
   memory: RequestMemory | undefined;
+  /** Ends long reads. Without it, a client that gives up and retries would add one scan after another. */
+  signal: CancelSignal | undefined;
 
   /** @param budget what requests may hold of a store on disk */
   constructor(
@@ -255,7 +258,7 @@ export class ReadView {
       const [reader, at, slices] = [
         this.#pin().frozen(),
         { revision: this.revision },
-        new TimeSlices(this.clock),
+        new TimeSlices(this.clock, this.signal),
       ];
       for (const { kind, range } of ranges) {
         const hasTombstones = kind === 'delete' && !isDeferred;
@@ -281,7 +284,7 @@ export class ReadView {
     isDone?: () => boolean,
     needsValues?: () => boolean,
   ): Promise<CountKeys | undefined> {
-    const slices = new TimeSlices(this.clock);
+    const slices = new TimeSlices(this.clock, this.signal);
     // A single key needs no pause.
     const reader =
       this.#frozen ?? (range.end === undefined ? this.#at(revision).reader : this.#at(revision).frozen());
@@ -365,6 +368,7 @@ export class ReadView {
       transaction,
       this.clock,
       this.requestMemory(),
+      this.signal,
     );
     if (typeof reply === 'string') throw new StoreRefused(reply);
     return reply;
@@ -386,7 +390,7 @@ export class ReadView {
     const sum = new HashSum();
     sum.add(kept);
     await this.runningRead().through(
-      new TimeSlices(this.clock).forEach(others, (hash) => sum.subtract(hash)),
+      new TimeSlices(this.clock, this.signal).forEach(others, (hash) => sum.subtract(hash)),
     );
     return sum;
   }

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { Cancellation } from '../../src/runtime/cancellation.js';
+import { ReadExpired } from '../../src/runtime/table.js';
 import { withPrefix } from '../../src/state/mvcc/key-range.js';
 import { ReadView, StoreRefused } from '../../src/state/read-view.js';
 import { WatchedStore } from '../api/etcd/watched-store.js';
@@ -48,6 +50,28 @@ describe('a read view', () => {
     expect(pauses).to.be.above(1);
     expect([count, store.versions.keyCount]).to.deep.equal([2000, 1]);
   });
+
+  const range = withPrefix('k');
+  const compare = { range, relation: 'greater', target: 'mod', operand: 0 } as const;
+  const longReads: Record<string, (view: ReadView) => Promise<unknown>> = {
+    scan: (view) => view.scan(range, () => undefined),
+    comparison: (view) => view.evaluateInSlices({ compares: [compare], success: [], failure: [] }),
+    hash: (view) => view.hash(view.revision - 1),
+  };
+  for (const [name, read] of Object.entries(longReads)) {
+    it(`ends a long ${name} whose call is cancelled`, async () => {
+      store.put(...Array.from({ length: 2000 }, (_, index) => [`k${index}`, 'v'] as const));
+      const call = new Cancellation();
+      let nowMs = 0;
+      const clock = Object.assign(new FakeClock(), {
+        now: () => (nowMs += 10),
+        sleep: () => Promise.resolve(call.abort()),
+      });
+      const view = new ReadView(store, clock);
+      view.signal = call;
+      await rejection(read(view), ReadExpired);
+    });
+  }
 
   it('rejects reads without a versioned store', async () => {
     const view = new ReadView({ versions: undefined, hasShortHistory: true }, store.clock);

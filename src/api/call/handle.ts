@@ -34,6 +34,7 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
       return (loading?.then(read) ?? read()).then((view) => {
         checkAgain(attempt);
         view.memory = attempt.memory;
+        view.signal = call.signal;
         return routeAfterBarrier(attempt, task, view) ?? task.respond(view, view.revision);
       }, onError);
     }

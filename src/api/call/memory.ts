@@ -82,10 +82,11 @@ export async function withinMemory<Response>(
   }
 }
 
-function measure<Response>({ task, tasks, memory }: Attempt<Response>): Promise<void> | undefined {
+function measure<Response>({ task, tasks, memory, call }: Attempt<Response>): Promise<void> | undefined {
   if (task.kind !== 'change' || task.operation.kind !== 'transaction') return undefined;
   const view = tasks.replica.view();
   view.memory = memory;
+  view.signal = call.signal;
   const check = view.memoryCheck(task.operation.transaction, task.reveals.length > 0);
   return check && view.runningRead().through(check());
 }

@@ -141,14 +141,15 @@ export class MaintenanceApi {
     return { header: undefined };
   }
 
-  async hash(): Promise<HashResponse> {
-    const { header, hash } = await this.hashKv({ revision: 0n });
+  async hash(signal?: CancelSignal): Promise<HashResponse> {
+    const { header, hash } = await this.hashKv({ revision: 0n }, signal);
     return { header, hash };
   }
 
   /** Costs little for recent revisions. The hash of a revision is equal on all replicas, and no compaction changes it. */
-  async hashKv({ revision }: HashKVRequest): Promise<HashKVResponse> {
+  async hashKv({ revision }: HashKVRequest, signal?: CancelSignal): Promise<HashKVResponse> {
     const view = this.backend.view();
+    view.signal = signal;
     const at = revision > 0n ? Number(revision) : view.revision;
     const { compactRevision } = view;
     const header = this.#headers.current;

@@ -36,8 +36,10 @@ export function operatorMethods(
       ),
     ),
     unary(maintenanceService.defragment, localAdmin, () => maintenance.defragment()),
-    unary(maintenanceService.hash, localAdmin, () => maintenance.hash()),
-    unary(maintenanceService.hashKv, localAdmin, (request) => maintenance.hashKv(request)),
+    unary(maintenanceService.hash, localAdmin, (_request, { signal }) => maintenance.hash(signal)),
+    unary(maintenanceService.hashKv, localAdmin, (request, { signal }) =>
+      maintenance.hashKv(request, signal),
+    ),
     unary(maintenanceService.moveLeader, admin, (request, { signal }) =>
       maintenance.moveLeader(request, signal),
     ),

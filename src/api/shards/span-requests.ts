@@ -84,6 +84,7 @@ export class SpanRequests {
         // A range that ends before its start has the span of one key, but contains none.
         const range = contains({ key, end }, key) ? keyRangeOf(span) : { key, end };
         view.memory = memory;
+        view.signal = signal;
         const reply = await this.keyValues.select(request, range, view);
         return encodeRange({ ...reply, memory: memory?.keep() }, new TimeSlices(this.local.clock));
       }
