@@ -96,6 +96,11 @@ export class OmnipaxosCore {
     return this.#election;
   }
 
+  /** See `Election.hasAnswered`. */
+  hasAnswered(peer: ReplicaId, round: number): boolean {
+    return this.#election.hasAnswered(peer, round);
+  }
+
   /** The peers that were not asked for a heartbeat when this round began. */
   get excusedPeers(): ReadonlySet<ReplicaId> {
     return this.#election.excused;

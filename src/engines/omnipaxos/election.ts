@@ -54,6 +54,7 @@ export class Election {
   readonly #repliedFollowers = new Set<ReplicaId>();
   readonly #excused = new Set<ReplicaId>();
   readonly #refusals = new Map<ReplicaId, Ballot>();
+  readonly #answeredRounds = new Map<ReplicaId, number>();
   #lateHeartbeats = 0;
 
   constructor(options: ElectionOptions) {
@@ -118,6 +119,11 @@ export class Election {
     this.#excused.add(peer);
   }
 
+  /** Whether a peer has responded to this round or a later one, however late. */
+  hasAnswered(peer: ReplicaId, round: number): boolean {
+    return (this.#answeredRounds.get(peer) ?? -1) >= round;
+  }
+
   hasHeartbeatOf(peer: ReplicaId): boolean {
     return this.#heartbeats.has(peer);
   }
@@ -134,6 +140,7 @@ export class Election {
 
   /** A heartbeat of the previous round counts until a newer one arrives: its sender is slow, not gone. */
   onHeartbeat(from: ReplicaId, heartbeat: Heartbeat): void {
+    this.#answeredRounds.set(from, heartbeat.round);
     const lateRounds = this.#round - heartbeat.round;
     if (lateRounds > 0) this.#lateHeartbeats += 1;
     if (lateRounds === 0 || (lateRounds === 1 && !this.#heartbeats.has(from))) {

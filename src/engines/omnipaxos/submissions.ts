@@ -24,6 +24,8 @@ interface Submission {
   appendedUnder: Ballot | undefined;
   /** Time for the answer of the leader. */
   timeout: AckTimeout;
+  /** The timeout advances only when the leader has responded to this heartbeat round. */
+  awaitedRound: number;
 }
 
 /** A batch that waits at this leader for the next round. */
@@ -105,6 +107,7 @@ export class Submissions {
       addedMs: this.#clock.now(),
       appendedUnder: undefined,
       timeout: initialAckTimeout(),
+      awaitedRound: 0,
     };
     this.#submissions.set(number, submission);
     this.#submit(number, submission);
@@ -168,6 +171,7 @@ export class Submissions {
     const ballot = core.submissionBallot;
     if (ballot === undefined || compareBallots(ballot, submission.appendedUnder) === 0) return;
     const { value } = submission;
+    submission.awaitedRound = core.election.round + 1;
     if (ballot.replica === registry.me) this.#gather(registry.me, number, value);
     else {
       this.#trace?.('submitted', { number, leader: ballot.replica });
@@ -175,8 +179,13 @@ export class Submissions {
     }
   }
 
+  /** Heartbeats follow a batch on its stream. While they are late, so is the batch, and a copy would only add to the delay. */
   #repeatOverdue(): void {
+    const { core, registry } = this.#peer;
+    const leader = core.submissionBallot?.replica ?? registry.me;
     for (const [number, submission] of this.#submissions) {
+      if (leader !== registry.me && !core.hasAnswered(leader, submission.awaitedRound)) continue;
+      submission.awaitedRound = core.election.round;
       submission.timeout.remainingTicks -= 1;
       if (submission.timeout.remainingTicks > 0) continue;
       submission.timeout = backedOff(submission.timeout);

@@ -111,6 +111,17 @@ describe('OmnipaxosLog', () => {
     expect(call()).to.equal('waits');
   });
 
+  it('does not submit a batch again while the heartbeats behind it are late too', async () => {
+    await fixture.follow(1, 1);
+    fixture.two.answers.heartbeats = false;
+    propose('a');
+    for (let counter = 1; counter <= 8; counter += 1) {
+      fixture.two.send(appendOf(counter, encodeBatch(batchOf(2, counter, 'x')), counter + 1));
+      await fixture.afterMs(electionTimeoutMs);
+    }
+    expect(fixture.two.of('submit')).to.have.length(1);
+  });
+
   it('appends the batches of followers, and sends them the decided index at once', async () => {
     await fixture.lead();
     const value = encodeBatch(batchOf(2, 7, 'of two'));
