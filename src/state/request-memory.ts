@@ -41,6 +41,8 @@ const keyOverheadBytes = 36;
 const pollMs = 20;
 /** A response that its client has not read for this long is cancelled if another request needs its memory. */
 const stallLimitMs = 30_000;
+/** The same for a page, if the connection of the other request holds none. */
+const pageStallLimitMs = 2000;
 
 class Pool {
   readonly holders = new Map<RequestMemory, number>();
@@ -58,8 +60,7 @@ class Pool {
     const addedBytes = bytes - (this.holders.get(holder) ?? 0);
     const usedBytes = this.#usedBytes + addedBytes;
     if (usedBytes > this.limitBytes) return false;
-    if (this.clientShare < 1 && this.#bytesOfClient(holder) + addedBytes > this.clientShare * this.limitBytes)
-      return false;
+    if (this.clientShare < 1 && !this.#isWithinShare(holder, bytes, addedBytes)) return false;
     this.#add(holder, addedBytes);
     this.holders.set(holder, bytes);
     return true;
@@ -69,6 +70,20 @@ class Pool {
     const bytes = this.holders.get(holder);
     if (bytes !== undefined) this.#add(holder, -bytes);
     this.holders.delete(holder);
+  }
+
+  /** Whether a request asks for the only page of its connection. */
+  isFirstPage(holder: RequestMemory): boolean {
+    return this.clientShare < 1 && this.#bytesOfClient(holder) === 0;
+  }
+
+  /** Half of the pool is kept for the first request of each connection. */
+  #isWithinShare(holder: RequestMemory, bytes: number, addedBytes: number): boolean {
+    const clientBytes = this.#bytesOfClient(holder) + addedBytes;
+    if (clientBytes === bytes) return true;
+    return (
+      clientBytes <= this.clientShare * this.limitBytes && this.#usedBytes + addedBytes <= this.limitBytes / 2
+    );
   }
 
   #bytesOfClient({ client }: RequestMemory): number {
@@ -148,9 +163,14 @@ export class RequestMemory {
   async reserve(bytes: number, signal: CancelSignal): Promise<boolean> {
     const { budget } = this;
     while (budget !== undefined && !signal.aborted && !this.#share(bytes)) {
-      const stalledMs = budget.clock.now() - stallLimitMs;
-      for (const holder of budget.poolFor(bytes).holders.keys())
-        if ((holder.#sentMs ?? Infinity) < stalledMs) holder.release();
+      const pool = budget.poolFor(bytes);
+      const stalledMs = budget.clock.now() - (pool.isFirstPage(this) ? pageStallLimitMs : stallLimitMs);
+      for (const holder of pool.holders.keys()) {
+        const isStalled = (holder.#sentMs ?? Infinity) < stalledMs;
+        if (!isStalled) continue;
+        holder.release();
+        if (this.#share(bytes)) return true;
+      }
       await budget.clock.sleep(pollMs, signal);
     }
     return !signal.aborted;

@@ -1,7 +1,9 @@
 import { expect } from 'chai';
 import { NoRoom } from '../../src/api/shards/copy-memory.js';
 import { realClock } from '../../src/nodejs/clock.js';
+import { Cancellation } from '../../src/runtime/cancellation.js';
 import { MemoryBudget, MemoryTaken, RequestMemory } from '../../src/state/request-memory.js';
+import { FakeClock } from '../support/fake-clock.js';
 
 describe('the memory of many pages', () => {
   it('is not all taken by one connection', () => {
@@ -19,6 +21,30 @@ describe('the memory of many pages', () => {
     pages[0]!.release();
     expect(() => take(stalled)).not.to.throw();
   });
+
+  for (const [connections, limitMs, cancelled] of [
+    [8, 0, 0],
+    [100, 2100, 1],
+  ] as const)
+    it(`is available within ${limitMs} ms beside ${connections} connections that read nothing`, async () => {
+      const clock = new FakeClock();
+      const budget = new MemoryBudget(64 * 2 ** 20, clock);
+      const signal = new Cancellation();
+      const admitted: RequestMemory[] = [];
+      const list = (client: object) => {
+        const memory = new RequestMemory(budget.limitBytes, budget);
+        memory.client = client;
+        void memory.reserve(256 * 1024, signal).then(() => admitted.push(memory.keep()));
+        return memory;
+      };
+      for (let count = 0; count < connections && budget.poolFor(1).holders.size < 64; count += 1) {
+        const stalled = {};
+        for (let page = 0; page < 8; page += 1) list(stalled);
+      }
+      const quiet = list({});
+      await clock.runUntil(() => admitted.includes(quiet), limitMs);
+      expect(admitted.filter(({ sharedBytes }) => sharedBytes === 0)).to.have.lengthOf(cancelled);
+    });
 
   it('is added up, apart from that of long lists and of gets', () => {
     const budget = new MemoryBudget(64 * 2 ** 20, realClock);
