@@ -40,6 +40,12 @@ export interface FlowControl {
   resume(): void;
 }
 
+export interface TimeLimit {
+  /** Undefined if the call has no deadline. */
+  readonly timeoutMs: number | undefined;
+  readonly remainingMs: number;
+}
+
 /** A call in progress, as its handler sees it. After its end, all methods do nothing. */
 export interface ServerCall {
   /** `/package.Service/Method`. */
@@ -48,6 +54,9 @@ export interface ServerCall {
   /** The socket of the connection, for example to read the certificate of the client. Read and write nothing. */
   readonly socket: Duplex;
   readonly flow: FlowControl;
+  /** Slows down the long unary requests of the connection that have not arrived yet. Absent if the transport cannot. */
+  readonly uploads?: Pick<FlowControl, 'pause' | 'resume'> | undefined;
+  readonly timeLimit?: TimeLimit | undefined;
   /**
    * Called at most once, if the call ends before the handler ended it: the client cancelled or disconnected, the deadline
    * passed, or the handler threw. Set it in the turn in which the handler is called.

@@ -26,6 +26,7 @@ import { SendQueue, type Backlog } from './send-queue.js';
 import { encodeSettings, readSettings } from './settings.js';
 import type { StreamTable } from './stream-table.js';
 import type { Stream, StreamHost } from './stream.js';
+import { narrowWindowBytes, Uploads } from './uploads.js';
 
 export interface ConnectionLimits extends LivenessLimits {
   /** Concurrent calls of one connection. Clients hold further ones back without an error, so the default is no limit. */
@@ -64,6 +65,7 @@ export class Connection implements StreamHost {
   readonly sendQueue: SendQueue;
   readonly overhead: Overhead;
   readonly streamWindow = streamWindow;
+  readonly uploads: Uploads = new Uploads(() => this.announceWindow());
   readonly maxRequestBytes: number;
   requestBytes = 0;
   private phase: 'open' | 'draining' | 'closed' = 'open';
@@ -123,6 +125,12 @@ export class Connection implements StreamHost {
     ]);
     this.writer.frame(frameType.settings, 0, 0, settings);
     this.writer.windowUpdate(0, connectionWindow - defaultWindowBytes);
+  }
+
+  private announceWindow(): void {
+    const window = this.uploads.isNarrow ? narrowWindowBytes : streamWindow;
+    this.writer.frame(frameType.settings, 0, 0, encodeSettings([[setting.initialWindowSize, window]]));
+    for (const stream of this.streams.values()) if (!stream.isUpload) stream.widen();
   }
 
   /** The client has made no call yet. */
@@ -279,6 +287,7 @@ export class Connection implements StreamHost {
     stream.isRemoteEnded = endsStream;
     stream.start();
     if (endsStream) endRequest(stream);
+    else if (!stream.isUpload) stream.widen();
   }
 
   private receiveTrailers(
@@ -385,6 +394,7 @@ export class Connection implements StreamHost {
   /** Checks what depends on time. Called by the server every `intervalMs`. */
   check(intervalMs: number): void {
     if (this.phase === 'closed') return;
+    this.uploads.check();
     const areHeadersComplete = this.areSettingsReceived && !this.headerBlocks.isOpen;
     const action = this.liveness.check(intervalMs, areHeadersComplete);
     if (action === 'ping') this.writer.frame(frameType.ping, 0, 0, keepAlivePing);

@@ -9,6 +9,7 @@ import type {
   RequestMetadata,
   ServerCall,
   StreamReceiver,
+  TimeLimit,
 } from './call.js';
 import {
   ConnectionError,
@@ -29,6 +30,7 @@ import { MessageStream, smallMessageBytes } from './message-stream.js';
 import { statusFields, toFields } from './metadata.js';
 import { statusCode } from './status-code.js';
 import { callBytes, type StreamHost } from './stream.js';
+import { narrowWindowBytes, type Uploads } from './uploads.js';
 
 /** Parts can come from the disk, and a fast client would take a whole response in one turn of the event loop. */
 const partsPerTurnBytes = 256 * 1024;
@@ -120,6 +122,26 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     return this;
   }
 
+  get uploads(): Uploads | undefined {
+    return this.host.uploads;
+  }
+
+  override get isUpload(): boolean {
+    return this.head.handler.request === 'single' && this.message === undefined;
+  }
+
+  get timeLimit(): TimeLimit {
+    return this;
+  }
+
+  get timeoutMs(): number | undefined {
+    return this.head.timeoutMs;
+  }
+
+  get remainingMs(): number {
+    return (this.deadline?.atMs ?? Infinity) - performance.now();
+  }
+
   override get memoryBytes(): number {
     return callBytes + this.head.fieldBytes;
   }
@@ -179,6 +201,11 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     const offset = this.read(chunk, start, end);
     if (offset < end && !this.isFinished) this.hold(chunk, offset, end);
     else this.countHeldBytes();
+    if (!this.isUpload || this.isFinished || this.reader?.isBetweenMessages !== false) return;
+    const { expectedBytes } = this.reader;
+    if (messagePrefixBytes + expectedBytes > narrowWindowBytes) this.uploads?.add(this, expectedBytes);
+    // Padding counts against the window too.
+    else if (expectedBytes > 0) this.widen();
   }
 
   /** Delivers messages until the call is paused. Returns the offset behind what was read. */
@@ -245,6 +272,8 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
       this.message = message;
       return;
     }
+    // Some clients need room in the window even for the empty frame that ends a request.
+    if (messagePrefixBytes + message.length >= narrowWindowBytes) this.widen();
     // A client can take long to end its request, so its message must not hold a whole chunk.
     this.message = Buffer.from(message);
     this.countHeldBytes();
@@ -280,6 +309,8 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
         this.message = undefined;
         if (this.heldBytes > 0) this.countHeldBytes();
         handler.handle(message, this);
+        // The handler may just have paused the next ones.
+        if (this.reader !== undefined) this.uploads?.delete(this);
       }
     } catch (error) {
       this.fail(error);
@@ -455,6 +486,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   protected onEnded(): void {
     if (this.startMs !== undefined) this.head.handler.observer?.onEnd(this.code, this.startMs, this);
     if (this.deadline !== undefined) this.options.deadlines.remove(this, this.deadline);
+    if (this.reader !== undefined) this.uploads?.delete(this);
     if (this.heldBytes > 0) this.options.heldRequests.delete(this);
     this.host.requestBytes -= this.heldBytes;
     this.heldBytes = 0;

@@ -42,6 +42,11 @@ export class MessageReader {
     return this.message.length;
   }
 
+  /** The length of the message that is not complete; 0 if it is not known. */
+  get expectedBytes(): number {
+    return this.prefixBytes < messagePrefixBytes ? 0 : readUint32(this.prefix, 1);
+  }
+
   get isBetweenMessages(): boolean {
     return this.prefixBytes === 0;
   }

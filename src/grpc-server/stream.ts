@@ -10,6 +10,7 @@ import {
 import type { FrameWriter } from './frame-writer.js';
 import type { Overhead } from './overhead.js';
 import type { QueuedStream, SendQueue } from './send-queue.js';
+import { narrowWindowBytes, type Uploads } from './uploads.js';
 
 /** The connection of a stream, as far as streams use it. */
 export interface StreamHost {
@@ -19,6 +20,8 @@ export interface StreamHost {
   readonly overhead: Overhead;
   /** Bytes that a client may send on a new stream. */
   readonly streamWindow: number;
+  /** Absent at a client. */
+  readonly uploads?: Uploads;
   /** Bytes of requests that are not complete, or wait for a paused call. */
   requestBytes: number;
   readonly maxRequestBytes: number;
@@ -45,7 +48,10 @@ export abstract class Stream implements QueuedStream {
   /** Nothing can be sent any more. */
   isEnded = false;
   sendWindow: number;
+  /** Ignores a narrow initial window, because data can be on its way when that is announced. */
   private receiveWindow: number;
+  /** What `widen` has added. The client keeps it when the initial window is restored. */
+  private addedWindow = 0;
   /** Bytes that the request still has by its `content-length`, if it has one. */
   bytesLeft: number | undefined;
   private queue: QueuedData[] | undefined;
@@ -81,8 +87,21 @@ export abstract class Stream implements QueuedStream {
   /** Counts DATA against the window of the stream. */
   countReceived(length: number): void {
     this.receiveWindow -= length;
-    if (this.receiveWindow < 0) this.reset(errorCode.flowControlError);
+    if (this.receiveWindow + this.addedWindow < 0) this.reset(errorCode.flowControlError);
     else this.extendReceiveWindow();
+  }
+
+  /** Whether `Uploads` decides when the stream is widened. */
+  get isUpload(): boolean {
+    return false;
+  }
+
+  /** Gives the stream its usual window, if the initial one is narrow. */
+  widen(): void {
+    const { uploads, streamWindow, writer } = this.host;
+    if (uploads?.isNarrow !== true || this.addedWindow > 0 || this.isRemoteEnded || this.isEnded) return;
+    this.addedWindow = streamWindow - narrowWindowBytes;
+    writer.windowUpdate(this.id, this.addedWindow);
   }
 
   protected extendReceiveWindow(): void {
