@@ -95,6 +95,17 @@ const allSeries: readonly Series[] = [
   { hasTls: true, rows: [{ name: 'put-tls', title: 'Put on a new cluster, TLS', load: firstPuts }] },
   { hasTls: false, rows: plainRows },
   {
+    hasTls: false,
+    rows: [
+      {
+        name: 'neighbour',
+        runsOnce: true,
+        title: 'Put, 500 kB; p99 of a quiet client',
+        load: { workload: 'neighbour', slices: 4, count: 128, prefix: '/flood/', valueBytes: 500_000 },
+      },
+    ],
+  },
+  {
     hasTls: true,
     rows: [
       {

@@ -13,6 +13,7 @@ export interface Load {
     | 'watch'
     | 'fan-out'
     | 'light'
+    | 'neighbour'
     | 'idle'
     | 'kubernetes';
   readonly slices: number;

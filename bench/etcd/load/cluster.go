@@ -32,8 +32,10 @@ type cluster struct {
 
 	lock      sync.Mutex
 	latencies []time.Duration
-	elapsed   time.Duration
-	cpu       time.Duration
+	// The number of operations, if the latencies are those of another client.
+	untimed int
+	elapsed time.Duration
+	cpu     time.Duration
 	// The reading of the members' CPU clocks when the last slice ended.
 	cpuAfterSlice time.Duration
 }
@@ -58,14 +60,18 @@ func (c *cluster) tlsConfig() *tls.Config {
 	return config
 }
 
-// connect also sends a read with each client, so that the first slice does not include the handshakes.
 func (c *cluster) connect() {
 	for range connections {
-		client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints, TLS: c.tlsConfig(), Logger: zap.NewNop()})
-		c.check(err)
-		c.send(client, clientv3.OpGet("ready"))
-		c.clients = append(c.clients, client)
+		c.clients = append(c.clients, c.newClient())
 	}
+}
+
+// newClient also sends a read, so that the first slice does not include the handshakes.
+func (c *cluster) newClient() *clientv3.Client {
+	client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints, TLS: c.tlsConfig(), Logger: zap.NewNop()})
+	c.check(err)
+	c.send(client, clientv3.OpGet("ready"))
+	return client
 }
 
 // each calls work for the numbers below count, with job.Clients calls in progress.

@@ -108,6 +108,31 @@ func light(c *cluster) func(int) {
 	}
 }
 
+// neighbour floods the cluster with puts, which count as the operations. The latencies are those of a client with its own
+// connections, which sends a short put and a get every 10 ms.
+func neighbour(c *cluster) func(int) {
+	quiet := c.newClient()
+	return func(slice int) {
+		flooded := make(chan struct{})
+		go func() {
+			c.each(job.Count, func(n int, client *clientv3.Client) {
+				c.send(client, clientv3.OpPut(key(slice*job.Count+n), value()))
+			})
+			close(flooded)
+		}()
+		c.untimed += job.Count
+		for ticks := time.Tick(10 * time.Millisecond); ; {
+			c.request(quiet, clientv3.OpPut("quiet", "value"))
+			c.request(quiet, clientv3.OpGet("quiet"))
+			select {
+			case <-flooded:
+				return
+			case <-ticks:
+			}
+		}
+	}
+}
+
 // idle sends nothing. Each second counts as an operation.
 func idle(c *cluster) func(int) {
 	return func(int) { every(time.Second, func() { c.record(time.Now()) }) }

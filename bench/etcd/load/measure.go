@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"runtime"
@@ -46,7 +47,7 @@ func alternate(clusters []*cluster) (results []result) {
 		c.chargeBackground()
 		slices.Sort(c.latencies)
 		p99 := c.latencies[int(math.Ceil(0.99*float64(len(c.latencies))))-1]
-		results = append(results, result{len(c.latencies), c.elapsed.Seconds(), c.cpu.Seconds(), 1000 * p99.Seconds()})
+		results = append(results, result{cmp.Or(c.untimed, len(c.latencies)), c.elapsed.Seconds(), c.cpu.Seconds(), 1000 * p99.Seconds()})
 	}
 	return results
 }
