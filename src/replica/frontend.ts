@@ -2,13 +2,13 @@ import { LogError } from '../replicated-log/errors.js';
 import type { ReplicatedLog } from '../replicated-log/replicated-log.js';
 import { abortable } from '../runtime/abort.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
-import type { Clock } from '../runtime/clock.js';
 import type { Random } from '../runtime/random.js';
 import { defaultSliceLimits } from '../runtime/time-slices.js';
 import { encodeCommand } from '../state/codec/command.js';
 import { encodeWriteCommand } from '../state/codec/encoded-write.js';
 import { encodeIssuer } from '../state/codec/issuer.js';
 import { valueLimitBytes, type SessionParameters } from '../state/limits.js';
+import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import { postponed, type GetOperation, type Result } from '../state/operation.js';
 import { openSessionCommand } from '../state/parts/sessions.js';
@@ -26,16 +26,20 @@ import {
 } from './call-errors.js';
 import { LeaderWait, leaderWaitLimitMs } from './leader-wait.js';
 import { LeaseRenewals } from './lease-renewals.js';
+import type { Origin } from './origin.js';
+import { costOfWrite, keyCost } from './queue/cost.js';
+import type { Lane, Place } from './queue/lane.js';
+import { noCharges, type Charge } from './queue/write-rates.js';
 import type { ReadPath } from './replica-options.js';
-import { RequestQueue } from './request-queue.js';
+import { RequestQueue, waitingLimitBytes, type RequestQueueOptions } from './request-queue.js';
 import { ServerSession } from './server-session.js';
-import type { Frontend, Origin, Proposal } from './service-backend.js';
+import type { Frontend, Proposal } from './service-backend.js';
 
 export type ProposableLog = Pick<ReplicatedLog<Result>, 'propose' | 'readBarrier'>;
 
 type Write = Extract<Proposal, { readonly kind: 'write' }>;
 
-export interface KeyValueFrontendOptions {
+export interface KeyValueFrontendOptions extends RequestQueueOptions {
   readonly log: ProposableLog;
   readonly parameters: SessionParameters;
   /** See `StateVersion`. Default: never. */
@@ -47,18 +51,27 @@ export interface KeyValueFrontendOptions {
   /** See `VersionedStore.prefetch`. */
   readonly prefetch?: (operation: GetOperation) => Promise<void> | undefined;
   readonly view: () => ReadView;
-  /** Whether requests that wait for a leader can be tried again. Default: always. */
-  readonly hasLeader?: () => boolean;
+  /** For the cost of a write. */
+  readonly versions?: () => VersionedStore | undefined;
   /** Whether the replica is being removed from the cluster. Default: never. */
   readonly isLeaving?: () => boolean;
   /** Whether the replica leaves requests to the others, because its disk hangs. Default: never. */
   readonly isWithdrawn?: () => boolean;
   /** This replica's cluster; undefined while it belongs to none. */
   readonly clusterId: () => string | undefined;
-  readonly clock: Clock;
   readonly random: Random;
   /** Aborts when the server closes, and stops attempts to open a session. */
   readonly closing: CancelSignal;
+}
+
+/** What a request needs of the queue. */
+interface Demand {
+  readonly lane: Lane;
+  readonly cost: number;
+  readonly bytes: number;
+  /** The request involves no other replica, so its time is no round trip. */
+  readonly isLocal: boolean;
+  readonly charges?: readonly Charge[];
 }
 
 /** Whether a request was rejected before it was proposed, because there is no leader. */
@@ -88,12 +101,14 @@ function throwOutcomeUnknown(error: unknown): never {
 
 /** Admits the requests of clients in turn, gives each write a session, and proposes it. A read waits for a read barrier. */
 export class KeyValueFrontend implements Frontend {
+  readonly queue: RequestQueue;
   readonly #options: KeyValueFrontendOptions;
   readonly #log: ProposableLog;
   readonly #serverSession: ServerSession;
   readonly #leaseRenewals: LeaseRenewals;
-  readonly #queue: RequestQueue;
   readonly #leaderWait: LeaderWait;
+  /** Separate, so that waiting writes leave room for renewals. */
+  readonly #renewalsLeaderWait: LeaderWait;
   #readBytes = 0;
   #readPause: Promise<void> | undefined;
 
@@ -106,12 +121,13 @@ export class KeyValueFrontend implements Frontend {
       const issued = Buffer.concat([...issuer, encodeCommand(command)]);
       return throwIfRefused(await options.log.propose(issued, options.closing));
     });
-    this.#queue = new RequestQueue(options.clock);
-    this.#leaderWait = new LeaderWait(options.hasLeader ?? (() => true), options.clock, options.closing);
+    const { hasLeader = () => true, clock, closing } = options;
+    this.queue = new RequestQueue(options);
+    this.#leaderWait = new LeaderWait(hasLeader, clock, closing);
+    this.#renewalsLeaderWait = new LeaderWait(hasLeader, clock, closing, waitingLimitBytes / 4);
   }
 
   propose(proposal: Proposal, origin: Origin): Promise<Result> {
-    const bytes = proposal.kind === 'write' ? proposal.write.fields.length : 0;
     const isRetryable = proposal.kind === 'renew-lease' ? isRenewalLost : lacksLeader;
     // The copy of a batch runs only the writes that have their own session (R9).
     const hasSession = proposal.kind === 'write' && proposal.session !== undefined;
@@ -124,7 +140,7 @@ export class KeyValueFrontend implements Frontend {
       wasPostponed = result === postponed;
       return unlessPostponed(result);
     };
-    const result = this.#inTurn(origin, bytes, run, respond, isRetryable);
+    const result = this.#inTurn(origin, this.#demandOf(proposal), run, respond, isRetryable);
     return proposal.kind === 'renew-lease' ? this.#leaseRenewals.whilePending(proposal.id, result) : result;
   }
 
@@ -134,10 +150,20 @@ export class KeyValueFrontend implements Frontend {
   }
 
   read(isSerializable: boolean, origin: Origin): Promise<ReadView> {
-    // Without a leader, the turns can be taken for seconds by writes that wait for their outcome.
+    // Without a leader, the places can be taken by reads that wait for an election.
     if (isSerializable && this.#options.hasLeader?.() === false) return this.#readAtOnce(origin);
     const barrier = () => (isSerializable ? Promise.resolve() : this.#log.readBarrier(origin.signal));
-    return this.#inTurn(origin, 0, barrier, this.#options.view);
+    const demand = { lane: this.queue.reads, cost: keyCost, bytes: 0, isLocal: isSerializable };
+    return this.#inTurn(origin, demand, barrier, this.#options.view);
+  }
+
+  #demandOf(proposal: Proposal): Demand {
+    const lane = proposal.kind === 'renew-lease' ? this.queue.renewals : this.queue.writes;
+    if (proposal.kind !== 'write') return { lane, cost: keyCost, bytes: 0, isLocal: false };
+    const bytes = proposal.write.fields.length;
+    const cost = costOfWrite(bytes, proposal.operation, this.#options.versions?.());
+    const charges = this.queue.rates.chargesOf(proposal.write, proposal.operation);
+    return { lane, cost, bytes, isLocal: false, charges };
   }
 
   #readAtOnce({ clusterId }: Origin): Promise<ReadView> {
@@ -154,9 +180,10 @@ export class KeyValueFrontend implements Frontend {
   }
 
   get(operation: GetOperation, origin: Origin): Promise<Result> {
+    const bytes = operation.key.length;
     return this.#inTurn(
       origin,
-      operation.key.length,
+      { lane: this.queue.reads, cost: keyCost + bytes, bytes, isLocal: false },
       () => this.#get(operation, origin.signal),
       unlessPostponed,
     );
@@ -164,31 +191,39 @@ export class KeyValueFrontend implements Frontend {
 
   /** @param respond returns undefined to run the request again, in the same turn of the queue */
   async #inTurn<Done, Response>(
-    { signal, clusterId, client = signal, waitsForLeader = false }: Origin,
-    bytes: number,
+    origin: Origin,
+    { lane, cost, bytes, isLocal, charges = noCharges }: Demand,
     run: () => Promise<Done>,
     respond: (done: Done) => Response | undefined,
     isRetryable = lacksLeader,
   ): Promise<Response> {
     let endMs: number | undefined;
     for (;;) {
-      this.#checkServes(clusterId);
+      this.#checkServes(origin.clusterId);
       if (this.#options.isWithdrawn?.() === true) throw diskHangs();
-      if (!this.#queue.tryStart()) await this.#queue.wait(client, bytes, signal);
+      const charged: Place[] = [];
+      let place: Place | undefined;
+      let response: Response | undefined;
       let failure: unknown;
       try {
-        for (;;) {
-          const response = respond(await run());
-          if (response !== undefined) return response;
-        }
+        for (const rate of charges)
+          charged.push(
+            rate.lane.tryStart(origin, rate.cost) ?? (await rate.lane.wait(origin, rate.cost, bytes)),
+          );
+        place = lane.tryStart(origin, cost) ?? (await lane.wait(origin, cost, bytes));
+        while (response === undefined) response = respond(await run());
+        return response;
       } catch (error) {
         failure = error;
       } finally {
-        this.#queue.end();
+        if (place !== undefined) lane.end(place, response !== undefined && !isLocal);
+        for (const held of charged) held.lane.end(held, response !== undefined);
       }
       endMs ??= this.#options.clock.now() + leaderWaitLimitMs;
-      const mayWait = waitsForLeader && isRetryable(failure) && !this.#options.closing.aborted;
-      if (!mayWait || !(await this.#leaderWait.wait(bytes, endMs, signal))) throw logCallError(failure);
+      const mayWait =
+        origin.waitsForLeader === true && isRetryable(failure) && !this.#options.closing.aborted;
+      const leaderWait = lane === this.queue.renewals ? this.#renewalsLeaderWait : this.#leaderWait;
+      if (!mayWait || !(await leaderWait.wait(bytes, endMs, origin))) throw logCallError(failure);
     }
   }
 

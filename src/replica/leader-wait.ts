@@ -1,6 +1,10 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock, Timer } from '../runtime/clock.js';
-import { requestOverheadBytes, tooBusy, waitingLimitBytes } from './request-queue.js';
+import type { Origin } from './origin.js';
+import { connectionOf, requestOverheadBytes } from './queue/lane.js';
+import { MemoryShares } from './queue/memory-shares.js';
+import { tooBusy } from './queue/rejections.js';
+import { waitingLimitBytes } from './request-queue.js';
 
 /** The request timeout of etcd with its default election timeout. */
 export const leaderWaitLimitMs = 7000;
@@ -15,7 +19,7 @@ interface Waiting {
 /** Holds the requests that found no leader. They do not count as running, so they delay no request that needs none. */
 export class LeaderWait {
   readonly #waiting = new Set<Waiting>();
-  #waitingBytes = 0;
+  readonly #memory: MemoryShares;
   #timer: Timer | undefined;
 
   /** @param closing aborts when the replica closes */
@@ -23,7 +27,9 @@ export class LeaderWait {
     private readonly hasLeader: () => boolean,
     private readonly clock: Clock,
     closing: CancelSignal,
+    limitBytes = waitingLimitBytes,
   ) {
+    this.#memory = new MemoryShares(limitBytes);
     closing.addEventListener('abort', () => {
       this.#timer?.cancel();
       for (const { resolve } of this.#waiting) resolve(false);
@@ -34,13 +40,14 @@ export class LeaderWait {
    * Resolves with true when there is a leader, and with false at `endMs` or when the request is cancelled.
    * @throws CallError if too many requests wait
    */
-  async wait(requestBytes: number, endMs: number, signal: CancelSignal): Promise<boolean> {
+  async wait(requestBytes: number, endMs: number, origin: Origin): Promise<boolean> {
+    const { signal, user } = origin;
+    const holder = { user, connection: connectionOf(origin) };
     const bytes = requestOverheadBytes + requestBytes;
-    if (this.#waitingBytes + bytes > waitingLimitBytes) throw tooBusy;
-    this.#waitingBytes += bytes;
+    if (!this.#memory.tryTake(holder, bytes)) throw tooBusy;
     this.#timer ??= this.clock.timer(checkIntervalMs, this.#check);
     const mayRetry = await new Promise<boolean>((resolve) => this.#waiting.add({ endMs, signal, resolve }));
-    this.#waitingBytes -= bytes;
+    this.#memory.release(holder, bytes);
     return mayRetry;
   }
 

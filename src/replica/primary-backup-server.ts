@@ -15,6 +15,7 @@ import type { Result } from '../state/operation.js';
 import { ReadView } from '../state/read-view.js';
 import { withMembership } from '../state/versions.js';
 import { KeyValueFrontend } from './frontend.js';
+import type { RequestQueue } from './request-queue.js';
 import type { BackendIdentity, ServiceBackend } from './service-backend.js';
 import { readyToSave, snapshotChunks } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -91,6 +92,10 @@ export class PrimaryBackupServer implements ServiceBackend {
       random: options.random,
       closing: this.#closing.signal,
     });
+  }
+
+  get queue(): RequestQueue {
+    return this.frontend.queue;
   }
 
   /** Starts to ping the view service. */

@@ -41,6 +41,7 @@ import { PendingRenewals } from './pending-renewals.js';
 import { actingReplica, precedenceOf } from './precedence.js';
 import { countNewQuotas } from './quota-counting.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
+import type { RequestQueue } from './request-queue.js';
 import type { BackendIdentity, Space } from './service-backend.js';
 import { backupChunks } from './shards/backup.js';
 import { LocalGroup } from './shards/local-group.js';
@@ -185,6 +186,13 @@ export class Replica<Opened extends Engine = Engine> {
       numbersBatches: () => state.version.numbersBatches,
       reads: () => settings.reads,
       view: () => this.view(),
+      versions: () => state.versions,
+      quotas: {
+        table: () => state.administration.quotas,
+        writtenBytes: (prefix) => state.meter.activityOf(prefix).writtenBytes,
+      },
+      spareHeapBytes: spareHeapBytes(settings),
+      leader: () => this.engine.leader?.replica,
       hasLeader: () => this.hasLeader,
       isWithdrawn: () => this.diskHealth.isWithdrawn,
       isLeaving: () => this.#membership.isLeaving,
@@ -279,6 +287,10 @@ export class Replica<Opened extends Engine = Engine> {
       ...{ isServing: () => this.serving, precedence: this.#precedence },
       ...{ helloProtocol: this.helloProtocol, closing: this.#closing.signal },
     });
+  }
+
+  get queue(): RequestQueue {
+    return this.frontend.queue;
   }
 
   get space(): Space {

@@ -1,157 +1,107 @@
-import { CallError } from '../rpc/call-error.js';
-import type { CancelSignal } from '../runtime/cancellation.js';
-import type { Clock } from '../runtime/clock.js';
-
-/** Requests that run at the same time: as many as end within this time, and at least the minimum. More would only take longer. */
-const runningTimeMs = 100;
-const minimumRunning = 1024;
-/** A request that has waited for so long is late, and refused soon. Clerks try another replica after a second. */
-const waitLimitMs = 750;
-const checkIntervalMs = 50;
-/** Late requests that are refused for each one that has ended: clients may repeat them at once, and answers must keep most of the time. */
-const refusalsPerAnswer = 0.25;
-/** Part of the waiting requests that may be refused in each check in any case. */
-const refusedPart = 0.025;
-
-export const waitingLimitBytes = 64 * 1024 * 1024;
-/** Estimated memory of a waiting request without its key and value. */
-export const requestOverheadBytes = 1024;
-
-interface WaitingRequest {
-  readonly sinceMs: number;
-  readonly bytes: number;
-  readonly signal: CancelSignal;
-  readonly start: () => void;
-  readonly refuse: (error: CallError) => void;
-}
-
 /**
- * Limits the requests that run at the same time. Further ones wait, and clients take turns, so a client with few requests is served
- * soon, however many others send. If the requests of a client are late, its latest is next: under a lasting overload, most others would
- * be late too. A request is refused before anything is proposed, so it was certainly not executed.
+ * The one place where requests wait, because their order can still be chosen here. It admits only what finishes soon, so every queue
+ * behind it is short, and a request that skips it, such as an expiry or a change of the members, is never behind much.
+ *
+ * Writes, reads, long lists and renewals each have a lane, so none waits for another kind. A write or a read holds
+ * its place only while the log works on it: never while it waits for a lock, for memory, for another group or for its client.
  */
-export class RequestQueue {
-  readonly #clock: Clock;
-  #running = 0;
-  #runningLimit = minimumRunning;
-  /** Waiting requests of each client, in order. The first client is next. */
-  readonly #waiting = new Map<object, WaitingRequest[]>();
-  #waitingCount = 0;
-  #waitingBytes = 0;
-  /** Time of the last check. Exact enough, and each request costs no look at the clock. */
-  #nowMs = 0;
-  #isCheckDue = false;
-  /** Requests that have ended since the last check. */
-  #ended = 0;
+import { LogError } from '../replicated-log/errors.js';
+import type { Clock } from '../runtime/clock.js';
+import type { Origin } from './origin.js';
+import { keyCost } from './queue/cost.js';
+import { turnCost } from './queue/fair-order.js';
+import { Lane, type LaneCounts, type WaitingClient } from './queue/lane.js';
+import { ListTurn } from './queue/list-turn.js';
+import { MemoryShares } from './queue/memory-shares.js';
+import { Window } from './queue/window.js';
+import { WriteRates, type RateSource } from './queue/write-rates.js';
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
+export const waitingLimitBytes = 64 * 2 ** 20;
 
-  /** Counts a request as running if it may start at once. */
-  tryStart(): boolean {
-    if (this.#running >= this.#runningLimit || this.#waiting.size > 0) return false;
-    this.#running += 1;
-    return true;
-  }
+const leastWritesCost = 192 * keyCost;
+const leastReadsCost = 1024 * keyCost;
+const reserveCost = 64 * keyCost;
+/** One list can be read while the other waits for its client or for the disk. */
+const runningLists = 2;
+/** Renewals share commands: these fill the one in the log, and the next. */
+const runningRenewals = 8192;
 
-  /**
-   * Resolves when the request may start, and counts it as running.
-   * @param textBytes of key and value
-   * @throws CallError if it waits for too long, too many wait, or it was cancelled
-   */
-  wait(client: object, textBytes: number, signal: CancelSignal): Promise<void> {
-    const bytes = requestOverheadBytes + textBytes;
-    return new Promise((start, refuse) => {
-      if (this.#waitingBytes + bytes > waitingLimitBytes) throw tooBusy;
-      if (!this.#isCheckDue) this.#checkLater();
-      const request = { sinceMs: this.#nowMs, bytes, signal, start, refuse };
-      const requests = this.#waiting.get(client);
-      if (requests === undefined) this.#waiting.set(client, [request]);
-      else requests.push(request);
-      this.#waitingCount += 1;
-      this.#waitingBytes += bytes;
-    });
-  }
+/** A ninth of the heap. A write in progress is held up to four times: as received, encoded, as a command and in its batch. */
+const longRequestsPerSpareByte = 4 / 9;
+const leastLongRequestsBytes = 19 * 2 ** 20;
 
-  /** A request has ended. Starts the next one. */
-  end(): void {
-    this.#running -= 1;
-    this.#ended += 1;
-    while (this.#waiting.size > 0 && this.#running < this.#runningLimit) this.#startNext();
-  }
+const noLeader = new LogError({ kind: 'not-leader', hint: undefined });
 
-  #startNext(): void {
-    const [next] = this.#waiting;
-    if (next === undefined) return;
-    const [client, requests] = next;
-    const isLate = this.#isLate(requests[0]);
-    const request = this.#removed(client, requests, isLate ? requests.pop() : requests.shift());
-    if (requests.length > 0) {
-      // The other clients have their turn first.
-      this.#waiting.delete(client);
-      this.#waiting.set(client, requests);
-    }
-    if (request === undefined) return;
-    if (request.signal.aborted) request.refuse(cancelled);
-    else {
-      this.#running += 1;
-      request.start();
-    }
-  }
-
-  #isLate(request: WaitingRequest | undefined): boolean {
-    return request !== undefined && this.#nowMs - request.sinceMs >= waitLimitMs;
-  }
-
-  /** Counts a request that was removed from those of its client. */
-  #removed(
-    client: object,
-    requests: readonly WaitingRequest[],
-    request: WaitingRequest | undefined,
-  ): WaitingRequest | undefined {
-    this.#waitingCount -= 1;
-    this.#waitingBytes -= request?.bytes ?? 0;
-    if (requests.length === 0) this.#waiting.delete(client);
-    return request;
-  }
-
-  /** Follows the rate slowly, because requests often end many at a time. */
-  #adjustLimit(): void {
-    // The checks of a busy process are late.
-    const elapsedMs = Math.max(checkIntervalMs, this.#clock.now() - this.#nowMs);
-    const endedInTime = (this.#ended * runningTimeMs) / elapsedMs;
-    this.#runningLimit = Math.max(minimumRunning, 0.8 * this.#runningLimit + 0.2 * endedInTime);
-  }
-
-  #checkLater(): void {
-    this.#isCheckDue = true;
-    this.#nowMs = this.#clock.now();
-    this.#ended = 0;
-    this.#clock.timer(checkIntervalMs, () => {
-      this.#adjustLimit();
-      this.#nowMs = this.#clock.now();
-      let refusals = Math.max(refusalsPerAnswer * this.#ended, refusedPart * this.#waitingCount);
-      for (const [client, requests] of this.#waiting) {
-        for (; refusals > 0 && this.#isLate(requests[0]); refusals -= 1)
-          this.#removed(client, requests, requests.shift())?.refuse(tooBusy);
-      }
-      this.#isCheckDue = this.#waiting.size > 0 || this.#runningLimit > minimumRunning;
-      if (this.#isCheckDue) this.#checkLater();
-    });
-  }
+export interface RequestQueueOptions {
+  readonly clock: Clock;
+  /** The part of the heap that requests may fill. Default: no limit. */
+  readonly spareHeapBytes?: number;
+  /** Default: always. */
+  readonly hasLeader?: () => boolean;
+  /** Identifies the leader. */
+  readonly leader?: () => unknown;
+  readonly quotas?: RateSource;
 }
 
-const cancelled = new CallError({
-  code: 'UNAVAILABLE',
-  reason: 'NOT_PROPOSED',
-  message: 'not executed: the request was cancelled while queued',
-});
+/** What requests wait for. Only a write rate has a prefix. */
+export interface WaitCause {
+  readonly cause: 'writes' | 'reads' | 'lists' | 'renewals' | 'write-rate';
+  readonly prefix: string | undefined;
+}
 
-/** Created once, because many calls get it when there is no time to spare. */
-export const tooBusy = new CallError({
-  code: 'RESOURCE_EXHAUSTED',
-  reason: 'QUEUE_FULL',
-  message: 'not executed: too many requests are queued at this replica; retry later',
-  retryAfterMs: waitLimitMs,
-});
+export class RequestQueue {
+  readonly writes: Lane;
+  readonly reads: Lane;
+  readonly renewals: Lane;
+  readonly rates: WriteRates;
+  /** The memory of long requests, whether they wait here, for the log, for a leader or for another group. */
+  readonly longRequests: MemoryShares;
+  readonly #lists: Lane;
+  readonly #clock: Clock;
+
+  constructor(options: RequestQueueOptions) {
+    const { clock, spareHeapBytes = Infinity, hasLeader, leader = () => undefined } = options;
+    const memory = new MemoryShares(waitingLimitBytes);
+    // Without a leader, the places can be taken for seconds by writes that wait for their outcome.
+    const expire = (): Error | undefined => (hasLeader?.() === false ? noLeader : undefined);
+    const shared = { clock, memory, reserveCost, expire };
+    this.#clock = clock;
+    this.writes = new Lane({ ...shared, capacity: new Window(leastWritesCost, leader), pushesBack: true });
+    this.reads = new Lane({ ...shared, capacity: new Window(leastReadsCost, leader) });
+    this.renewals = new Lane({
+      ...shared,
+      capacity: { limit: runningRenewals * keyCost },
+      memory: new MemoryShares(waitingLimitBytes / 4),
+    });
+    this.rates = new WriteRates(clock, options.quotas, expire);
+    this.#lists = new Lane({ clock, memory, capacity: { limit: runningLists * turnCost } });
+    this.longRequests = new MemoryShares(
+      Math.max(leastLongRequestsBytes, longRequestsPerSpareByte * spareHeapBytes),
+    );
+  }
+
+  listTurn(origin: Origin): ListTurn {
+    return new ListTurn(this.#lists, this.#clock, origin);
+  }
+
+  /** The clients whose requests wait now. */
+  heldBack(): (WaitCause & WaitingClient)[] {
+    return this.#lanes().flatMap(({ lane, ...cause }) =>
+      lane.waitingClients().map((client) => ({ ...cause, ...client })),
+    );
+  }
+
+  counts(): (WaitCause & LaneCounts)[] {
+    return this.#lanes().map(({ lane, ...cause }) => ({ ...cause, ...lane.counts }));
+  }
+
+  #lanes(): (WaitCause & { readonly lane: Lane })[] {
+    return [
+      { cause: 'writes', prefix: undefined, lane: this.writes },
+      { cause: 'reads', prefix: undefined, lane: this.reads },
+      { cause: 'lists', prefix: undefined, lane: this.#lists },
+      { cause: 'renewals', prefix: undefined, lane: this.renewals },
+      ...this.rates.prefixes().map(({ prefix, lane }) => ({ cause: 'write-rate' as const, prefix, lane })),
+    ];
+  }
+}

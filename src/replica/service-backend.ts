@@ -5,13 +5,15 @@ import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded
 import type { ImportStep } from '../state/import-steps.js';
 import type { RequestLimits } from '../state/limits.js';
 import type { LeaseId } from '../state/mvcc/version.js';
-import type { GetOperation, Result, Session, SessionRequest } from '../state/operation.js';
+import type { GetOperation, Result, Session, SessionOperation, SessionRequest } from '../state/operation.js';
 import type { ClusterLimits, SetAlarm } from '../state/quota.js';
 import type { ReadView } from '../state/read-view.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import type { Handover } from './handover.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
+import type { Origin } from './origin.js';
+import type { RequestQueue } from './request-queue.js';
 import type { LocalGroup } from './shards/local-group.js';
 import type { TransferChunk } from './snapshots/transfer.js';
 import type { ReplicaStatus } from './status.js';
@@ -42,6 +44,8 @@ export type Proposal =
       readonly write: EncodedWrite | EncodedStoreOperation;
       readonly session: Session | undefined;
       readonly requestId: string | undefined;
+      /** What `write` encodes, for the estimate of its cost. Absent for a text. */
+      readonly operation?: SessionOperation | undefined;
     }
   /** `fence` is that of the state against which the client was checked (R23). */
   | { readonly kind: 'renew-lease'; readonly id: LeaseId; readonly fence: number }
@@ -49,19 +53,6 @@ export type Proposal =
   | Login
   | ImportStep
   | SessionRequest;
-
-/** Where a request comes from. */
-export interface Origin {
-  readonly signal: CancelSignal;
-  /** The cluster that the client uses. Default: any. */
-  readonly clusterId?: string | undefined;
-  /** Identifies the client, so that clients take turns while too many requests run. Default: the signal. */
-  readonly client?: object;
-  /** Whether a request waits up to 7 s for a leader. Default: it is rejected as not executed. */
-  readonly waitsForLeader?: boolean;
-  /** Whether a write that was sent to a lost leader waits up to 7 s for its outcome. Default: only for an election. */
-  readonly waitsForOutcome?: boolean;
-}
 
 /** Executes the requests of clients. All methods reject with `CallError`. */
 export interface Frontend {
@@ -76,6 +67,7 @@ export interface Frontend {
 /** The part of a replica that the API uses, for every engine. */
 export interface ServiceBackend {
   readonly frontend: Frontend;
+  readonly queue: RequestQueue;
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   save(signal: CancelSignal): AsyncIterable<TransferChunk>;
   /** As `save`, for other formats. This and the next six are absent if the engine has no etcd API. */

@@ -22,7 +22,7 @@ export type ServedMethod<Request, Reply> = Pick<
 export interface CallContext {
   /** Aborts when the client cancels or disconnects, or the deadline passes. */
   readonly signal: CancelSignal;
-  readonly call: Pick<ServerCall, 'path' | 'metadata' | 'socket'>;
+  readonly call: Pick<ServerCall, 'path' | 'metadata' | 'socket' | 'uploads' | 'timeLimit'>;
 }
 
 export interface HandlerHooks {

@@ -86,6 +86,14 @@ export class SliceBudget {
 
   constructor(readonly limits: SliceLimits) {}
 
+  get items(): number {
+    return this.#items;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get isSpent(): boolean {
     return this.#items >= this.limits.items || this.#bytes >= this.limits.bytes;
   }

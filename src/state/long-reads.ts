@@ -16,8 +16,16 @@ import {
   type TransactionOperation,
   type TransactionReply,
 } from './mvcc/transaction.js';
-import type { Version } from './mvcc/version.js';
+import { liveBytesOf, type Version } from './mvcc/version.js';
 import { RequestMemory } from './request-memory.js';
+
+/** Follows the work of a read, from its first key to the end of its response. */
+export interface ReadMeter {
+  /** Counts one step of a scan. It throws to end the read. */
+  count(bytes: number): void;
+  /** Returns the same parts. */
+  sending(parts: Iterable<Uint8Array>): Iterable<Uint8Array>;
+}
 
 const hasRange = ({ range }: { readonly range: KeyRange }): boolean => range.end !== undefined;
 
@@ -70,13 +78,14 @@ export async function evaluateInSlices(
   clock: Clock,
   memory = new RequestMemory(Infinity),
   signal?: CancelSignal,
+  meter?: ReadMeter,
 ): Promise<TransactionReply | StoreRefusal> {
   const { revision, compactRevision } = store;
   const reader = store.frozen();
   const slices = new TimeSlices(clock, signal);
   const decision: Decision = { succeeded: [], taken: [] };
   const scan: Scan = ({ range }, visit) => visitEach(reader.liveSteps(range, { revision }), visit);
-  await slices.forEach(decide(transaction, decision, scan), () => undefined);
+  await slices.forEach(decide(transaction, decision, scan), () => meter?.count(0));
   const operations: OperationReply[] = [];
   for (const operation of decision.taken) {
     if (operation.kind !== 'read') throw new Error(`a read-only transaction contains a ${operation.kind}`);
@@ -84,10 +93,10 @@ export async function evaluateInSlices(
     const refusal = revisionRefusal({ revision, compactRevision }, at.revision);
     if (refusal !== undefined) return refusal;
     const versions: Version[] = [];
-    await slices.forEach(
-      reader.liveSteps(operation.range, at),
-      (version) => version && versions.push(memory.count(version)),
-    );
+    await slices.forEach(reader.liveSteps(operation.range, at), (version) => {
+      meter?.count(liveBytesOf(version));
+      if (version !== undefined) versions.push(memory.count(version));
+    });
     operations.push({ operation, versions, revision, reply: undefined });
   }
   return { succeeded: decision.succeeded[0] === true, operations };

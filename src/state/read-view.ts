@@ -5,7 +5,7 @@ import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from './administration.js';
 import { LeaseReads } from './lease-reads.js';
-import { evaluateInSlices, readsRanges, replyInSlices } from './long-reads.js';
+import { evaluateInSlices, readsRanges, replyInSlices, type ReadMeter } from './long-reads.js';
 import { memoryBytesOfKey } from './mvcc/chunk.js';
 import { ReadAhead } from './mvcc/disk/read-ahead.js';
 import { RunningRead } from './mvcc/disk/running-read.js';
@@ -92,6 +92,7 @@ export class ReadView {
   memory: RequestMemory | undefined;
   /** Ends long reads. Without it, a client that gives up and retries would add one scan after another. */
   signal: CancelSignal | undefined;
+  meter: ReadMeter | undefined;
 
   /** @param budget what requests may hold of a store on disk */
   constructor(
@@ -207,6 +208,14 @@ export class ReadView {
     return isNeeded ? budget && new RequestMemory(budget.limitBytes, budget) : undefined;
   }
 
+  /** Keeps what the request holds for a response that is encoded while it is sent. `sending` must follow. */
+  keepForResponse(): Pick<RequestMemory, 'sending'> | undefined {
+    const memory = this.memory?.keep();
+    const { meter } = this;
+    if (memory === undefined || meter === undefined) return memory ?? meter;
+    return { sending: (parts) => meter.sending(memory.sending(parts)) };
+  }
+
   /** For the keys that a request holds of other groups. */
   copyMemory(): RequestMemory {
     return new RequestMemory(this.budget?.limitBytes ?? Infinity);
@@ -291,6 +300,7 @@ export class ReadView {
     const ahead = new ReadAhead(false);
     let longestKeyBytes = uncountedKeyBytes;
     for (const version of reader.liveSteps(range, { revision }, ahead)) {
+      this.meter?.count(ahead.needsValues ? liveBytesOf(version) : (version?.key.length ?? 0));
       if (version !== undefined) {
         if (version.key.length > longestKeyBytes) {
           this.memory?.countBytes(keysPerScan * (version.key.length - longestKeyBytes));
@@ -369,6 +379,7 @@ export class ReadView {
       this.clock,
       this.requestMemory(),
       this.signal,
+      this.meter,
     );
     if (typeof reply === 'string') throw new StoreRefused(reply);
     return reply;

@@ -3,6 +3,7 @@ import { callOf, noMessage } from '../../src/api/call/call.js';
 import { taskRunner } from '../../src/api/call/pipeline.js';
 import { execute } from '../../src/api/kv/methods.js';
 import { realClock } from '../../src/nodejs/clock.js';
+import { RequestQueue } from '../../src/replica/request-queue.js';
 import type { Frontend } from '../../src/replica/service-backend.js';
 import type { CallError } from '../../src/rpc/call-error.js';
 import { metadataOf } from '../../src/rpc/metadata.js';
@@ -17,6 +18,7 @@ function replicaWithHeap(heapMebibytes: number) {
   const tasks = taskRunner({
     frontend: { propose: () => Promise.resolve({ kind: 'put' }) } as unknown as Frontend,
     view: () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock, budget),
+    queue: new RequestQueue({ clock: realClock, spareHeapBytes: budget.limitBytes }),
     administration: initialAdministration,
     requestLimits: defaultRequestLimits,
   });
@@ -43,7 +45,7 @@ describe('long requests in progress', () => {
 
   for (const [heapMebibytes, admitted] of [
     [128, 16],
-    [256, 25],
+    [256, 24],
   ] as const)
     it(`take ${admitted} MiB of a heap of ${heapMebibytes} MiB, and do not stop short ones`, async () => {
       const putAtOnce = replicaWithHeap(heapMebibytes);

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import type { CalledReplica } from '../../src/api/call/call.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { KeyValueFrontend } from '../../src/replica/frontend.js';
+import { RequestQueue } from '../../src/replica/request-queue.js';
 import { LogError } from '../../src/replicated-log/errors.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -23,6 +24,7 @@ const frontendOn = (answer: (command: Command) => Result | LogError): CalledRepl
   administration: initialAdministration,
   requestLimits: defaultRequestLimits,
   view,
+  queue: new RequestQueue({ clock: realClock }),
   frontend: new KeyValueFrontend({
     log: {
       propose: (bytes) => {

@@ -4,6 +4,7 @@ import { taskRunner } from '../../src/api/call/pipeline.js';
 import { execute as executeAs, keyValueMethods } from '../../src/api/kv/methods.js';
 import type { OperationObserver } from '../../src/api/kv/pipeline.js';
 import { realClock } from '../../src/nodejs/clock.js';
+import { RequestQueue } from '../../src/replica/request-queue.js';
 import type { Frontend, Proposal } from '../../src/replica/service-backend.js';
 import { clusterKey, metadataOf } from '../../src/rpc/metadata.js';
 import type { Server } from '../../src/rpc/server.js';
@@ -54,6 +55,7 @@ export function serveFakeStore(
   };
   const replica = {
     frontend,
+    queue: new RequestQueue({ clock: realClock }),
     view: () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock),
     leaderAddress: undefined,
     membersHash: 0,

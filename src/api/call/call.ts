@@ -1,4 +1,5 @@
-import type { Frontend, Origin, ServiceBackend } from '../../replica/service-backend.js';
+import type { Origin } from '../../replica/origin.js';
+import type { Frontend, ServiceBackend } from '../../replica/service-backend.js';
 import { metadataOf, requestedCluster, requestIdKey } from '../../rpc/metadata.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { AccessControl } from '../access/access-control.js';
@@ -7,12 +8,15 @@ import type { MethodContext, Traits } from './context.js';
 
 export type CalledReplica = Pick<
   ServiceBackend,
-  'frontend' | 'view' | 'administration' | 'requestLimits' | 'group'
+  'frontend' | 'queue' | 'view' | 'administration' | 'requestLimits' | 'group'
 >;
 
 /** One call or stream on its way through the stages. It is also the origin of the requests that it makes to the replica. */
 export interface Call extends MethodContext, Origin {
   readonly method: Traits & { readonly path: string };
+  readonly client: object;
+  /** Set when the client is identified. */
+  user: string | undefined;
   /** The encoded request; empty for a bidirectional stream. */
   readonly message: Buffer;
   /** Names the only write of a unary call, so that a retry does not run it again. */
@@ -50,7 +54,10 @@ export function callOf(
     signal: context.signal,
     intercept: context.intercept,
     isPassedOn,
-    client: connection,
+    client: context.client ?? connection,
+    user: context.user ?? '',
+    inflow: context.inflow,
+    deadline: context.deadline,
     clusterId,
     requestId: isStream ? undefined : requestId,
     requiresLeader,
@@ -65,7 +72,8 @@ export function callOf(
 /** A call of the replica itself, which needs no rights. */
 export function internalCall(): Call {
   const context = { metadata: metadataOf({}), connection: {}, signal: new Cancellation() };
-  return callOf({ path: '', permission: 'none' }, undefined, context, noMessage, false);
+  const call = callOf({ path: '', permission: 'none' }, undefined, context, noMessage, false);
+  return { ...call, user: undefined };
 }
 
 /** Returns undefined while every client may do everything. */
@@ -75,6 +83,9 @@ export const rightsOf = (call: Call): Rights | undefined =>
 export const frontendFor = (call: Call, { frontend }: Pick<CalledReplica, 'frontend'>): Frontend =>
   call.intercept?.(frontend) ?? frontend;
 
-/** Resolves when the replica has applied everything that was acknowledged before. It needs no rights to keys. */
+/**
+ * Resolves when the replica has applied everything that was acknowledged before. It needs no rights to keys. It takes a turn of the
+ * replica, so that a renewal does not wait for the reads of its connection.
+ */
 export const barrier = (call: Call, replica: Pick<CalledReplica, 'frontend'>): Promise<unknown> =>
-  frontendFor(call, replica).read(false, call);
+  frontendFor(call, replica).read(false, { ...call, user: undefined });

@@ -1,11 +1,12 @@
 import type { FlowControl, MessageInParts, RequestMetadata } from '../../grpc-server/call.js';
+import type { Origin } from '../../replica/origin.js';
 import type { Frontend } from '../../replica/service-backend.js';
 import type { Streamed } from '../../rpc/handlers.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { LeaderMonitor } from './leader-monitor.js';
 
 /** What a method knows of its call, whichever transport has received it. */
-export interface MethodContext {
+export interface MethodContext extends Pick<Origin, 'user' | 'client' | 'inflow' | 'deadline'> {
   readonly metadata: RequestMetadata;
   /** Identifies the client, for its certificate and so that clients take turns under load. */
   readonly connection: object;

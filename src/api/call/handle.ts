@@ -35,6 +35,7 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
         checkAgain(attempt);
         view.memory = attempt.memory;
         view.signal = call.signal;
+        view.meter = attempt.turn;
         return routeAfterBarrier(attempt, task, view) ?? task.respond(view, view.revision);
       }, onError);
     }
@@ -65,6 +66,7 @@ function recover<Response>(attempt: Attempt<Response>, error: unknown): Promise<
   const isRead = task.kind === 'read' || (task.kind === 'text' && task.request.kind === 'get');
   // A second attempt would wait for the memory of this one.
   attempt.memory?.release();
+  attempt.turn?.end();
   // The read may continue in another group, which relies on this check.
   if (isRead) checkAgain(attempt);
   if (!(error instanceof CallError)) throw error;
@@ -76,19 +78,20 @@ function recover<Response>(attempt: Attempt<Response>, error: unknown): Promise<
 const issuers = new WeakMap<object, { readonly fence: number; readonly bytes: Uint8Array }>();
 
 function proposalOf<Response>(
-  { tasks, call, fence, user }: Attempt<Response>,
+  { tasks, task, call, fence, user }: Attempt<Response>,
   write: EncodedWrite | EncodedStoreOperation,
   session: Session | undefined,
 ): Proposal {
   // Even the client that runs the import may only read.
   if (tasks.replica.administration.isImporting) throw closedForImport();
   const { requestId } = call;
+  const operation = task.kind === 'change' ? task.operation : undefined;
   const name = user?.stored?.name ?? '';
-  if (fence === 0 && name === '') return { kind: 'write', write, session, requestId };
+  if (fence === 0 && name === '') return { kind: 'write', write, session, requestId, operation };
   let issuer = issuers.get(user ?? tasks);
   if (issuer?.fence !== fence) {
     issuer = { fence, bytes: encodeIssuer({ fence, user: name }) };
     issuers.set(user ?? tasks, issuer);
   }
-  return { kind: 'write', write: { ...write, issuer: issuer.bytes }, session, requestId };
+  return { kind: 'write', write: { ...write, issuer: issuer.bytes }, session, requestId, operation };
 }

@@ -55,8 +55,12 @@ export function identify(
 }
 
 /** Checks the client against the present state. Returns undefined while every client may do everything. */
-const checkClient = (call: Call): User | undefined =>
-  rightsOf(call)?.checkMethod(call.method.path, call.method.permission === 'admin' ? 'admin' : 'user');
+function checkClient(call: Call): User | undefined {
+  const { path, permission } = call.method;
+  const user = rightsOf(call)?.checkMethod(path, permission === 'admin' ? 'admin' : 'user');
+  if (user !== undefined) call.user = user.name;
+  return user;
+}
 
 type Step<Response> = (request: Buffer, call: Call) => Promise<Response>;
 

@@ -1,3 +1,4 @@
+import type { ListTurn } from '../../replica/queue/list-turn.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { readsRanges } from '../../state/long-reads.js';
@@ -52,20 +53,22 @@ function runWithin<Response>(
   next: TaskStep,
 ): Promise<Response> {
   attempt.memory = memory;
-  memory.client = attempt.call.connection;
-  return withinMemory(memory, attempt.call.signal, async (hasWaited) => {
+  memory.client = attempt.call.client;
+  const run = async (hasWaited: boolean): Promise<Response> => {
     const measured = measure(attempt);
     if (measured !== undefined) await measured;
     // Permissions can change during a wait.
     return hasWaited || measured ? whenPermitted(attempt, next) : next(attempt);
-  });
+  };
+  return withinMemory(memory, attempt.call.signal, run, attempt.turn);
 }
 
-/** Runs a request, and again whenever it had to wait for memory. */
+/** Runs a request, and again whenever it had to wait for memory. A list gives up its place before it waits. */
 export async function withinMemory<Response>(
   memory: RequestMemory,
   signal: CancelSignal,
   run: (hasWaited: boolean) => Promise<Response>,
+  turn?: ListTurn,
 ): Promise<Response> {
   for (let hasWaited = false; ; hasWaited = true) {
     try {
@@ -76,6 +79,7 @@ export async function withinMemory<Response>(
     } catch (error) {
       memory.release();
       if (!(error instanceof MemoryTaken)) throw error;
+      turn?.end();
       if (!(await memory.reserve(error.neededBytes, signal)))
         throw new CallError({ code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', message: error.message });
     }

@@ -69,6 +69,7 @@ function permit<Response>(attempt: Attempt<Response>): void {
   if (isClosedTo(attempt.call, administration)) throw closedForImport();
   const rights = rightsOf(attempt.call);
   attempt.user = rights && checkTask(rights, attempt);
+  if (attempt.user !== undefined) attempt.call.user = attempt.user.name;
   attempt.fence = administration.fence;
 }
 

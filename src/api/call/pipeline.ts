@@ -6,6 +6,7 @@ import type { AccessControl } from '../access/access-control.js';
 import type { Handler, Method } from '../method.js';
 import { route, routeCall } from '../shards/route.js';
 import { countTraffic } from '../usage/count-traffic.js';
+import { countLongRequests, takeListTurns } from './admission.js';
 import { checkAvailability } from './availability.js';
 import { callOf, noMessage, type CalledReplica } from './call.js';
 import {
@@ -20,7 +21,6 @@ import { decode } from './decode.js';
 import { FinalError } from './errors.js';
 import { handle } from './handle.js';
 import { identify } from './identify.js';
-import { limitLongRequests } from './long-requests.js';
 import { checkMemory } from './memory.js';
 import { checkPermissions } from './permissions.js';
 import { requireLeader } from './require-leader.js';
@@ -40,7 +40,7 @@ function stagesOfCall(method: Method, access: AccessControl | undefined): Handle
 }
 
 const stagesOfTask: TaskStep = checkAvailability(
-  limitLongRequests(checkPermissions(countTraffic(checkMemory(route(handle))))),
+  countLongRequests(checkPermissions(countTraffic(takeListTurns(checkMemory(route(handle)))))),
 );
 
 export function taskRunner(replica: CalledReplica, groups?: OtherGroups): TaskRunner {
@@ -48,7 +48,6 @@ export function taskRunner(replica: CalledReplica, groups?: OtherGroups): TaskRu
     replica,
     groups,
     traffic: new Set(),
-    longRequestBytes: 0,
     run(task, call, detour) {
       try {
         return stagesOfTask({
@@ -60,6 +59,7 @@ export function taskRunner(replica: CalledReplica, groups?: OtherGroups): TaskRu
           user: undefined,
           keysOfLease: undefined,
           memory: undefined,
+          turn: undefined,
         });
       } catch (error) {
         return Promise.reject(error instanceof Error ? error : toCallError(error));

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../replica/call-errors.js';
+import type { ListTurn } from '../../replica/queue/list-turn.js';
 import type { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { KeySet } from '../../state/auth/key-set.js';
@@ -106,8 +107,6 @@ export interface TaskRunner {
   readonly groups: OtherGroups | undefined;
   /** Each counts the tasks for as long as it is in this set. */
   readonly traffic: Set<TrafficCount>;
-  /** See `limitLongRequests`. */
-  longRequestBytes: number;
   /** @param detour without it, a task for another group is rejected */
   run<Response>(task: Task<Response>, call: Call, detour?: Detour<Response>): Promise<Response>;
 }
@@ -125,6 +124,8 @@ export interface Attempt<Response> {
   keysOfLease: KeysOfLease | undefined;
   /** Counts the keys of the task's ranges against the memory that all tasks share. */
   memory: RequestMemory | undefined;
+  /** Undefined unless the task reads a range. */
+  turn: ListTurn | undefined;
 }
 
 /** A stage with all that follow it. It can throw as well as reject. */

@@ -1,3 +1,4 @@
+import { isRateExceeded } from '../../replica/queue/rejections.js';
 import { CallError, type CallCode, type CallErrorDetails, type CallReason } from '../../rpc/call-error.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { ReadExpired, TableDamage } from '../../runtime/table.js';
@@ -199,6 +200,7 @@ export function toEtcdError(error: unknown): unknown {
     case 'REQUEST_TOO_LARGE':
       return translated({ message: 'etcdserver: request is too large' });
     case 'QUEUE_FULL':
+      return isRateExceeded(error) ? error : translated({ message: tooMany });
     case 'REPLIES_FULL':
       return translated({ message: tooMany });
     case 'DISK_FULL':

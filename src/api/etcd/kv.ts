@@ -139,7 +139,9 @@ export class KeyValueApi {
       revision: requestedRevision(request) ?? 0,
       isRange: true,
       respond: (view) =>
-        this.select(request, range, view).then((reply) => respond({ ...reply, memory: view.memory?.keep() })),
+        this.select(request, range, view).then((reply) =>
+          respond({ ...reply, memory: view.keepForResponse() }),
+        ),
     };
   }
 
@@ -250,7 +252,7 @@ export class KeyValueApi {
       respond: (view, revision) =>
         readsRanges(transaction) || comparedValueBytes(transaction, view) > copiedValueLimitBytes
           ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction)).then((encoded) =>
-              sentWithin(view.memory?.keep(), encoded),
+              sentWithin(view.keepForResponse(), encoded),
             )
           : respond(view.evaluate(transaction)),
     };

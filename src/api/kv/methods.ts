@@ -113,9 +113,10 @@ export function keyValueMethods(
       { ...pipelineMethod, readKnown: readOperationFrame, responseSerialize: encodeFrame },
       traits,
       (send, call) => {
+        const paced = { ...call, inflow: call.flow };
         const stream = new PipelineServer({
           ...{ send, observer },
-          execute: (request) => execute(tasks, request, call),
+          execute: (request) => execute(tasks, request, paced),
           leader: () => replica.leaderAddress,
           members: () => replica.membersHash,
         });

@@ -25,6 +25,7 @@ import { callAnonymously, executeAnonymously } from './anonymous-calls.js';
 import { checkSender, type ExecuteCall } from './exchange-service.js';
 import { notSent } from './group-stream.js';
 import type { ExecuteQuery } from './queries.js';
+import { remoteClient } from './remote-clients.js';
 import { standingOf } from './standing.js';
 
 export interface CalledGroup {
@@ -144,6 +145,8 @@ export function groupCalls(
     if (!group.replica.hasLeader && own?.kind?.$case !== 'standing') throw notSent('the group has no leader');
     const context = {
       connection,
+      user: call.user,
+      client: remoteClient(connection, call.client),
       signal,
       metadata: metadataOf({ [requestIdKey]: requestId }),
       isPassedOn: true,

@@ -1,9 +1,11 @@
 import type { ExchangeRequest, ExchangeResponse, GroupCall } from '../../../gen/synod/group/v1/group.js';
+import { MemoryShares, type Holder } from '../../replica/queue/memory-shares.js';
 import type { Duplex, OpenDuplex } from '../../rpc/call.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { errorFromWire, frameBytes } from './exchange-service.js';
 import { responseLost, type LongResponse } from './long-response.js';
+import { remoteClient } from './remote-clients.js';
 
 export type Outgoing = Omit<GroupCall, 'tag'>;
 
@@ -20,6 +22,7 @@ export interface GroupStreamOptions {
 
 interface Pending {
   readonly endTick: number;
+  readonly holder?: Holder;
   readonly bytes: number;
   readonly parts: Buffer[];
   readonly resolve: (response: Buffer | LongResponse) => void;
@@ -29,7 +32,8 @@ interface Pending {
 /** Time is counted in ticks, so that a stall of this process is not held against the other one. */
 const tickMs = 500;
 const limitTicks = { connecting: 2, silent: 5, call: 20, range: 120, idle: 20 } as const;
-const pendingLimitBytes = 64 * 1024 * 1024;
+/** One client can take 64 MiB of it. */
+const pendingLimitBytes = 74 * 1024 * 1024;
 const callOverheadBytes = 1024;
 
 export const notSent = (message: string): CallError =>
@@ -66,7 +70,7 @@ export class GroupStream {
   readonly #pulledTags: number[] = [];
   readonly #droppedTags: number[] = [];
   #isFlushDue = false;
-  #pendingBytes = 0;
+  readonly #memory = new MemoryShares(pendingLimitBytes);
   #lastTag = 0;
   #tick = 0;
   #silentTicks = 0;
@@ -83,15 +87,24 @@ export class GroupStream {
   }
 
   /** Only a call with `hold` can return a `LongResponse`. Rejects with `CallError`. */
-  call({ path, request, requestId, isAnonymous, hold }: Outgoing): Promise<Buffer | LongResponse> {
+  call({
+    path,
+    request,
+    requestId,
+    isAnonymous,
+    hold,
+    user,
+    client,
+  }: Outgoing): Promise<Buffer | LongResponse> {
     return new Promise((resolve, reject) => {
       const [tag, bytes] = [(this.#lastTag += 1), request.length + callOverheadBytes];
-      if (this.#pendingBytes + bytes > pendingLimitBytes) throw tooManyCalls();
-      this.#unsent.push({ tag, path, request, requestId, isAnonymous, hold });
+      const holder = { user, connection: remoteClient(this, client) };
+      if (!this.#memory.tryTake(holder, bytes)) throw tooManyCalls();
+      this.#unsent.push({ tag, path, request, requestId, isAnonymous, hold, user, client });
       // The part of a range can wait for memory that a stalled client holds for 30 s.
       const isPartOfRange = path === '' && hold !== undefined;
       const endTick = this.#tick + (isPartOfRange ? limitTicks.range : limitTicks.call);
-      this.#expect(tag, { endTick, bytes, parts: [], resolve, reject });
+      this.#expect(tag, { endTick, holder, bytes, parts: [], resolve, reject });
     });
   }
 
@@ -125,7 +138,6 @@ export class GroupStream {
 
   #expect(tag: number, pending: Pending): void {
     if (this.#pending.size === 0) this.#silentTicks = 0;
-    this.#pendingBytes += pending.bytes;
     this.#pending.set(tag, pending);
     this.#flushSoon();
   }
@@ -215,7 +227,7 @@ export class GroupStream {
   #take(tag: number): Pending | undefined {
     const pending = this.#pending.get(tag);
     this.#pending.delete(tag);
-    this.#pendingBytes -= pending?.bytes ?? 0;
+    if (pending?.holder !== undefined) this.#memory.release(pending.holder, pending.bytes);
     return pending;
   }
 

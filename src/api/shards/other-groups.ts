@@ -75,7 +75,13 @@ export class LinkedGroups implements OtherGroups {
     const isRead = refusal instanceof NotHere && refusal.isRead;
     const there = async (group: number): Promise<Reply> => {
       const hold = isRead ? holdOfRead(share) : Hold.WRITE;
-      const response = await router.links.begin(group, { path: method.path, request, requestId, hold });
+      const response = await router.links.begin(group, {
+        path: method.path,
+        request,
+        requestId,
+        hold,
+        ...router.clients.of(call),
+      });
       return Buffer.isBuffer(response) ? response : relay(response, share, isRead);
     };
     return router.followWithin(share, refusal, { here, there });

@@ -110,6 +110,7 @@ export function routeCall({ passOn }: Method, next: Handler<unknown>): Handler<u
 function divert<Response>(attempt: Attempt<Response>, refusal: CallError): Promise<Response> {
   // The detour can wait for calls that need this memory (S29).
   attempt.memory?.release();
+  attempt.turn?.end();
   return attempt.detour?.(refusal, attempt) ?? Promise.reject(refusal);
 }
 

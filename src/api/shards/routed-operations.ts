@@ -44,6 +44,7 @@ export class RoutedOperations {
         path: service.get.path,
         request,
         hold: holdOfRead(share),
+        ...router.clients.of(call),
       });
       if (!Buffer.isBuffer(response)) return relayResult('get', response, share);
       return { kind: 'get', ...service.get.responseDeserialize(response) };
@@ -102,6 +103,7 @@ export class RoutedOperations {
       request,
       requestId,
       hold: Hold.WRITE,
+      ...this.router.clients.of(this.call),
     });
     if (kind !== 'put-hash') return { kind };
     if (Buffer.isBuffer(response)) return { kind, ...service.putHash.responseDeserialize(response) };

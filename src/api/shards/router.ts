@@ -13,6 +13,7 @@ import type { Stub } from '../table.js';
 import { NoRoom, type CopyMemory, type CopyShare } from './copy-memory.js';
 import { GroupLinks, type ConnectToGroup } from './links.js';
 import { NotHere } from './placement.js';
+import { ClientNumbers } from './remote-clients.js';
 
 export const searchLimitMs = 2000;
 const broadcastLimitMs = 1000;
@@ -25,6 +26,7 @@ export interface Attempts<Response> {
 /** Brings requests to the group that serves them. */
 export class Router {
   readonly links: GroupLinks;
+  readonly clients = new ClientNumbers();
   readonly #duties: ShardDuties;
 
   constructor(

@@ -3,6 +3,7 @@ import { SpanResponse, type SpanRequest } from '../../../gen/synod/group/v1/grou
 import type { LeaseName } from '../../../gen/synod/shard/v1/state.js';
 import type { MessageInParts } from '../../grpc-server/call.js';
 import { invalidArgument } from '../../replica/call-errors.js';
+import type { ListTurn } from '../../replica/queue/list-turn.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { parseField } from '../../rpc/decoding.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -14,6 +15,7 @@ import type { RequestMemory } from '../../state/request-memory.js';
 import { isWritable } from '../../state/shards/holdings.js';
 import { movedVersion } from '../../state/shards/pieces.js';
 import { keyRangeOf, type Span } from '../../state/shards/spans.js';
+import { inTurn } from '../call/admission.js';
 import { lengthenHistory } from '../call/availability.js';
 import { internalCall } from '../call/call.js';
 import { withinMemory } from '../call/memory.js';
@@ -49,15 +51,19 @@ export class SpanRequests {
 
   /** @throws CallError, StoreRefused */
   execute(request: SpanRequest, signal: CancelSignal): Promise<Uint8Array | MessageInParts> {
-    const memory = request.kind?.$case === 'range' ? this.tasks.replica.view().sharedMemory() : undefined;
-    const run = (): Promise<Uint8Array | MessageInParts> => this.#execute(request, signal, memory);
-    return memory === undefined ? run() : withinMemory(memory, signal, run);
+    if (request.kind?.$case !== 'range') return this.#execute(request, signal);
+    const { replica } = this.tasks;
+    const memory = replica.view().sharedMemory();
+    const turn = replica.queue.listTurn({ signal });
+    const run = (): Promise<Uint8Array | MessageInParts> => this.#execute(request, signal, memory, turn);
+    return inTurn(turn, () => (memory === undefined ? run() : withinMemory(memory, signal, run, turn)));
   }
 
   async #execute(
     { span, revision, kind, backup, permitted }: SpanRequest,
     signal: CancelSignal,
-    memory: RequestMemory | undefined,
+    memory?: RequestMemory,
+    turn?: ListTurn,
   ): Promise<Uint8Array | MessageInParts> {
     if (span === undefined || span.start >= span.end || kind === undefined)
       throw invalidArgument('BAD_REQUEST', 'the request has no keys');
@@ -85,8 +91,9 @@ export class SpanRequests {
         const range = contains({ key, end }, key) ? keyRangeOf(span) : { key, end };
         view.memory = memory;
         view.signal = signal;
+        view.meter = turn;
         const reply = await this.keyValues.select(request, range, view);
-        return encodeRange({ ...reply, memory: memory?.keep() }, new TimeSlices(this.local.clock));
+        return encodeRange({ ...reply, memory: view.keepForResponse() }, new TimeSlices(this.local.clock));
       }
       case 'changes':
         return respond(await this.#changes.poll({ view, span, oldest }, kind.value, signal));

@@ -77,6 +77,8 @@ function callThrough(chain: Chain, method: Method, outer: ServerCall, metadata: 
     path: outer.path,
     socket: outer.socket,
     flow: outer.flow,
+    uploads: outer.uploads,
+    timeLimit: outer.timeLimit,
     metadata: new ReceivedMetadata(toFields(entriesOf(metadata))),
     onCancel: undefined,
     whenTaken: (send) => outer.whenTaken(send),

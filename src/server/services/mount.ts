@@ -28,6 +28,8 @@ export function mount(server: Server, methods: readonly Method[], options: Mount
     metadata: call.metadata,
     connection: call.socket,
     signal,
+    inflow: call.uploads,
+    deadline: call.timeLimit,
     intercept: interceptFor?.(call),
   });
   const table = new MethodTable(methods, access);

@@ -5,6 +5,7 @@ import { taskRunner } from '../../../src/api/call/pipeline.js';
 import type { Task } from '../../../src/api/call/task.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import type { EncodedReply } from '../../../src/api/etcd/range-encoding.js';
+import { RequestQueue } from '../../../src/replica/request-queue.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';
@@ -43,7 +44,8 @@ async function smallReplica() {
   };
   const { administration } = pair.state;
   const requestLimits = { bytes: 2 ** 20, operations: 128 };
-  const tasks = taskRunner({ frontend, view, administration, requestLimits, group: {} } as never);
+  const queue = new RequestQueue({ clock });
+  const tasks = taskRunner({ frontend, queue, view, administration, requestLimits, group: {} } as never);
   const api = new KeyValueApi({ view, identity }, instantClock);
   async function start(task: Task<unknown>) {
     const signal = new Cancellation();
@@ -148,5 +150,36 @@ describe('the memory of large requests', () => {
     await pass(100);
     expect(keysOf(second)).to.equal(keyCount);
     expect(() => parts.next()).to.throw(ReadExpired);
+  });
+});
+
+describe('long lists', () => {
+  async function threeLists() {
+    const replica = await smallReplica();
+    const list = () => replica.start(replica.api.range(range('k', 'l')));
+    return { ...replica, first: await list(), second: await list(), third: await list() };
+  }
+
+  it('run two at a time, while pages pass', async () => {
+    const { api, start, pass, first, third } = await threeLists();
+    expect(keysOf(await start(api.range(range('k', 'l', { limit: 500n }))))).to.equal(500);
+    const inTransaction = await start(api.txn(txn([], [reads('k', 'l')]), 128));
+    expect([third.outcome, inTransaction.outcome]).to.deep.equal([undefined, undefined]);
+    bytesOf(first);
+    await pass(0);
+    expect(keysOf(third)).to.equal(keyCount);
+  });
+
+  it('do not wait for clients that read nothing, whose responses stay valid', async () => {
+    const { pass, first, third } = await threeLists();
+    await pass(500);
+    expect([keysOf(third), keysOf(first)]).to.deep.equal([keyCount, keyCount]);
+  });
+
+  it('do not wait for a list that was cancelled', async () => {
+    const { pass, second, third } = await threeLists();
+    second.signal.abort();
+    await pass(0);
+    expect(keysOf(third)).to.equal(keyCount);
   });
 });

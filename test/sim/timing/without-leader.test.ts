@@ -116,9 +116,10 @@ describe(`The etcd API of a replica that loses its leader (seed ${seed})`, () =>
     await loseLeader();
     const value = 'v'.repeat(2 ** 20);
     const ends = await cluster.run(Promise.all(Array.from({ length: 70 }, () => putting({}, value))));
-    expect(ends.filter(({ ms }) => ms >= 7000)).to.have.length(63);
+    // The rest is left to other users.
+    expect(ends.filter(({ ms }) => ms >= 7000)).to.have.length(61);
     const refused = { outcome: 'RESOURCE_EXHAUSTED etcdserver: too many requests', ms: 0 };
-    expect(ends.filter(({ ms }) => ms < 7000)).to.deep.equal(Array(7).fill(refused));
+    expect(ends.filter(({ ms }) => ms < 7000)).to.deep.equal(Array(9).fill(refused));
   });
 
   it('rejects at once the calls of clients that fail over', async () => {

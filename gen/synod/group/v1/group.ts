@@ -54,7 +54,12 @@ export interface GroupCall {
     | boolean
     | undefined;
   /** The receiver holds a response of more than 16 KiB until it is pulled. Without this, and in earlier releases, it sends all of it. */
-  hold?: GroupCall_Hold | undefined;
+  hold?:
+    | GroupCall_Hold
+    | undefined;
+  /** The user of the client, and a number for its connection. They decide only the order in which waiting calls run. */
+  user?: string | undefined;
+  client?: number | undefined;
 }
 
 export enum GroupCall_Hold {
@@ -446,7 +451,16 @@ export const ExchangeRequest: MessageFns<ExchangeRequest> = {
 };
 
 function createBaseGroupCall(): GroupCall {
-  return { tag: 0, path: "", request: Buffer.alloc(0), requestId: undefined, isAnonymous: undefined, hold: undefined };
+  return {
+    tag: 0,
+    path: "",
+    request: Buffer.alloc(0),
+    requestId: undefined,
+    isAnonymous: undefined,
+    hold: undefined,
+    user: undefined,
+    client: undefined,
+  };
 }
 
 export const GroupCall: MessageFns<GroupCall> = {
@@ -468,6 +482,12 @@ export const GroupCall: MessageFns<GroupCall> = {
     }
     if (message.hold !== undefined) {
       writer.uint32(48).int32(message.hold);
+    }
+    if (message.user !== undefined) {
+      writer.uint32(82).string(message.user);
+    }
+    if (message.client !== undefined) {
+      writer.uint32(88).uint32(message.client);
     }
     return writer;
   },
@@ -531,6 +551,22 @@ export const GroupCall: MessageFns<GroupCall> = {
             }
 
             message.hold = reader.int32() as any;
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.client = reader.uint32();
             continue;
           }
         }

@@ -1,0 +1,23 @@
+import { SliceBudget } from '../../runtime/time-slices.js';
+import type { VersionedStore } from '../../state/mvcc/store.js';
+import { spendOnLease, spendOnTransaction } from '../../state/mvcc/work.js';
+import type { SessionOperation } from '../../state/operation.js';
+
+/** Cost is measured in bytes. A key takes about as long as this many. */
+export const keyCost = 1024;
+
+/** The estimate reads the store, so it stops at a cost that fills a usual window. */
+const estimateLimits = { items: 512, bytes: 4 * 2 ** 20, pauseMs: 0 };
+
+/** Estimates the cost of a command of this length, with the keys and values that its operation would touch now. */
+export function costOfWrite(
+  bytes: number,
+  operation: SessionOperation | undefined,
+  store: VersionedStore | undefined,
+): number {
+  if (operation === undefined || store === undefined) return keyCost + bytes;
+  const work = new SliceBudget(estimateLimits);
+  if (operation.kind === 'transaction') spendOnTransaction(store, operation.transaction, work);
+  else if (operation.kind === 'revoke-lease') spendOnLease(store, operation.id, work);
+  return Math.ceil(Math.max(1, work.items)) * keyCost + Math.max(bytes, work.bytes);
+}

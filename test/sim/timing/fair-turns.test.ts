@@ -1,0 +1,90 @@
+import { expect } from 'chai';
+import { KVService } from '../../../gen/etcdserverpb/rpc.js';
+import { internalCall } from '../../../src/api/call/call.js';
+import { taskRunner } from '../../../src/api/call/pipeline.js';
+import { changeTask, unchanged } from '../../../src/api/call/task.js';
+import { put, remove } from '../../api/etcd/etcd-client.js';
+import { execute } from '../../support/execute.js';
+import { contextOf, textOf } from './etcd-api.js';
+import { FloodedCluster } from './floods.js';
+
+const short = Buffer.from('value');
+
+async function timeOf(cluster: FloodedCluster, request: Promise<unknown>): Promise<number> {
+  const startMs = cluster.clock.now();
+  await cluster.run(request);
+  return cluster.clock.now() - startMs;
+}
+
+describe('A quiet client with links of 8 MB/s', () => {
+  for (const engine of ['omnipaxos', 'paxos'] as const)
+    it(`does not wait for the large puts of another (${engine})`, async () => {
+      const cluster = await FloodedCluster.of(engine, 1, 8e6);
+      const [follower = 0] = cluster.followers;
+      cluster.floodWithPuts(follower, {}, 200, 50_000);
+      await cluster.pass(300);
+      expect(await timeOf(cluster, cluster.put(follower, 'quiet', short))).to.be.below(300);
+      expect(cluster.replica(follower).queue.counts()[0]).to.include({ cause: 'writes', rejected: 0 });
+    });
+
+  it('gets an early error without a majority, although the writes of another hold all places', async () => {
+    const cluster = await FloodedCluster.of('omnipaxos', 1, 8e6);
+    const leader = cluster.proposer;
+    await cluster.run(cluster.put(leader, 'first', short));
+    for (const id of cluster.followers) cluster.limit(id, leader, 1);
+    cluster.floodWithPuts(leader, {}, 20, 50_000);
+    const request = put('quiet', 'v'.repeat(50_000));
+    const outcome = cluster
+      .api(leader)
+      .call(KVService.put, request, contextOf({ hasleader: 'true' }))
+      .catch(textOf);
+    expect(await timeOf(cluster, outcome)).to.be.below(2000);
+    expect(await outcome).to.include('UNAVAILABLE');
+  });
+});
+
+describe('The write rate of a prefix', () => {
+  const setRate = (cluster: FloodedCluster, rateBytesPerSecond: number) => {
+    const change = { prefix: '/flood/', isRemoval: false, rateBytesPerSecond };
+    const task = changeTask({ kind: 'change-quota', change }, unchanged);
+    return cluster.run(taskRunner(cluster.replica(1)).run(task, internalCall()));
+  };
+
+  it('holds for all replicas together, and delays no other prefix of the connection', async () => {
+    const cluster = await FloodedCluster.of('omnipaxos', 1, 1e9);
+    await setRate(cluster, 100_000);
+    await cluster.pass(100);
+    const connection = {};
+    for (const id of cluster.ids) cluster.floodWithPuts(id, connection, 30, 5000);
+    await cluster.pass(2000);
+    cluster.completedRequests = 0;
+    await cluster.pass(3000);
+    expect(cluster.completedRequests).to.be.within(50, 75);
+    expect(await timeOf(cluster, cluster.put(1, '/other', short, connection))).to.be.below(50);
+    const deletion = cluster
+      .api(1)
+      .call(KVService.deleteRange, remove('/flood/1'), { ...contextOf(), connection });
+    expect(await timeOf(cluster, deletion)).to.be.below(50);
+    expect(cluster.replica(1).queue.heldBack()[0]).to.include({ prefix: '/flood/', connection });
+  });
+
+  it('admits a write far above it, and then rejects writes of both APIs until it is lifted', async () => {
+    const cluster = await FloodedCluster.of('omnipaxos', 1, 1e9);
+    await setRate(cluster, 1000);
+    await cluster.run(cluster.put(1, '/flood/a', Buffer.alloc(20_000)));
+    const text = execute(cluster.replica(1), {
+      kind: 'operation',
+      operation: { kind: 'append', key: '/flood/b', value: 'v' },
+      session: undefined,
+    }).catch(textOf);
+    expect(await timeOf(cluster, text)).to.be.within(750, 850);
+    const patient = cluster.put(1, '/flood/b', short).catch(textOf);
+    expect(await timeOf(cluster, patient)).to.be.within(3000, 3100);
+    for (const outcome of [await text, await patient])
+      expect(outcome).to.match(/^RESOURCE_EXHAUSTED write rate exceeded for prefix .?\/flood\//);
+    expect(cluster.replica(1).view().get('/flood/b')).to.equal(undefined);
+    const waiting = cluster.put(1, '/flood/b', short);
+    await setRate(cluster, 0);
+    expect(await timeOf(cluster, waiting)).to.be.below(1000);
+  });
+});
