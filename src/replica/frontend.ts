@@ -232,7 +232,10 @@ export class KeyValueFrontend implements Frontend {
       case 'write':
         return this.#write(proposal, signal, outcomeWaitMs);
       case 'open-session':
-        return this.#log.propose(encodeCommand(openSessionCommand(this.#options.random)), signal);
+        return this.#log.propose(
+          encodeCommand(openSessionCommand(this.#options.random, proposal.owner)),
+          signal,
+        );
       case 'close-session':
       case 'set-alarm':
       case 'log-in':

@@ -14,6 +14,7 @@ import {
 } from '../state/codec/encoded-write.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { Result } from '../state/operation.js';
+import { replicasOwner } from '../state/owner.js';
 import { openSessionCommand } from '../state/parts/sessions.js';
 import { sessionlessWriteError } from './call-errors.js';
 
@@ -50,7 +51,9 @@ export class ServerSession {
     this.#numbersBatches = numbersBatches;
     this.#log = log;
     const open = async () => {
-      const result = await log.propose(encodeCommand(openSessionCommand(random)), closing).catch(notSent);
+      const result = await log
+        .propose(encodeCommand(openSessionCommand(random, replicasOwner)), closing)
+        .catch(notSent);
       if (result.kind !== 'session-opened') throw new Error(`OpenSession returned ${result.kind}`);
       return result.clientId;
     };

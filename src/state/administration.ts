@@ -9,6 +9,7 @@ import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { PrefixUse } from './quotas/meter.js';
 import type { QuotaTable } from './quotas/table.js';
+import type { Owner } from './owner.js';
 import type { DataOrigin, Sharding, ShardMap } from './shards/messages.js';
 import type { StateVersion } from './versions.js';
 
@@ -53,6 +54,7 @@ export interface Issuer {
   readonly fence: number;
   /** Empty unless the client is a user of `Auth`. */
   readonly user: string;
+  readonly owner?: Owner;
 }
 
 /** Announces a token to all replicas. It does not change the state. */

@@ -5,6 +5,7 @@ import type { StoreOperation } from './mvcc/operation.js';
 import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { MemberCommand, MemberResult } from '../replicated-log/membership.js';
+import type { Owner } from './owner.js';
 import type { LimitsCommand } from './quota.js';
 import type { CountPrefix } from './quotas/meter.js';
 import type { QuotaChange } from './quotas/table.js';
@@ -60,8 +61,8 @@ export type Command =
   | GetOperation
   | WriteCommand
   /** `idOffset` is random, or 0 if the command was proposed by software without state version 2; see `Sessions.open`. */
-  | { readonly kind: 'open-session'; readonly idOffset: number }
-  | { readonly kind: 'close-session'; readonly clientId: ClientId }
+  | { readonly kind: 'open-session'; readonly idOffset: number; readonly owner?: Owner }
+  | { readonly kind: 'close-session'; readonly clientId: ClientId; readonly owner?: Owner }
   | { readonly kind: 'raise-version'; readonly stateVersion: number }
   /** From state version 4 on. */
   | LeaseCommand
@@ -133,8 +134,8 @@ export type Result =
   | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };
 
 export type SessionRequest =
-  | { readonly kind: 'open-session' }
-  | { readonly kind: 'close-session'; readonly clientId: ClientId };
+  | { readonly kind: 'open-session'; readonly owner?: Owner }
+  | { readonly kind: 'close-session'; readonly clientId: ClientId; readonly owner?: Owner };
 
 /** Request of a client to a replica. */
 export type Request =

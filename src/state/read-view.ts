@@ -71,7 +71,7 @@ export interface ViewSource {
   readonly administration?: Administration;
   readonly version?: Pick<
     StateVersion,
-    'hasAdministration' | 'fencesRenewals' | 'defersDeletions' | 'erasesMovedKeys'
+    'hasAdministration' | 'fencesRenewals' | 'hasOwners' | 'defersDeletions' | 'erasesMovedKeys'
   >;
 }
 
@@ -114,6 +114,11 @@ export class ReadView {
   /** See `StateVersion`. */
   get fencesRenewals(): boolean {
     return this.source.version?.fencesRenewals === true;
+  }
+
+  /** See `StateVersion`. */
+  get hasOwners(): boolean {
+    return this.source.version?.hasOwners === true;
   }
 
   /** The current one, because it has no history. */

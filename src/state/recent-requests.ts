@@ -1,10 +1,13 @@
 import { Hasher, HashSum, type Hash64 } from '../runtime/hash.js';
 import { hashText } from './hashed-text.js';
+import { recordedRepliesLimitBytes } from './limits.js';
 import type { WriteResult } from './operation.js';
+import { noOwner, ownerField, type Owner } from './owner.js';
 import { recordedReply, replyBytes, resultText, type RecordedReply } from './session-entry.js';
+import { Shares, type Measure } from './shares.js';
 import type { WriteIdentity } from './writes/write-identity.js';
 
-/** Part of the state version, like the limits of values. Each request can be repeated while this many others follow it. */
+/** Part of the state version, like the limits of values. `Shares` decides which request goes when there are more. */
 export const requestLimit = 65_536;
 /** Limit of the recorded replies. Only those to PutHash have more than 64 bytes. */
 const repliesLimitBytes = 64 * 1024 * 1024;
@@ -16,6 +19,8 @@ export interface RecordedRequest {
   /** The start of a key of the write, with which the request moves (S12). From state version 9 on. */
   readonly key?: string | undefined;
   readonly isImported?: boolean | undefined;
+  /** Decides only which request is evicted. A retry finds the request whoever sends it. */
+  readonly owner?: Owner;
 }
 
 /** An immutable view of the table. */
@@ -26,8 +31,15 @@ export interface RequestsView {
   readonly requests: readonly RecordedRequest[];
 }
 
-export function requestHash({ id, reply, key, isImported = false }: RecordedRequest): Hash64 {
+export function requestHash({
+  id,
+  reply,
+  key,
+  isImported = false,
+  owner = noOwner,
+}: RecordedRequest): Hash64 {
   const hasher = new Hasher(reply).text(id);
+  if (owner !== noOwner) hasher.number(owner);
   return (key === undefined ? hasher : hasher.text(key).number(Number(isImported))).finish();
 }
 
@@ -35,10 +47,17 @@ export function requestHash({ id, reply, key, isImported = false }: RecordedRequ
 interface Queue {
   /** Oldest first. */
   readonly requests: Map<string, RecordedRequest>;
+  readonly shares: Shares<RecordedRequest>;
   repliesBytes: number;
   /** Stands before the oldest request. A new iterator would first pass the places of up to 65,536 deleted ones. */
-  cursor?: Iterator<RecordedRequest, undefined>;
+  cursor?: Iterator<RecordedRequest, undefined> | undefined;
 }
+
+const newQueue = (count: number): Queue => ({
+  requests: new Map(),
+  shares: new Shares({ count, bytes: recordedRepliesLimitBytes.ofRequestIds }),
+  repliesBytes: 0,
+});
 
 const inOrder = (requests: RecordedRequest[]): RecordedRequest[] =>
   requests.sort((one, other) => one.reply.sequence - other.reply.sequence);
@@ -55,14 +74,17 @@ const reused = (id: string): WriteResult => ({
  * writes. Copies are detected when they are applied, in log order.
  */
 export class RecentRequests {
-  readonly #own: Queue = { requests: new Map(), repliesBytes: 0 };
+  readonly #own: Queue;
   /** A move must not displace the requests of this group's own clients. */
-  readonly #imported: Queue = { requests: new Map(), repliesBytes: 0 };
+  readonly #imported: Queue;
   readonly #sum = new HashSum();
   #next = 1;
 
   /** @param limit other than `requestLimit` only in tests */
-  constructor(private readonly limit = requestLimit) {}
+  constructor(private readonly limit = requestLimit) {
+    this.#own = newQueue(limit);
+    this.#imported = newQueue(limit);
+  }
 
   get size(): number {
     return this.#own.requests.size + this.#imported.requests.size;
@@ -81,11 +103,12 @@ export class RecentRequests {
   }
 
   /** Records the result of a write whose id is not known. */
-  record(id: string, identity: WriteIdentity, result: WriteResult, key?: string): void {
+  record(id: string, identity: WriteIdentity, result: WriteResult, key?: string, owner?: Owner): void {
     const text = hashText(resultText(result));
     this.add({
       id,
       key,
+      ...ownerField(owner),
       reply: recordedReply({ sequence: this.#next, result, text, writeHash: identity.hash }),
     });
   }
@@ -95,27 +118,35 @@ export class RecentRequests {
     id: string,
     key: string | undefined,
     reply: Pick<RecordedReply, 'result' | 'text' | 'writeHash'>,
+    owner?: Owner,
   ): void {
     if (this.#find(id) === undefined)
-      this.add({ id, key, isImported: true, reply: recordedReply({ ...reply, sequence: this.#next }) });
+      this.add({
+        id,
+        key,
+        isImported: true,
+        ...ownerField(owner),
+        reply: recordedReply({ ...reply, sequence: this.#next }),
+      });
   }
 
   /** Adds the next request, and gives up the oldest ones beyond the limits. */
   add(request: RecordedRequest): void {
-    const { id, reply, isImported } = request;
+    const { id, reply, isImported, owner = noOwner } = request;
     const queue = isImported ? this.#imported : this.#own;
     queue.requests.set(id, request);
+    queue.shares.add(owner, reply.sequence, request, replyBytes(reply));
     queue.repliesBytes += replyBytes(reply);
     this.#sum.add(requestHash(request));
     this.#next = reply.sequence + 1;
-    while (queue.requests.size > this.limit || queue.repliesBytes > repliesLimitBytes)
-      this.#forgetOldest(queue);
+    while (queue.requests.size > this.limit) this.#evict(queue, 'count');
+    while (queue.repliesBytes > repliesLimitBytes) this.#evict(queue, 'bytes');
   }
 
   /** Gives up the oldest requests until the replies of the others fit into a lower limit. */
   trim(limitBytes: number): void {
-    while (this.#own.repliesBytes > limitBytes) this.#forgetOldest(this.#own);
-    while (this.#imported.repliesBytes > limitBytes) this.#forgetOldest(this.#imported);
+    while (this.#own.repliesBytes > limitBytes) this.#evict(this.#own, 'bytes');
+    while (this.#imported.repliesBytes > limitBytes) this.#evict(this.#imported, 'bytes');
   }
 
   /** The requests for some keys that follow a sequence, in order. */
@@ -138,10 +169,14 @@ export class RecentRequests {
     return this.#own.requests.get(id) ?? this.#imported.requests.get(id);
   }
 
-  #forgetOldest(queue: Queue): void {
-    const oldest = (queue.cursor ??= queue.requests.values()).next().value;
+  #evict(queue: Queue, measure: Measure): void {
+    const owner = queue.shares.largest(measure);
+    // An iterator that stands still would keep every table that its map has outgrown.
+    queue.cursor = owner === undefined ? (queue.cursor ?? queue.requests.values()) : undefined;
+    const oldest = owner === undefined ? queue.cursor?.next().value : queue.shares.oldestOf(owner);
     if (oldest === undefined) return;
     queue.requests.delete(oldest.id);
+    queue.shares.delete(oldest.owner ?? noOwner, oldest.reply.sequence, replyBytes(oldest.reply));
     queue.repliesBytes -= replyBytes(oldest.reply);
     this.#sum.subtract(requestHash(oldest));
   }

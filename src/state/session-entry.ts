@@ -2,6 +2,7 @@ import { Hasher, HashSum, type Hash64 } from '../runtime/hash.js';
 import { InFlightMap } from '../runtime/in-flight-map.js';
 import type { HashedText } from './hashed-text.js';
 import type { ClientId, WriteResult } from './operation.js';
+import { noOwner } from './owner.js';
 
 /** Fixed part of a recorded reply's size. */
 const replyOverheadBytes = 64;
@@ -68,6 +69,7 @@ export class SessionEntry {
     public usedAt: number,
     readonly generation: number,
     replies: Iterable<RecordedReply> = [],
+    public owner = noOwner,
   ) {
     for (const reply of replies) this.record(reply);
   }
@@ -109,15 +111,16 @@ export class SessionEntry {
     return bytesBefore - this.#repliesBytes;
   }
 
-  /** Covers id, acknowledgement, last use and replies. */
+  /** Covers id, acknowledgement, last use, replies and owner. */
   hash(): Hash64 {
-    return new Hasher()
+    const hasher = new Hasher()
       .number(this.id)
       .number(this.acknowledgedThrough)
       .number(this.usedAt)
       .number(this.#replies.size)
-      .hash64(this.#sum)
-      .finish();
+      .hash64(this.#sum);
+    if (this.owner !== noOwner) hasher.number(this.owner);
+    return hasher.finish();
   }
 
   #forget(sequence: number): void {
@@ -129,6 +132,13 @@ export class SessionEntry {
   }
 
   copy(age: number): SessionEntry {
-    return new SessionEntry(this.id, this.acknowledgedThrough, this.usedAt, age, this.#replies.values());
+    return new SessionEntry(
+      this.id,
+      this.acknowledgedThrough,
+      this.usedAt,
+      age,
+      this.#replies.values(),
+      this.owner,
+    );
   }
 }

@@ -1,7 +1,7 @@
 import sortedBTree from 'sorted-btree';
 import { HashSum, type Hash64 } from '../runtime/hash.js';
 import { hashText } from './hashed-text.js';
-import type { SessionParameters } from './limits.js';
+import { recordedRepliesLimitBytes, type SessionParameters } from './limits.js';
 import {
   clientId,
   type ClientId,
@@ -10,7 +10,9 @@ import {
   type WriteResult,
   type Result,
 } from './operation.js';
+import { mayUse, noOwner, replicasOwner, type Owner } from './owner.js';
 import { recordedReply, resultText, SessionEntry, type RecordedReply } from './session-entry.js';
+import { Shares, type Measure } from './shares.js';
 import { noIdentity, type WriteIdentity } from './writes/write-identity.js';
 
 export type WriteDecision =
@@ -36,8 +38,10 @@ export interface RestoredSession {
   readonly acknowledgedThrough: number;
   readonly usedAt: number;
   readonly replies: readonly RecordedReply[];
+  readonly owner?: Owner;
 }
 
+type Refused = Extract<WriteDecision, { readonly kind: 'refused' }>;
 type RepeatedWrite = Exclude<WriteDecision, { readonly kind: 'run' }>;
 
 /** Answers a copy of a recorded write with its reply, and refuses another write with the same sequence. */
@@ -71,7 +75,7 @@ const compareUses = (one: number, other: number): number => one - other;
 /**
  * The client sessions, part of the replicated state (R8). Duplicates are detected when a write is applied, in log
  * order, so all replicas decide alike. Sessions have no timeout: when a limit is exceeded, the least recently used one
- * ends.
+ * of the owner with the most ends; see `Shares`.
  *
  * Views share their entries with the table (copy on write): an entry created before the newest view is copied before a
  * change.
@@ -81,10 +85,13 @@ export class Sessions {
   /** The clean entries by `usedAt`. `#sum` is the sum of their hashes. */
   readonly #byUse = new sortedBTree.default<number, SessionEntry>(undefined, compareUses);
   readonly #sum = new HashSum();
+  /** The clean entries of each owner. */
+  readonly #shares: Shares<SessionEntry>;
   /** Recently changed entries. Added to `#byUse` and `#sum` in batches, because they are likely to change again. */
   readonly #dirty = new Set<SessionEntry>();
   /** Sessions without a write, in the order in which they were opened. */
   readonly #unused = new Set<ClientId>();
+  readonly #unusedShares: Shares<ClientId>;
   #firstClientId: number;
   #nextClientId: number;
   #uses: number;
@@ -96,6 +103,10 @@ export class Sessions {
     private readonly parameters: SessionParameters,
     counters: Pick<SessionsView, 'firstClientId' | 'nextClientId' | 'uses'> = initialCounters,
   ) {
+    const bytes = Math.min(parameters.repliesLimitBytes, recordedRepliesLimitBytes.ofSessions);
+    const limits = { count: parameters.sessionLimit, bytes };
+    this.#shares = new Shares(limits);
+    this.#unusedShares = new Shares(limits);
     this.#firstClientId = counters.firstClientId;
     this.#nextClientId = counters.nextClientId;
     this.#uses = counters.uses;
@@ -136,7 +147,7 @@ export class Sessions {
    * issues the same ids, not even one restored from the same backup. Default: 0, as in state version 1.
    * @param endsUnusedFirst false before state version 4: always ends the least recently used session
    */
-  open(idOffset = 0, endsUnusedFirst = true): ClientId {
+  open(idOffset = 0, endsUnusedFirst = true, owner = noOwner): ClientId {
     if (this.#firstClientId === 0 && idOffset > 0) {
       this.#nextClientId += idOffset;
       this.#firstClientId = this.#nextClientId;
@@ -144,15 +155,44 @@ export class Sessions {
     const id = clientId(this.#nextClientId);
     this.#nextClientId += 1;
     this.#uses += 1;
-    this.#insert(new SessionEntry(id, 0, this.#uses, this.#generation));
-    this.#unused.add(id);
+    const entry = new SessionEntry(id, 0, this.#uses, this.#generation, [], owner);
+    this.#insert(entry);
+    this.#markUnused(entry);
     if (this.#entries.size > this.parameters.sessionLimit) {
-      const [oldestUnused] = this.#unused;
-      const endsUnused = endsUnusedFirst && this.#unused.size > this.parameters.sessionLimit / 2;
-      if (endsUnused && oldestUnused !== undefined) this.close(oldestUnused);
-      else this.#endLeastRecentlyUsed();
+      const largest = this.#largestOwner('count');
+      const unused = endsUnusedFirst ? this.#excessUnused(largest) : undefined;
+      if (unused === undefined) this.#endLeastRecentlyUsed(largest);
+      else this.close(unused);
     }
     return id;
+  }
+
+  /** Returns the oldest session without a write, if more than half are without. @param owner undefined for all sessions */
+  #excessUnused(owner: Owner | undefined): ClientId | undefined {
+    if (owner === undefined)
+      return this.#unused.size > this.parameters.sessionLimit / 2
+        ? this.#unused.values().next().value
+        : undefined;
+    const isExcess = this.#unusedShares.countOf(owner) > this.#shares.countOf(owner) / 2;
+    return isExcess ? this.#unusedShares.oldestOf(owner) : undefined;
+  }
+
+  /** Rejects a client that may not use a session. A clerk whose user has changed opens a new session after this refusal. */
+  refuseForeign(id: ClientId, client = noOwner): Refused | undefined {
+    if (mayUse(client, this.#entries.get(id)?.owner ?? noOwner)) return undefined;
+    return {
+      kind: 'refused',
+      refusal: 'never-issued',
+      detail: `session ${id} was not issued to this user; call OpenSession`,
+    };
+  }
+
+  /** Reserves the session of a batch for the replicas. It has no owner if it was opened before state version 15. */
+  claimForReplicas(id: ClientId): void {
+    const found = this.#entries.get(id);
+    if (found?.owner !== noOwner) return;
+    this.#unmarkUnused(found);
+    this.#writable(found).owner = replicasOwner;
   }
 
   /** Ends a session. Does nothing if the session has ended already. */
@@ -219,7 +259,7 @@ export class Sessions {
 
   /** Ends the least recently used sessions until the replies of the others fit into a limit. */
   trim(limitBytes: number): void {
-    while (this.#repliesBytes > limitBytes) this.#endLeastRecentlyUsed();
+    while (this.#repliesBytes > limitBytes) this.#endLeastRecentlyUsed(this.#largestOwner('bytes'));
   }
 
   /** Decides about a write whose sequence has a recorded reply; undefined if there is none. */
@@ -229,11 +269,12 @@ export class Sessions {
   }
 
   /** Adds a session from a snapshot. Sessions must be added in order of use. */
-  restore({ id, acknowledgedThrough, usedAt, replies }: RestoredSession): void {
+  restore({ id, acknowledgedThrough, usedAt, replies, owner }: RestoredSession): void {
     if (this.#entries.has(id)) throw new Error(`session ${id} occurs twice`);
-    this.#insert(new SessionEntry(id, acknowledgedThrough, usedAt, this.#generation, replies));
+    const entry = new SessionEntry(id, acknowledgedThrough, usedAt, this.#generation, replies, owner);
+    this.#insert(entry);
     // A write leaves a reply, until the client acknowledges it.
-    if (acknowledgedThrough === 0 && replies.length === 0) this.#unused.add(id);
+    if (acknowledgedThrough === 0 && replies.length === 0) this.#markUnused(entry);
   }
 
   /** Returns an immutable view without copying entries. */
@@ -268,7 +309,7 @@ export class Sessions {
 
   #use(found: SessionEntry, acknowledgedThrough: number): SessionEntry {
     const entry = this.#writable(found);
-    this.#unused.delete(entry.id);
+    this.#unmarkUnused(entry);
     this.#uses += 1;
     entry.usedAt = this.#uses;
     this.#repliesBytes -= entry.acknowledge(acknowledgedThrough);
@@ -298,14 +339,24 @@ export class Sessions {
 
   #remove(entry: SessionEntry): void {
     this.#entries.delete(entry.id);
-    this.#unused.delete(entry.id);
+    this.#unmarkUnused(entry);
     this.#repliesBytes -= entry.repliesBytes;
     if (!this.#dirty.delete(entry)) this.#unindex(entry);
   }
 
-  /** Removes a clean entry from `#byUse` and `#sum`. */
+  #markUnused({ id, owner }: SessionEntry): void {
+    this.#unused.add(id);
+    this.#unusedShares.add(owner, id, id);
+  }
+
+  #unmarkUnused({ id, owner }: SessionEntry): void {
+    if (this.#unused.delete(id)) this.#unusedShares.delete(owner, id);
+  }
+
+  /** Removes a clean entry from `#byUse`, `#shares` and `#sum`. */
   #unindex(entry: SessionEntry): void {
     this.#byUse.delete(entry.usedAt);
+    this.#shares.delete(entry.owner, entry.usedAt, entry.repliesBytes);
     this.#sum.subtract(entry.hash());
   }
 
@@ -317,14 +368,21 @@ export class Sessions {
   #indexDirty(): void {
     for (const entry of this.#dirty) {
       this.#byUse.set(entry.usedAt, entry);
+      this.#shares.add(entry.owner, entry.usedAt, entry, entry.repliesBytes);
       this.#sum.add(entry.hash());
     }
     this.#dirty.clear();
   }
 
-  #endLeastRecentlyUsed(): void {
+  #largestOwner(measure: Measure): Owner | undefined {
     this.#indexDirty();
-    const usedAt = this.#byUse.minKey();
+    return this.#shares.largest(measure);
+  }
+
+  /** @param owner undefined for all sessions */
+  #endLeastRecentlyUsed(owner: Owner | undefined): void {
+    this.#indexDirty();
+    const usedAt = owner === undefined ? this.#byUse.minKey() : this.#shares.oldestOf(owner)?.usedAt;
     const entry = usedAt === undefined ? undefined : this.#byUse.get(usedAt);
     if (entry === undefined || this.#entries.get(entry.id) !== entry) {
       throw new Error('the session table is corrupt: rebuild this replica');

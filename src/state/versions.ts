@@ -55,6 +55,8 @@ export interface StateVersion {
   readonly hasParentHistory: boolean;
   /** A prefix can have a quota; see quotas/. */
   readonly hasQuotas: boolean;
+  /** Sessions and request ids belong to users, and a full table evicts from the user with the most; see shares.ts. */
+  readonly hasOwners: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -92,6 +94,7 @@ const initial: StateVersion = {
   importsInParts: false,
   hasParentHistory: false,
   hasQuotas: false,
+  hasOwners: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -176,6 +179,7 @@ const withErasures: StateVersion = {
 const withBoundedSlots: StateVersion = {
   ...withErasures,
   number: 15,
+  hasOwners: true,
   importsInParts: true,
   hasParentHistory: true,
   boundsSlots: true,

@@ -25,7 +25,7 @@ const recorded: Record<number, string> = {
   12: '872e8b895ff0839a',
   13: 'bb660013bd66ae70',
   14: 'b26e1e3135cd014f',
-  15: '455f6ff0e17b1793',
+  15: 'ced336bf7ff60972',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>

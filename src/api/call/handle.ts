@@ -3,10 +3,12 @@ import { CallError } from '../../rpc/call-error.js';
 import type { EncodedStoreOperation, EncodedWrite } from '../../state/codec/encoded-write.js';
 import { encodeIssuer } from '../../state/codec/issuer.js';
 import type { Session } from '../../state/operation.js';
+import { noOwner, ownerField, type Owner } from '../../state/owner.js';
 import { StoreRefused, type ReadView } from '../../state/read-view.js';
 import { routeAfterBarrier, routeAfterError } from '../shards/route.js';
 import { frontendFor } from './call.js';
 import { closedForImport } from './errors.js';
+import { ownerOfCall } from './owner.js';
 import { checkAgain, confirmRights } from './permissions.js';
 import { onlyKeyOf, type Attempt } from './task.js';
 
@@ -54,8 +56,10 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
           checkAgain(attempt);
           return task.respond(result);
         }, onError);
-      return confirmRights(call, replica, (rights) => rights.checkAnyWrite())
-        .then(() => frontend.propose(request, call))
+      return confirmRights(call, replica, (rights) => {
+        call.user = rights.checkAnyWrite().name;
+      })
+        .then(() => frontend.propose({ ...request, ...ownerField(ownerOfCall(call)) }, call))
         .then(task.respond);
     }
   }
@@ -75,7 +79,10 @@ function recover<Response>(attempt: Attempt<Response>, error: unknown): Promise<
 }
 
 /** The encoded issuer of each user's last write. */
-const issuers = new WeakMap<object, { readonly fence: number; readonly bytes: Uint8Array }>();
+const issuers = new WeakMap<
+  object,
+  { readonly fence: number; readonly owner: Owner; readonly bytes: Uint8Array }
+>();
 
 function proposalOf<Response>(
   { tasks, task, call, fence, user }: Attempt<Response>,
@@ -87,10 +94,14 @@ function proposalOf<Response>(
   const { requestId } = call;
   const operation = task.kind === 'change' ? task.operation : undefined;
   const name = user?.stored?.name ?? '';
-  if (fence === 0 && name === '') return { kind: 'write', write, session, requestId, operation };
+  const isRecorded = session !== undefined || requestId !== undefined;
+  const client = isRecorded ? ownerOfCall(call) : noOwner;
+  const owner = client !== noOwner && tasks.replica.view().hasOwners ? client : noOwner;
+  if (fence === 0 && name === '' && owner === noOwner)
+    return { kind: 'write', write, session, requestId, operation };
   let issuer = issuers.get(user ?? tasks);
-  if (issuer?.fence !== fence) {
-    issuer = { fence, bytes: encodeIssuer({ fence, user: name }) };
+  if (issuer?.fence !== fence || issuer.owner !== owner) {
+    issuer = { fence, owner, bytes: encodeIssuer({ fence, user: name, owner }) };
     issuers.set(user ?? tasks, issuer);
   }
   return { kind: 'write', write: { ...write, issuer: issuer.bytes }, session, requestId, operation };

@@ -56,9 +56,11 @@ export class RoutedOperations {
     if (request.kind === 'open-session')
       return {
         kind: 'session-opened',
-        clientId: clientId((await this.router.call(rootGroup, service.openSession, {})).clientId),
+        clientId: clientId(
+          (await this.router.call(rootGroup, service.openSession, {}, this.call.user)).clientId,
+        ),
       };
-    await this.router.call(rootGroup, service.closeSession, request);
+    await this.router.call(rootGroup, service.closeSession, request, this.call.user);
     return { kind: 'session-closed' };
   }
 

@@ -107,9 +107,10 @@ export class Router {
     group: number,
     stub: Stub<Request, Response>,
     request: Request,
+    user?: string,
   ): Promise<Response> {
     return stub.responseDeserialize(
-      await this.links.call(group, { path: stub.path, request: stub.requestSerialize(request) }),
+      await this.links.call(group, { path: stub.path, request: stub.requestSerialize(request), user }),
     );
   }
 

@@ -98,7 +98,7 @@ function importing(context: MoveContext, { target }: Move, piece: Piece): Change
   if (!context.hasRoom(piece.versions.length + newLeases.length, pieceBytes(piece)))
     return { problem: `the keys exceed the quota of group ${target}; raise it, or choose another group` };
   if (piece.hasLongHistory) context.lengthenHistory();
-  importPiece(context, piece);
+  importPiece(context, piece, context.version.hasOwners);
   for (const lease of leases) copyLease(context.store, lease);
   return { cursor: piece.next, oldest: piece.base, phase: piece.isLast ? Phase.COMPLETE : Phase.INCOMING };
 }

@@ -12,6 +12,7 @@ import { hashText } from '../hashed-text.js';
 import { StoredVersion } from '../mvcc/disk/record.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { hashBytes, live, revisionOf, valueBytesOf, type LeaseId, type Version } from '../mvcc/version.js';
+import { noOwner } from '../owner.js';
 import type { RecentRequests, RecordedRequest } from '../recent-requests.js';
 import { resultText } from '../session-entry.js';
 import type { RequestFragment } from '../snapshot/format.js';
@@ -180,11 +181,16 @@ export function requestsIn({ requests }: Piece): readonly RequestFragment[] {
 export const pieceBytes = ({ versions }: Piece): number =>
   versions.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
 
-export function importPiece({ store, requests }: GroupData, piece: Piece): void {
+export function importPiece({ store, requests }: GroupData, piece: Piece, hasOwners: boolean): void {
   for (const { modRevision } of piece.versions) store.advance(modRevision);
   for (const moved of piece.versions)
     store.carry(hashBytes(moved.key), hashBytes(moved.value), moved, moved.lease);
   store.commit();
-  for (const { id, key, reply } of requestsIn(piece))
-    requests.import(id, key, { ...reply, text: hashText(resultText(reply.result)) });
+  for (const { id, key, reply, owner } of requestsIn(piece))
+    requests.import(
+      id,
+      key,
+      { ...reply, text: hashText(resultText(reply.result)) },
+      hasOwners ? owner : noOwner,
+    );
 }

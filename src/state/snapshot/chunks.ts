@@ -3,6 +3,7 @@ import type { Administration } from '../administration.js';
 import { encodeAdministration } from '../codec/administration-wire.js';
 import { requestIdLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
+import { noOwner, ownerField } from '../owner.js';
 import type { RequestsView } from '../recent-requests.js';
 import type { RecordedReply } from '../session-entry.js';
 import type { SessionsView } from '../sessions.js';
@@ -30,6 +31,7 @@ const sessionOverheadBytes = 40;
 const replyOverheadBytes = 32;
 const outcomeOverheadBytes = 32;
 const keyOverheadBytes = 8;
+const ownerOverheadBytes = 9;
 const requestOverheadBytes = 8 + requestIdLimitBytes;
 /** Bounds the time to encode or decode a chunk of small fragments. */
 const fragmentsLimit = 1024;
@@ -62,33 +64,40 @@ function* replyFragments(reply: RecordedReply, keyBytes = 0): Generator<Sized<Re
     yield { item: { sequence, result, writeHash }, bytes: replyOverheadBytes + keyBytes + bytes };
 }
 
+const ownerBytes = (owner = noOwner): number => (owner === noOwner ? 0 : ownerOverheadBytes);
+
 function* sessionFragments(sessions: SessionsView): Generator<Sized<SessionFragment>> {
   for (const entry of sessions.entries()) {
-    const { id, acknowledgedThrough, usedAt } = entry;
+    const { id, acknowledgedThrough, usedAt, owner } = entry;
+    const head = { id, acknowledgedThrough, usedAt, ...ownerField(owner) };
+    const headBytes = sessionOverheadBytes + ownerBytes(owner);
     let replies: ReplyFragment[] = [];
-    let fragmentBytes = sessionOverheadBytes;
+    let fragmentBytes = headBytes;
     for (const reply of entry.replies()) {
       for (const { item, bytes } of replyFragments(reply)) {
         if (fragmentBytes + bytes > contentLimitBytes) {
-          yield { item: { id, acknowledgedThrough, usedAt, replies }, bytes: fragmentBytes };
+          yield { item: { ...head, replies }, bytes: fragmentBytes };
           replies = [];
-          fragmentBytes = sessionOverheadBytes;
+          fragmentBytes = headBytes;
         }
         replies.push(item);
         fragmentBytes += bytes;
       }
     }
-    yield { item: { id, acknowledgedThrough, usedAt, replies }, bytes: fragmentBytes };
+    yield { item: { ...head, replies }, bytes: fragmentBytes };
   }
 }
 
 function* requestFragments({ requests }: RequestsView): Generator<Sized<RequestFragment>> {
-  for (const { id, reply, key, isImported } of requests)
+  for (const { id, reply, key, isImported, owner } of requests)
     for (const { item, bytes } of replyFragments(
       reply,
       key === undefined ? 0 : keyOverheadBytes + key.length,
     ))
-      yield { item: { id, reply: item, key, isImported }, bytes: bytes + requestOverheadBytes };
+      yield {
+        item: { id, reply: item, key, isImported, ...ownerField(owner) },
+        bytes: bytes + requestOverheadBytes + ownerBytes(owner),
+      };
 }
 
 /** Divides everything between header and footer into chunks. */

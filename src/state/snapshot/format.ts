@@ -8,6 +8,7 @@ import type { Steps } from '../../runtime/time-slices.js';
 import type { HashedText } from '../hashed-text.js';
 import type { SessionParameters } from '../limits.js';
 import type { ClientId, WriteResult } from '../operation.js';
+import type { Owner } from '../owner.js';
 import type { ClusterLimits } from '../quota.js';
 
 /** Limit of an encoded chunk. */
@@ -50,6 +51,7 @@ export interface SessionFragment {
   readonly acknowledgedThrough: number;
   readonly usedAt: number;
   readonly replies: readonly ReplyFragment[];
+  readonly owner?: Owner;
 }
 
 /** A request, or part of one whose reply does not fit into a chunk. */
@@ -57,6 +59,7 @@ export interface RequestFragment {
   readonly id: string;
   readonly key?: string | undefined;
   readonly isImported?: boolean | undefined;
+  readonly owner?: Owner;
   readonly reply: ReplyFragment;
 }
 

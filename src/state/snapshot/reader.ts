@@ -5,6 +5,7 @@ import { appendBytes, hashBytes, versionOf, withOrigin, type Version } from '../
 import { appendText, hashText, type HashedText } from '../hashed-text.js';
 import { highestRequestLimits, keyLimitBytes, valueLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
+import { ownerField } from '../owner.js';
 import { recordedReply, resultText } from '../session-entry.js';
 import type { RecordedRequest } from '../recent-requests.js';
 import type { RestoredSession } from '../sessions.js';
@@ -284,7 +285,13 @@ export class SnapshotReader {
       () => `session ${id} is not below ${header.nextClientId}, the next to be issued`,
     );
     this.#endSession();
-    const session: PartialSession = { id, acknowledgedThrough, usedAt, replies: [] };
+    const session: PartialSession = {
+      id,
+      acknowledgedThrough,
+      usedAt,
+      replies: [],
+      ...ownerField(fragment.owner),
+    };
     this.#session = session;
     this.#sessionCount += 1;
     for (const reply of fragment.replies) takeReply(header, session, reply);
@@ -293,7 +300,9 @@ export class SnapshotReader {
   #continueSession(header: SnapshotHeader, session: PartialSession, fragment: SessionFragment): void {
     const { id, acknowledgedThrough, usedAt } = session;
     check(
-      fragment.acknowledgedThrough === acknowledgedThrough && fragment.usedAt === usedAt,
+      fragment.acknowledgedThrough === acknowledgedThrough &&
+        fragment.usedAt === usedAt &&
+        fragment.owner === session.owner,
       () => `the fragments of session ${id} differ`,
     );
     const [first, ...rest] = fragment.replies;
@@ -306,7 +315,7 @@ export class SnapshotReader {
   }
 
   #takeRequests(fragments: readonly RequestFragment[]): void {
-    for (const [index, { id, reply, key, isImported }] of fragments.entries()) {
+    for (const [index, { id, reply, key, isImported, owner }] of fragments.entries()) {
       const before = this.#request;
       // Only the first fragment of a chunk can continue a request.
       if (index === 0 && before?.id === id) {
@@ -316,7 +325,13 @@ export class SnapshotReader {
       this.#endRequest();
       check(reply.sequence > this.#lastRequest, () => `request "${id}" is out of order`);
       this.#lastRequest = reply.sequence;
-      this.#request = { id, key, isImported, reply: { ...reply, text: hashText(resultText(reply.result)) } };
+      this.#request = {
+        id,
+        key,
+        isImported,
+        ...ownerField(owner),
+        reply: { ...reply, text: hashText(resultText(reply.result)) },
+      };
     }
   }
 

@@ -12,6 +12,7 @@ import { hashText } from '../hashed-text.js';
 import { isStoreRefusal } from '../mvcc/transaction.js';
 import { hashBytes, type HashedBytes } from '../mvcc/version.js';
 import { clientId, type WriteResult } from '../operation.js';
+import { ownerField } from '../owner.js';
 import { limitsToWire, limitsFromWire } from '../parts/limits.js';
 import { membershipToWire, membershipFromWire } from '../parts/members.js';
 import {
@@ -127,16 +128,17 @@ const replyFromWire = ({ sequence, result, writeHash }: ReplyMessage): ReplyFrag
   writeHash: writeHash && hash64From(writeHash),
 });
 
-const requestToWire = ({ id, reply, key, isImported }: RequestFragment): RequestMessage => ({
+const requestToWire = ({ id, reply, key, isImported, owner }: RequestFragment): RequestMessage => ({
   id,
   reply: replyToWire(reply),
   key: key === undefined ? undefined : Buffer.from(key, 'latin1'),
   isImported,
+  owner,
 });
 
-function requestFromWire({ id, reply, key, isImported }: RequestMessage): RequestFragment {
+function requestFromWire({ id, reply, key, isImported, owner }: RequestMessage): RequestFragment {
   if (reply === undefined) throw new InvalidSnapshot('it has a request without a reply');
-  return { id, reply: replyFromWire(reply), key: key?.toString('latin1'), isImported };
+  return { id, reply: replyFromWire(reply), key: key?.toString('latin1'), isImported, ...ownerField(owner) };
 }
 
 const sessionToWire = ({ id, replies, ...counters }: SessionFragment) => ({
@@ -205,6 +207,7 @@ function contentFromWire(kind: ChunkMessage['kind']): ChunkContent {
           id: clientId(session.clientId),
           acknowledgedThrough: session.acknowledgedThrough,
           usedAt: session.usedAt,
+          ...ownerField(session.owner),
           replies: session.replies.map(replyFromWire),
         })),
       };

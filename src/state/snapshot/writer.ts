@@ -82,9 +82,9 @@ class DigestRecomputation implements SnapshotSink {
     this.#header = header;
   }
 
-  session({ id, acknowledgedThrough, usedAt, replies }: RestoredSession): void {
+  session({ id, acknowledgedThrough, usedAt, replies, owner }: RestoredSession): void {
     this.#sessionCount += 1;
-    this.#sessions.add(new SessionEntry(id, acknowledgedThrough, usedAt, 0, replies).hash());
+    this.#sessions.add(new SessionEntry(id, acknowledgedThrough, usedAt, 0, replies, owner).hash());
   }
 
   request(request: RecordedRequest): void {

@@ -19,6 +19,7 @@ import {
   type Result,
   type WriteResult,
 } from '../operation.js';
+import { noOwner } from '../owner.js';
 import type { SlotContext } from '../parts/part.js';
 import { applyQuotaChange, quotaCheckOf } from '../parts/quotas.js';
 import { runOverGroups } from '../parts/shards.js';
@@ -49,6 +50,8 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   const operation = prepare(state, write);
 
   // 1. The copy of a batch runs none of the writes that its session covers (R9).
+  if (write.batchSession !== undefined && version.hasOwners)
+    sessions.claimForReplicas(write.batchSession.clientId);
   if (write.batchSession !== undefined && version.numbersBatches)
     context.batchRefusal = sessions.beginBatch(write.batchSession);
   if (session === undefined && context.batchRefusal !== undefined) return context.batchRefusal;
@@ -64,7 +67,9 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   // 2. Permissions must not have changed (R23). A copy that ran before keeps its result.
   if (isFenced(state, write.issuer)) return (session && recordedResultOf(state, write)) ?? rightsChanged;
 
-  // 3. A copy in a session gets the recorded result (R8).
+  // 3. The session must be the client's, and a copy in it gets the recorded result (R8).
+  const refusal = session && sessions.refuseForeign(session.clientId, write.issuer.owner);
+  if (refusal !== undefined) return refusal;
   const identity =
     session === undefined && requestId === undefined ? noIdentity : identify(state, write, operation);
   const decision = session && sessions.beginWrite(session, identity);
@@ -81,7 +86,7 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   if (result === undefined) {
     result =
       'key' in operation ? runText(state, operation) : yield* runOnStore(context, operation, write.issuer);
-    if (requestId !== undefined) recordRequest(state, requestId, identity, result, operation);
+    if (requestId !== undefined) recordRequest(state, requestId, identity, result, operation, write.issuer);
   }
   if (session !== undefined)
     sessions.record(session, result, version.recordsWriteHashes ? identity.hash : undefined);
@@ -104,6 +109,7 @@ export function recordedResultOf(state: State, write: Write): Result | undefined
   );
   if (session === undefined)
     return requestId === undefined ? undefined : state.requests.recorded(requestId, identity);
+  if (state.sessions.refuseForeign(session.clientId, write.issuer.owner) !== undefined) return undefined;
   const decision = state.sessions.decideRepeated(session, identity);
   return decision?.kind === 'duplicate' ? decision.result : decision;
 }
@@ -163,12 +169,13 @@ function recordRequest(
   identity: WriteIdentity,
   result: WriteResult,
   operation: Prepared,
+  { owner }: Issuer,
 ): void {
   // The write is repeated if this group only had not adopted the lease.
   const lacksLease = result.kind === 'stored' && result.outcome === 'lease-not-found';
   if (lacksLease && state.administration.sharding?.map?.hasLanes === true) return;
   const key = state.version.hasShards ? firstKeyOf(operation)?.slice(0, borderLimitBytes) : undefined;
-  state.requests.record(id, identity, result, key);
+  state.requests.record(id, identity, result, key, state.version.hasOwners ? owner : noOwner);
 }
 
 function firstKeyOf(operation: Prepared): string | undefined {

@@ -11,6 +11,7 @@ import { decodeCommand } from '../codec/command.js';
 import { readSession, commandTags, argumentTags } from '../codec/encoded-write.js';
 import { readIssuer } from '../codec/issuer.js';
 import type { WriteOperation, Session, SessionOperation, Command, WriteCommand } from '../operation.js';
+import { ownerField } from '../owner.js';
 import { readTransaction } from './transaction-codec.js';
 
 /** A write of `KVService`. */
@@ -87,8 +88,8 @@ function decodeOther(bytes: Uint8Array, batchSession: Session | undefined): Entr
   // Generated code would also accept an issuer after other fields, where it does not count.
   const reader = new Reader(bytes);
   reader.skip(commandTags.batchSession);
-  const { fence, user } = IssuerMessage.decode(reader.bytes(commandTags.issuer));
-  const issuer = { fence, user: toBinaryString(user) };
+  const { fence, user, owner } = IssuerMessage.decode(reader.bytes(commandTags.issuer));
+  const issuer = { fence, user: toBinaryString(user), ...ownerField(owner) };
   if (command.kind !== 'write' && command.kind !== 'store-write') return { kind: 'other', command, issuer };
   const { session, requestId } = command;
   const operation = command.kind === 'write' ? textWriteOf(command.operation) : command.operation;

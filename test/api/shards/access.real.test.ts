@@ -1,17 +1,22 @@
 import { expect } from 'chai';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { AuthService, KVService, LeaseService } from '../../../gen/etcdserverpb/rpc.js';
+import { KVServiceService as texts } from '../../../gen/synod/kv/v1/kv.js';
 import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
 import { ClerkError } from '../../../src/index.js';
 import { CallError } from '../../../src/rpc/call-error.js';
+import { requestIdKey } from '../../../src/rpc/metadata.js';
+import { ownerNamed } from '../../../src/state/owner.js';
+import { RecentRequests } from '../../../src/state/recent-requests.js';
 import { forClient, forLoopback, forPeer, TestAuthority } from '../../support/certificates.js';
 import { Groups, shards } from '../../support/groups.js';
 import { rejection } from '../../support/rejection.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt, enableAuth, loggedIn, passwordOf, tokenOf } from '../../support/users.js';
-import { failure, put, range } from '../etcd/etcd-client.js';
+import { EtcdClient, failure, put, range } from '../etcd/etcd-client.js';
 
 describe('access to a cluster with shards', () => {
   it('has the same users and tokens in all groups', () =>
@@ -75,6 +80,38 @@ describe('access to a cluster with shards', () => {
       await groups.settled();
       await groups.call(shards.remove, { group: 3 });
       expect(await failure(callAt(third)(KVService.range, range('shop/1')))).to.match(/^UNAVAILABLE/);
+    }));
+
+  it('keeps the owners of sessions and request ids through other groups and a move', () =>
+    Groups.with({ groups: 2, optionsOf: () => ({ bcryptCost: 4 }) }, async (groups) => {
+      const first = groups.endpoints(1)[0]!;
+      const second = groups.endpoints(2)[0]!;
+      await groups.allow('');
+      await groups.join(2);
+      await groups.move('s', 2);
+      await enableAuth(callAt(first));
+      const root = await loggedIn(second, 'root');
+      const token = await tokenOf(callAt(first), 'shop');
+      const { clientId } = await root(texts.openSession, {});
+      const append = {
+        key: 'shop/1',
+        value: 'x',
+        session: { clientId, sequence: 1, acknowledgedThrough: 0 },
+      };
+      for (const shop of [callAt(first, token), callAt(second, token)]) {
+        expect(await failure(shop(texts.closeSession, { clientId }))).to.include('not issued to this user');
+        expect(await failure(shop(texts.append, append))).to.include('not issued to this user');
+      }
+      await root(texts.append, append);
+      const named = groups.owned(new EtcdClient(first, { token, [requestIdKey]: 'once' }));
+      await named.unary(KVService.put)(put('shop/2', ''));
+      await root(AuthService.authDisable, {});
+      const added = mock.method(RecentRequests.prototype, 'add').mock;
+      await groups.move('s', 1).finally(() => added.restore());
+      await callAt(second)(texts.append, append);
+      expect(await groups.clerk(1).get('shop/1')).to.equal('x');
+      const requests = added.calls.map((call) => call.arguments[0]).filter(({ isImported }) => isImported);
+      expect(requests.map(({ owner }) => owner)).to.deep.equal(['root', 'shop'].map(ownerNamed));
     }));
 
   it('uses TLS and the access file, and admits no group without them', async () => {

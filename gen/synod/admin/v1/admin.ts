@@ -223,6 +223,11 @@ export interface Issuer {
   fence: number;
   /** Empty unless the client is a user of Auth. */
   user: Buffer;
+  /**
+   * A hash of the name of the client's user, also one of the access file. Set from
+   * state version 15 on, for a write with a session or a request id.
+   */
+  owner?: number | undefined;
 }
 
 function createBaseApplyRequest(): ApplyRequest {
@@ -1751,7 +1756,7 @@ export const Login: MessageFns<Login> = {
 };
 
 function createBaseIssuer(): Issuer {
-  return { fence: 0, user: Buffer.alloc(0) };
+  return { fence: 0, user: Buffer.alloc(0), owner: undefined };
 }
 
 export const Issuer: MessageFns<Issuer> = {
@@ -1761,6 +1766,9 @@ export const Issuer: MessageFns<Issuer> = {
     }
     if (message.user.length !== 0) {
       writer.uint32(18).bytes(message.user);
+    }
+    if (message.owner !== undefined) {
+      writer.uint32(24).uint64(message.owner);
     }
     return writer;
   },
@@ -1792,6 +1800,14 @@ export const Issuer: MessageFns<Issuer> = {
             }
 
             message.user = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.owner = longToNumber(reader.uint64());
             continue;
           }
         }

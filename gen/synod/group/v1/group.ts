@@ -57,7 +57,10 @@ export interface GroupCall {
   hold?:
     | GroupCall_Hold
     | undefined;
-  /** The user of the client, and a number for its connection. They decide only the order in which waiting calls run. */
+  /**
+   * The user of the client, and a number for its connection. They decide the order in which waiting calls run.
+   * The user also owns the sessions and request ids of the call.
+   */
   user?: string | undefined;
   client?: number | undefined;
 }

@@ -89,10 +89,14 @@ export interface OpenSessionOperation {
    * ids, so that no two clusters issue the same ids. Ignored in state version 1.
    */
   idOffset: number;
+  /** As Issuer.owner, or 1 for the session of a replica. Ignored before state version 15. */
+  owner?: number | undefined;
 }
 
 export interface CloseSessionOperation {
   clientId: number;
+  /** As Issuer.owner. */
+  owner?: number | undefined;
 }
 
 /**
@@ -661,13 +665,16 @@ export const Command: MessageFns<Command> = {
 };
 
 function createBaseOpenSessionOperation(): OpenSessionOperation {
-  return { idOffset: 0 };
+  return { idOffset: 0, owner: undefined };
 }
 
 export const OpenSessionOperation: MessageFns<OpenSessionOperation> = {
   encode(message: OpenSessionOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.idOffset !== 0) {
       writer.uint32(8).uint64(message.idOffset);
+    }
+    if (message.owner !== undefined) {
+      writer.uint32(16).uint64(message.owner);
     }
     return writer;
   },
@@ -693,6 +700,14 @@ export const OpenSessionOperation: MessageFns<OpenSessionOperation> = {
             message.idOffset = longToNumber(reader.uint64());
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.owner = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -707,13 +722,16 @@ export const OpenSessionOperation: MessageFns<OpenSessionOperation> = {
 };
 
 function createBaseCloseSessionOperation(): CloseSessionOperation {
-  return { clientId: 0 };
+  return { clientId: 0, owner: undefined };
 }
 
 export const CloseSessionOperation: MessageFns<CloseSessionOperation> = {
   encode(message: CloseSessionOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clientId !== 0) {
       writer.uint32(8).uint64(message.clientId);
+    }
+    if (message.owner !== undefined) {
+      writer.uint32(16).uint64(message.owner);
     }
     return writer;
   },
@@ -737,6 +755,14 @@ export const CloseSessionOperation: MessageFns<CloseSessionOperation> = {
             }
 
             message.clientId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.owner = longToNumber(reader.uint64());
             continue;
           }
         }

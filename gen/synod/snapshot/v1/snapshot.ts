@@ -201,6 +201,8 @@ export interface Session {
   /** Value of the session_uses counter at the last use. */
   usedAt: number;
   replies: Reply[];
+  /** As OpenSessionOperation.owner. From state version 15 on. */
+  owner?: number | undefined;
 }
 
 export interface Reply {
@@ -252,7 +254,11 @@ export interface Request {
     | Buffer
     | undefined;
   /** The request has come from another group. */
-  isImported?: boolean | undefined;
+  isImported?:
+    | boolean
+    | undefined;
+  /** As Issuer.owner. From state version 15 on. */
+  owner?: number | undefined;
 }
 
 /**
@@ -1401,7 +1407,7 @@ export const Sessions: MessageFns<Sessions> = {
 };
 
 function createBaseSession(): Session {
-  return { clientId: 0, acknowledgedThrough: 0, usedAt: 0, replies: [] };
+  return { clientId: 0, acknowledgedThrough: 0, usedAt: 0, replies: [], owner: undefined };
 }
 
 export const Session: MessageFns<Session> = {
@@ -1417,6 +1423,9 @@ export const Session: MessageFns<Session> = {
     }
     for (const v of message.replies) {
       Reply.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.owner !== undefined) {
+      writer.uint32(40).uint64(message.owner);
     }
     return writer;
   },
@@ -1464,6 +1473,14 @@ export const Session: MessageFns<Session> = {
             }
 
             message.replies.push(Reply.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.owner = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -1776,7 +1793,7 @@ export const Requests: MessageFns<Requests> = {
 };
 
 function createBaseRequest(): Request {
-  return { id: "", reply: undefined, key: undefined, isImported: undefined };
+  return { id: "", reply: undefined, key: undefined, isImported: undefined, owner: undefined };
 }
 
 export const Request: MessageFns<Request> = {
@@ -1792,6 +1809,9 @@ export const Request: MessageFns<Request> = {
     }
     if (message.isImported !== undefined) {
       writer.uint32(32).bool(message.isImported);
+    }
+    if (message.owner !== undefined) {
+      writer.uint32(40).uint64(message.owner);
     }
     return writer;
   },
@@ -1839,6 +1859,14 @@ export const Request: MessageFns<Request> = {
             }
 
             message.isImported = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.owner = longToNumber(reader.uint64());
             continue;
           }
         }
