@@ -148,6 +148,16 @@ class HistoryReader {
     this.#skipped = 0;
   }
 
+  /** Skips to the first revision that a remaining watcher needs. There must be one. */
+  skipUnneeded(): void {
+    let first = Infinity;
+    for (const { next } of this.watchers) {
+      if (next <= this.#revision) return;
+      first = Math.min(first, next);
+    }
+    this.begin(first);
+  }
+
   add(watcher: Watcher): void {
     this.watchers.add(watcher);
     this.#index.add(watcher);
@@ -480,6 +490,7 @@ export class WatchFeed {
     if (this.#live.watchers.size > 0 && !this.#live.advance(store, history, slices)) return false;
     if (this.#past.watchers.size + this.#waiting.size === 0) return true;
     if (this.#past.watchers.size === 0) this.#beginPast();
+    else this.#past.skipUnneeded();
     if (!this.#past.advance(store, history, slices)) return false;
     for (const watcher of this.#past.watchers) {
       this.#past.delete(watcher);

@@ -22,6 +22,7 @@ import { nearestExact } from './transaction-wire.js';
 import { WatchFeed, type Watcher, type WatchSource, type WatchStart } from './watch-feed.js';
 import { WatchOutbox, type Transmit } from './watch-outbox.js';
 import { defaultWatchSettings } from './watch-settings.js';
+import { WatchTurns } from './watch-turns.js';
 import { encodeWatchReply, eventBytes, fragmentsOf, type WatchReply } from './watch-wire.js';
 
 /** Returns the present rights of a stream's client; undefined while every client may do everything. */
@@ -68,6 +69,9 @@ const streamLimitRequests = 1024;
 /** While more streams than this send a large revision, fragments are small. */
 const crowdLimitStreams = 4;
 
+/** A watch with no more than this part of the stream's limit in transit need not wait for its turn. */
+const lightShare = 1 / 16;
+
 const retryMs = 100;
 
 const isInterruption = (error: unknown): boolean =>
@@ -100,6 +104,8 @@ interface Watch extends Watcher {
   isBusy: boolean;
   /** A cancellation has replaced one of its responses, so those behind that one are withdrawn. */
   hasGap: boolean;
+  /** Of the responses that the client has not taken. */
+  unsentBytes: number;
 }
 
 /** The server counts this much for each response that waits. */
@@ -116,8 +122,7 @@ interface Queued {
 /** All watches of one client stream. */
 export class WatchStream {
   readonly #watches = new Map<bigint, Watch>();
-  /** Watches with events that the client could not take. */
-  readonly #held = new Set<Watch>();
+  readonly #turns: WatchTurns<Watch>;
   /** As in etcd, the id of a watch that ended by a compaction stays in use until the client cancels it. */
   readonly #compactedIds = new Set<bigint>();
   readonly #throttle: RequestThrottle;
@@ -128,6 +133,8 @@ export class WatchStream {
   /** Defined while a new watch waits for other groups. */
   #queued: Queued[] | undefined;
   #unsentBytes = 0;
+  /** The part of that from watches with little in transit. It has the same limit by itself, so others cannot use up its room. */
+  #lightBytes = 0;
   #nextId = 0n;
   #progressTimer: Timer | undefined;
 
@@ -139,6 +146,11 @@ export class WatchStream {
   ) {
     this.#throttle = new RequestThrottle(call.flow, streamLimitRequests);
     this.#outbox = new WatchOutbox(send, (error) => this.#fail(error));
+    this.#turns = new WatchTurns({
+      clock: api.clock,
+      hasRoom: () => !this.#isBackedUp() && this.#unsentBytes <= api.settings.unsentLimitBytes / 2,
+      resume: (watch) => api.feed.add(watch),
+    });
   }
 
   receive(request: WatchRequest): void {
@@ -174,7 +186,7 @@ export class WatchStream {
     for (const watch of this.#watches.values()) this.api.feed.delete(watch);
     this.api.count -= this.#watches.size;
     this.#watches.clear();
-    this.#held.clear();
+    this.#turns.close();
     this.#progressTimer?.cancel();
   }
 
@@ -228,6 +240,7 @@ export class WatchStream {
       compactRevision,
       isBusy: false,
       hasGap: false,
+      unsentBytes: 0,
       accepts: ({ change }) =>
         !filters.includes(isTombstone(change) ? FilterType.NODELETE : FilterType.NOPUT),
       receive: (events, through) => this.#sendEvents(watch, visibleAfter(compactRevision, events), through),
@@ -295,7 +308,7 @@ export class WatchStream {
     if (this.#isRunning(watch)) {
       // A response that has begun must be completed, so the feed must retain its events.
       if (!watch.isBusy) this.api.feed.delete(watch);
-      this.#held.delete(watch);
+      this.#turns.delete(watch);
       this.#watches.delete(watch.id);
       this.api.count -= 1;
       if (compactRevision > 0n) this.#compactedIds.add(watch.id);
@@ -335,7 +348,7 @@ export class WatchStream {
     const { api } = this;
     watch.isBusy = true;
     watch.hasReceived = true;
-    this.#held.delete(watch);
+    this.#turns.onServed(watch);
     this.#outbox.sendSeries(async (transmit) => {
       api.largeCount += 1;
       try {
@@ -347,6 +360,7 @@ export class WatchStream {
         watch.isBusy = false;
         if (this.#isRunning(watch)) api.feed.add(watch);
         else api.feed.delete(watch);
+        this.#turns.proceed();
       }
     });
     return true;
@@ -390,12 +404,13 @@ export class WatchStream {
 
   #sendEvents(watch: Watch, events: readonly StoreEvent[], through: number): boolean {
     if (watch.isBusy) return false;
-    if (this.#isFull() || this.#postponesCopies(watch, events)) {
-      this.#held.add(watch);
+    if (!this.#maySend(watch, events) || this.#postponesCopies(watch, events)) {
+      this.#turns.hold(watch);
       return false;
     }
     if (this.#cancelIfDenied(watch)) return true;
     const { id: watchId, options } = watch;
+    this.#turns.onServed(watch);
     watch.hasReceived = true;
     const header = this.api.headers.encodedAt(through);
     const fragments = options.fragment ? fragmentsOf(events) : [events];
@@ -408,6 +423,16 @@ export class WatchStream {
       );
     }
     return true;
+  }
+
+  #maySend(watch: Watch, events: readonly StoreEvent[]): boolean {
+    if (!this.#isFull() && this.#turns.maySend(watch)) return true;
+    if (this.#isBackedUp() || this.#lightBytes >= this.api.settings.unsentLimitBytes) return false;
+    return this.#isLight(watch, replyOverheadBytes + bytesOf(events));
+  }
+
+  #isLight(watch: Watch, addedBytes: number): boolean {
+    return watch.unsentBytes + addedBytes <= lightShare * this.api.settings.unsentLimitBytes;
   }
 
   /** Events of another group are copies. While the connection is backed up, long ones stay with the feed, which can drop them. */
@@ -429,18 +454,30 @@ export class WatchStream {
     this.#queueResponse(
       () => this.#encode(reply, watch),
       replyOverheadBytes + bytesOf(reply.events ?? []),
+      watch,
       onSent,
     );
   }
 
-  #queueResponse(encode: () => Uint8Array | undefined, bytes: number, onSent?: () => void): void {
-    this.#unsentBytes += bytes;
+  #queueResponse(
+    encode: () => Uint8Array | undefined,
+    bytes: number,
+    watch?: Watch,
+    onSent?: () => void,
+  ): void {
+    const isLight = watch !== undefined && this.#isLight(watch, bytes);
+    this.#countUnsent(watch, bytes, isLight);
     this.#outbox.send(encode, () => {
-      this.#unsentBytes -= bytes;
+      this.#countUnsent(watch, -bytes, isLight);
       onSent?.();
-      if (this.#held.size === 0 || this.#isBackedUp()) return;
-      if (this.#unsentBytes <= this.api.settings.unsentLimitBytes / 2) this.#resume();
+      this.#turns.proceed();
     });
+  }
+
+  #countUnsent(watch: Watch | undefined, bytes: number, isLight: boolean): void {
+    this.#unsentBytes += bytes;
+    if (isLight) this.#lightBytes += bytes;
+    if (watch !== undefined) watch.unsentBytes += bytes;
   }
 
   /** Runs when the client can take the response. By then, its values can have been deleted from the state file. */
@@ -454,12 +491,6 @@ export class WatchStream {
       if (cancellation === undefined) this.#fail(error);
       return cancellation;
     }
-  }
-
-  #resume(): void {
-    const held = [...this.#held];
-    this.#held.clear();
-    for (const watch of held) this.api.feed.add(watch);
   }
 
   /**

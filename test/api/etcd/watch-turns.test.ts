@@ -1,0 +1,62 @@
+import { expect } from 'chai';
+import type { WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { oneKey } from '../../../src/state/mvcc/key-range.js';
+import { WatchedStore, type WatchingClient } from './watched-store.js';
+
+const revisions = 6000;
+const behind = [1n, 2n, 3n, 4n];
+const live = 9n;
+
+describe('The watches of one stream', () => {
+  let store: WatchedStore;
+  let client: WatchingClient;
+
+  /** Takes one response at a time, so that the stream stays full. */
+  function readSlowly(): WatchResponse[] {
+    const responses: WatchResponse[] = [];
+    for (store.settle(); client.waiting > 0; store.settle()) responses.push(...client.take(1));
+    return responses.filter(({ events }) => events.length > 0);
+  }
+
+  beforeEach(() => {
+    store = new WatchedStore({ unsentLimitBytes: 32 * 1024 });
+    client = store.open();
+    for (let count = 0; count < revisions; count += 1) store.put(['old', 'value']);
+    for (const watchId of behind) client.create(oneKey('old'), { watchId, startRevision: 1n });
+    client.create(oneKey('new'), { watchId: live });
+    store.settle();
+  });
+
+  it('get a short new event before the rest of the history', () => {
+    store.put(['new', 'value']);
+    expect(readSlowly().findIndex(({ watchId }) => watchId === live)).to.equal(1);
+  });
+
+  it('get a long new event within one round', () => {
+    store.put(['new', 'v'.repeat(100_000)]);
+    expect(readSlowly().findIndex(({ watchId }) => watchId === live)).to.be.within(0, behind.length);
+  });
+
+  it('catch up in turns from different revisions, each in order and without a gap', () => {
+    client.create(oneKey('old'), { watchId: 5n, startRevision: 4002n });
+    const responses = readSlowly();
+    const order = responses.map(({ watchId }) => watchId);
+    for (const start of [0, 5]) expect(order.slice(start, start + 5)).to.have.members([...behind, 5n]);
+    for (const id of behind) {
+      const events = responses.flatMap((response) => (response.watchId === id ? response.events : []));
+      expect(events).to.have.length(revisions);
+      expect(events.every(({ kv }, index) => kv?.modRevision === BigInt(index + 2))).to.equal(true);
+    }
+  });
+
+  it('go on without one whose events do not come, as when its group is down', () => {
+    const add = store.feed.add.bind(store.feed);
+    store.feed.add = (watcher) => (watcher.range.key === 'new' ? undefined : add(watcher));
+    store.put(['new', 'v'.repeat(100_000)]);
+    const early = readSlowly();
+    store.clock.advance(100);
+    expect([...early, ...readSlowly()].flatMap(({ events }) => events)).to.have.length(
+      behind.length * revisions,
+    );
+  });
+});
