@@ -8,6 +8,7 @@ import { logMutants } from './log.js';
 import { membershipMutants } from './membership.js';
 import { largeStoreMutants } from './large-stores.js';
 import type { Mutant } from './mutant.js';
+import { neighbourMutants } from './neighbours.js';
 import { omnipaxosMutants } from './omnipaxos.js';
 import { operationMutants } from './operations.js';
 import { peerMessageMutants } from './peer-messages.js';
@@ -31,6 +32,7 @@ export const mutants: readonly Mutant[] = [
   ...versionedStoreMutants,
   ...stateFileMutants,
   ...largeStoreMutants,
+  ...neighbourMutants,
   ...apiMutants,
   ...upgradeMutants,
   ...membershipMutants,

@@ -166,7 +166,7 @@ export const apiMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'api/call/handle.js',
-        find: 'confirmRights(call, replica, (rights) => rights.checkAnyWrite())',
+        find: 'confirmRights(call, replica, (rights) => { call.user = rights.checkAnyWrite().name; })',
         replace: 'Promise.resolve()',
       },
     ],

@@ -1,0 +1,44 @@
+import type { Mutant } from './mutant.js';
+
+/** Returns a maker of mutants that break one rule, and that one test file detects. */
+const breaking =
+  (rule: string, detectedBy: string) =>
+  (name: string, file: string, find: string, replace: string): Mutant => ({
+    name,
+    rule,
+    engine: 'omnipaxos',
+    detectedBy,
+    edits: [{ file, find, replace }],
+  });
+
+const ofRenewals = breaking(
+  'A lease lasts while a renewal waits at a replica with a majority, and for one TTL after its commit',
+  'sim/timing/pending-renewals',
+);
+const ofWatches = breaking('The watches of a stream take turns', 'api/etcd/watch-turns');
+const ofOwners = breaking(
+  'R8: no user ends the sessions or request ids of a user that holds fewer',
+  'state/owners',
+);
+
+/** Mutants of the rules by which one client cannot hurt the leases, watches and sessions of another. */
+export const neighbourMutants: readonly Mutant[] = [
+  ofRenewals('pending-renewal-ignored', 'replica/lease-expiry.js', 'pending.has(id)', 'false'),
+  ofRenewals(
+    'renewal-query-not-forwarded',
+    'replica/pending-renewals.js',
+    'body.forwardTo.includes(peer)',
+    'false',
+  ),
+  ofRenewals('renewal-pending-forever', 'replica/lease-renewals.js', 'this.#countPending(id, -1);', ''),
+  ofRenewals(
+    'renewal-acknowledged-early',
+    'replica/lease-renewals.js',
+    '(await batch.renewed).has(id)',
+    'true',
+  ),
+  ofWatches('short-event-waits-for-history', 'api/etcd/watch.js', 'lightShare = 1 / 16', 'lightShare = 0'),
+  ofWatches('watch-keeps-its-turn', 'api/etcd/watch-turns.js', 'this.#served.add(watch);', ''),
+  ofOwners('session-open-to-all-users', 'state/owner.js', 'client === owner', 'true'),
+  ofOwners('oldest-of-any-user-evicted', 'state/shares.js', 'this.#shares.size === 1', 'true'),
+];
