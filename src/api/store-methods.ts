@@ -14,6 +14,7 @@ import { WatchApi } from './etcd/watch.js';
 import { keyValueMethods } from './kv/methods.js';
 import type { OperationObserver } from './kv/pipeline.js';
 import type { Method } from './method.js';
+import { quotaMethods } from './quotas/methods.js';
 import { readAllGroups } from './shards/backup.js';
 import { CopyMemory } from './shards/copy-memory.js';
 import { exchangeMethod } from './shards/exchange-service.js';
@@ -51,7 +52,8 @@ export interface StoreMethods {
 }
 
 /** The calls of these services belong to group 1. */
-const rootServices = /^\/(etcdserverpb\.(Lease|Auth)|synod\.shard\.v1\.ShardService)\//;
+const rootServices =
+  /^\/(etcdserverpb\.(Lease|Auth)|synod\.shard\.v1\.ShardService|synod\.quota\.v1\.QuotaService)\//;
 const keyServices = /^\/(etcdserverpb\.KV|synod\.kv\.v1\.KVService)\//;
 
 /** All methods that clients call on a replica, in a real process and in a simulated one. */
@@ -103,7 +105,11 @@ export function storeMethods({
   local.readAll = (signal) => readAllGroups(replica, queries, signal);
   local.followChanges = followChanges(tasks, routedFeed, local.clock);
   const group = { replica, execute, local, hasAccessFile: access?.file !== undefined };
-  methods.push(...shardMethods(group, queries), ...usageMethods(replica, queries));
+  methods.push(
+    ...shardMethods(group, queries),
+    ...usageMethods(replica, queries),
+    ...quotaMethods(tasks, queries),
+  );
   const passedOn = methods.filter(({ path }) => keyServices.test(path) || rootServices.test(path));
   return {
     methods: methods.map((method) =>

@@ -10,6 +10,7 @@ import { keyDefinitions, leaseDefinition, lockDefinitions, rangeDefinitions } fr
 import { memberDefinition } from './member/definition.js';
 import { migrateDefinition } from './migrate/definition.js';
 import { newProgram, runProgram, type Definition, type SetExitCode } from './parser.js';
+import { quotaDefinition } from './quota/definition.js';
 import { serveDefinition, viewdDefinition } from './serve/definition.js';
 import { groupDefinition, shardDefinition } from './shards/definition.js';
 import { shellDefinition } from './shell/definition.js';
@@ -29,6 +30,7 @@ const clientDefinitions = (): Definition[] => [
   leaseDefinition(),
   statusDefinition(),
   ...usageDefinitions(),
+  quotaDefinition(),
   memberDefinition(),
   groupDefinition(),
   shardDefinition(),

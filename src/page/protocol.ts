@@ -241,7 +241,30 @@ export interface RatesView {
   readonly bytes: number;
 }
 
+/** A quota with its use in one group. A limit of 0 means none. */
+export interface QuotaRow {
+  readonly prefix: Binary;
+  readonly limitKeys: number;
+  readonly limitBytes: number;
+  readonly rateBytesPerSecond: number;
+  /** 0 if no group has such keys. */
+  readonly group: number;
+  readonly keys: number;
+  readonly bytes: number;
+  readonly isCounting: boolean;
+}
+
+export interface HeldBackRow {
+  readonly client: string;
+  /** In words, which the prefix of a quota follows. */
+  readonly cause: string;
+  readonly prefix: Binary;
+  readonly requests: number;
+}
+
 export interface TrafficView {
+  readonly quotas: readonly QuotaRow[];
+  readonly heldBack: readonly HeldBackRow[];
   readonly prefixes: readonly RatesView[];
   readonly clients: readonly RatesView[];
   readonly silentReplicas: readonly string[];

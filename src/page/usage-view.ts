@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { QuotaStatus } from '../../gen/synod/quota/v1/quota.js';
 import {
   UsageServiceService as service,
   type Rates,
@@ -8,8 +9,9 @@ import type { MethodContext } from '../api/call/context.js';
 import type { MethodTable } from '../api/table.js';
 import { toCallError } from '../rpc/call-error.js';
 import { fromBinaryString, toBinaryString } from '../runtime/bytes.js';
+import { describeCause } from '../status/held-back.js';
 import { binary } from './binary.js';
-import type { RatesView, SpaceView, TrafficView } from './protocol.js';
+import type { QuotaRow, RatesView, SpaceView, TrafficView } from './protocol.js';
 import { PageError, parseBody } from './site.js';
 
 const usageQuery = z.object({ prefix: binary });
@@ -47,12 +49,17 @@ export async function spaceView(
   };
 }
 
+function quotaRows({ prefix, uses, ...limits }: QuotaStatus): QuotaRow[] {
+  const shown = uses.length > 0 ? uses : [{ group: 0, keys: 0, bytes: 0, isCounting: false }];
+  return shown.map((use) => ({ prefix: toBinaryString(prefix), ...limits, ...use }));
+}
+
 export async function trafficView(
   table: MethodTable,
   body: unknown,
   context: MethodContext,
 ): Promise<TrafficView> {
-  const { prefixes, clients, silentReplicas } = await table
+  const { prefixes, clients, silentReplicas, quotas, heldBack } = await table
     .call(service.traffic, requestOf(body, 8), context)
     .catch(failed);
   const viewOf = ({ name, reads, writes, bytes }: Rates): RatesView => ({
@@ -61,5 +68,15 @@ export async function trafficView(
     writes,
     bytes,
   });
-  return { prefixes: prefixes.map(viewOf), clients: clients.map(viewOf), silentReplicas };
+  return {
+    prefixes: prefixes.map(viewOf),
+    clients: clients.map(viewOf),
+    silentReplicas,
+    quotas: quotas.flatMap(quotaRows),
+    heldBack: heldBack.map((row) => ({
+      ...row,
+      cause: describeCause(row.cause),
+      prefix: toBinaryString(row.prefix),
+    })),
+  };
 }

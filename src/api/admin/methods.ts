@@ -11,6 +11,8 @@ import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
 import { chunkToWire } from '../../replicated-log/wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
+import { everyKey } from '../../state/mvcc/key-range.js';
+import { rightsOf } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { responseStream, unary, type Method } from '../method.js';
 import type { BackupTurns } from './backup-turns.js';
@@ -58,4 +60,7 @@ export function adminMethods(
 
 /** The method of `InspectService`. Any user may call it, because the status contains no keys and no values. */
 export const statusMethod = (status: (request: GetStatusRequest) => GetStatusResponse): Method =>
-  unary(inspection.getStatus, { permission: 'user' }, status);
+  unary(inspection.getStatus, { permission: 'user' }, (request, call) => {
+    const readsAll = rightsOf(call)?.user().read.covers(everyKey) ?? true;
+    return readsAll ? status(request) : { ...status(request), keyCount: 0 };
+  });

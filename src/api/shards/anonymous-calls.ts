@@ -28,7 +28,8 @@ export async function executeAnonymously(
   query: Query,
   context: MethodContext,
 ): ReturnType<ExecuteQuery> {
-  if (!['span', 'renewal', 'space', 'traffic'].includes(query.$case)) return execute(query, context.signal);
+  if (!['span', 'renewal', 'space', 'traffic', 'quotas'].includes(query.$case))
+    return execute(query, context.signal);
   const check = (): void => {
     if (replica.view().administration.auth.isEnabled) throw refusal();
   };

@@ -10,6 +10,7 @@ import { Planner } from '../../state/shards/planner.js';
 import { internalCall } from '../call/call.js';
 import { toEtcdError } from '../etcd/errors.js';
 import type { EtcdServices } from '../etcd/methods.js';
+import { quotaReportOf } from '../quotas/status.js';
 import { spaceOfGroup } from '../usage/space.js';
 import { trafficOfReplica } from '../usage/traffic.js';
 import { notSent } from './group-stream.js';
@@ -92,10 +93,17 @@ export function queryExecutor(
         return new Uint8Array();
       case 'balance':
         return Report.encode(reportOfAll()).finish();
+      case 'quotas':
+        await replica.frontend.read(false, { signal });
+        return UsagePart.encode({
+          space: undefined,
+          traffic: undefined,
+          quotas: quotaReportOf(local),
+        }).finish();
       case 'space':
         return UsagePart.encode(await spaceOfGroup(replica, local, query.value, signal)).finish();
       case 'traffic':
-        return UsagePart.encode(await trafficOfReplica(tasks, query.value, local.clock, signal)).finish();
+        return UsagePart.encode(await trafficOfReplica(tasks, query.value, local, signal)).finish();
     }
   };
 }

@@ -14,6 +14,7 @@ import type { Reply } from '../call/context.js';
 import { whenPermitted } from '../call/permissions.js';
 import { noRanges, onlyKeyOf, type Attempt, type ReadTask, type Task, type TaskStep } from '../call/task.js';
 import type { Handler, Method } from '../method.js';
+import { hideQuotaUse } from '../quotas/refusal.js';
 import { checkOneUnit, Elsewhere, NotHere, refusalFor, spanBelow } from './placement.js';
 
 /**
@@ -90,7 +91,7 @@ export function routeAfterError<Response>(
   error: CallError,
   isRead: boolean,
 ): Promise<Response> {
-  if (error.reason !== 'NOT_HERE') throw error;
+  if (error.reason !== 'NOT_HERE') throw hideQuotaUse(attempt, error);
   const { sharding } = attempt.tasks.replica.administration;
   return divert(attempt, new NotHere(sharding?.group ?? rootGroup, isRead, error.message));
 }
@@ -111,7 +112,12 @@ function divert<Response>(attempt: Attempt<Response>, refusal: CallError): Promi
   // The detour can wait for calls that need this memory (S29).
   attempt.memory?.release();
   attempt.turn?.end();
-  return attempt.detour?.(refusal, attempt) ?? Promise.reject(refusal);
+  const response = attempt.detour?.(refusal, attempt) ?? Promise.reject(refusal);
+  if (attempt.user === undefined) return response;
+  // The other group does not know the user.
+  return response.catch((error: unknown) => {
+    throw hideQuotaUse(attempt, error);
+  });
 }
 
 function rangesOf(task: Task<unknown>): readonly KeyRange[] {

@@ -1,7 +1,9 @@
 /** Counts requests only while an operator is looking, for one second at a time. Otherwise a task pays for one comparison. */
 
+import { CallError } from '../../rpc/call-error.js';
 import { keyOf } from '../../state/codec/encoded-write.js';
 import { toBinaryString } from '../../runtime/bytes.js';
+import { quotasNamedIn } from '../../state/quotas/check.js';
 import { footprintOf } from '../../state/shards/ownership.js';
 import type { Attempt, Task, TaskStep } from '../call/task.js';
 import type { RateSums } from './traffic-count.js';
@@ -34,6 +36,14 @@ const hostOf = (connection: object): string =>
     ? connection.remoteAddress.replace(/^::ffff:/, '')
     : 'local';
 
+function countRefusal<Response>({ tasks, user, call }: Attempt<Response>, error: unknown): void {
+  if (!(error instanceof CallError) || error.reason !== 'QUOTA_EXCEEDED') return;
+  const [quota] = quotasNamedIn(error.message, tasks.replica.administration.quotas);
+  if (quota === undefined) return;
+  for (const count of tasks.traffic)
+    count.addHeldBack('quota', quota.prefix, user?.name ?? '', hostOf(call.connection), 1);
+}
+
 /** Counts a task at the replica that the client has called, and so only once. */
 export function countTraffic(next: TaskStep): TaskStep {
   const counted = <Response>(attempt: Attempt<Response>): Promise<Response> => {
@@ -45,10 +55,16 @@ export function countTraffic(next: TaskStep): TaskStep {
     };
     const writes = Number(writtenBytes !== undefined);
     add({ reads: 1 - writes, writes, bytes: writtenBytes ?? key.length });
-    return next(attempt).then((response) => {
-      add({ reads: 0, writes: 0, bytes: bytesOf(response) });
-      return response;
-    });
+    return next(attempt).then(
+      (response) => {
+        add({ reads: 0, writes: 0, bytes: bytesOf(response) });
+        return response;
+      },
+      (error: unknown) => {
+        countRefusal(attempt, error);
+        throw error;
+      },
+    );
   };
   return (attempt) => (attempt.tasks.traffic.size === 0 ? next(attempt) : counted(attempt));
 }

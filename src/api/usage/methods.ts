@@ -10,6 +10,7 @@ import type { Traits } from '../call/context.js';
 import { closedForImport } from '../call/errors.js';
 import { toEtcdError } from '../etcd/errors.js';
 import { unary, type Method } from '../method.js';
+import { withVisibleQuotas } from '../quotas/status.js';
 import type { GroupQueries } from '../shards/queries.js';
 import { spaceOfCluster } from './space.js';
 import { trafficOfCluster } from './traffic.js';
@@ -36,14 +37,17 @@ export function usageMethods(replica: ServiceBackend, queries: GroupQueries): Me
   const traits: Traits = { permission: 'user', recheck: 'after-barrier', waitsForLeader: true };
   return [
     unary(service.space, traits, (request, call) =>
-      spaceOfCluster(queries, queryOf(request, call), limitOf(request), call.signal).catch(
+      spaceOfCluster(queries, queryOf(request, call), limitOf(request), call.signal).then(
+        (space) => withVisibleQuotas(space, call, toBinaryString(request.prefix)),
         (error: unknown) => {
           throw toEtcdError(error);
         },
       ),
     ),
     unary(service.traffic, traits, (request, call) =>
-      trafficOfCluster(queries, queryOf(request, call), limitOf(request), call.signal),
+      trafficOfCluster(queries, queryOf(request, call), limitOf(request), call.signal).then((traffic) =>
+        withVisibleQuotas(traffic, call, toBinaryString(request.prefix)),
+      ),
     ),
   ];
 }

@@ -11,6 +11,7 @@ import { partsIn, type Span } from '../../state/shards/spans.js';
 import type { KeyAmounts } from '../../state/usage/heavy-keys.js';
 import { dominantShare } from '../../state/usage/prefixes.js';
 import { addSpace, spaceSums, type SpaceSums } from '../../state/usage/space.js';
+import { quotaReportOf, QuotaReports } from '../quotas/status.js';
 import { isOutage } from '../shards/group-stream.js';
 import type { GroupQueries } from '../shards/queries.js';
 
@@ -33,6 +34,7 @@ const toWire = (sums: SpaceSums, aboveShare: number, limit?: number): SpaceRespo
   }),
   total: { prefix: Buffer.alloc(0), ...sums.total },
   silentGroups: [],
+  quotas: [],
 });
 
 /** The copy of a move would count twice. */
@@ -60,7 +62,13 @@ export async function spaceOfGroup(
   const next = await view
     .runningRead()
     .through(addSpace(sums, store, { ...query, spans }, query, local.clock));
-  return { space: toWire(sums, 0), traffic: undefined, nextKey: next?.key, nextRevision: next?.revision };
+  return {
+    space: toWire(sums, 0),
+    traffic: undefined,
+    nextKey: next?.key,
+    nextRevision: next?.revision,
+    quotas: next ? undefined : quotaReportOf(local),
+  };
 }
 
 export async function spaceOfCluster(
@@ -71,10 +79,12 @@ export async function spaceOfCluster(
 ): Promise<SpaceResponse> {
   const { sharding, number: own } = queries.local;
   const [sums, silentGroups] = [spaceSums(), new Array<number>()];
+  const reports = new QuotaReports();
   const addGroup = async (group: number): Promise<void> => {
     for (let value: UsageQuery | undefined = first; value !== undefined && !signal.aborted;) {
       const part = UsagePart.decode(await queries.ask(group, { $case: 'space', value }, signal));
       const { space, nextKey: key, nextRevision: revision = 0 }: UsagePart = part;
+      reports.add(part.quotas);
       sums.merge(
         space?.prefixes.map(
           (row) =>
@@ -97,6 +107,7 @@ export async function spaceOfCluster(
   ]);
   return {
     ...toWire(sums, dominantShare, limit),
+    quotas: reports.quotas,
     silentGroups: silentGroups.sort((one, other) => one - other),
   };
 }

@@ -1,5 +1,8 @@
+import { fromBinaryString } from '../../runtime/bytes.js';
+import { haveCommonKeys } from '../../state/quotas/table.js';
 import { includes, type Span } from '../../state/shards/spans.js';
 import { folderOf, Sums, type Grouping } from '../../state/usage/prefixes.js';
+import { HeldBackSums } from './held-back.js';
 
 export type RateSums = Sums<'reads' | 'writes' | 'bytes'>;
 
@@ -10,10 +13,13 @@ export const rateSums = (): RateSums =>
     [(row) => row.reads + row.writes, (row) => row.bytes],
   );
 
+const clientName = (user: string, host: string): string => (user === '' ? host : `${user}@${host}`);
+
 /** The requests of one period for some keys. */
 export class TrafficCount {
   readonly prefixes = rateSums();
   readonly clients = rateSums();
+  readonly heldBack = new HeldBackSums();
 
   /** @param query with `user`, other clients are not named */
   constructor(
@@ -27,6 +33,13 @@ export class TrafficCount {
     const { query } = this;
     if (!query.spans.some((span) => includes(span, key))) return;
     this.prefixes.add(folderOf(key, query), amounts, key);
-    if ((query.user ?? user) === user) this.clients.add(user === '' ? host : `${user}@${host}`, amounts);
+    if ((query.user ?? user) === user) this.clients.add(clientName(user, host), amounts);
+  }
+
+  /** @param prefix empty unless a quota is the cause */
+  addHeldBack(cause: string, prefix: string, user: string, host: string, requests: number): void {
+    const { query } = this;
+    if ((query.user ?? user) !== user || !haveCommonKeys(prefix, query.prefix)) return;
+    this.heldBack.add({ client: clientName(user, host), cause, prefix: fromBinaryString(prefix), requests });
   }
 }

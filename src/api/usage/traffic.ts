@@ -1,14 +1,16 @@
 import { UsagePart, type UsageQuery } from '../../../gen/synod/group/v1/group.js';
 import type { KeyRates, TrafficResponse } from '../../../gen/synod/usage/v1/usage.js';
+import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { Clock } from '../../runtime/clock.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import type { KeyAmounts } from '../../state/usage/heavy-keys.js';
 import { dominantShare } from '../../state/usage/prefixes.js';
 import type { TaskRunner } from '../call/task.js';
+import { quotaReportOf, QuotaReports } from '../quotas/status.js';
 import type { GroupQueries } from '../shards/queries.js';
+import { HeldBackSums } from './held-back.js';
 import { rateSums, TrafficCount, type RateSums } from './traffic-count.js';
 
 const periodMs = 1000;
@@ -44,6 +46,8 @@ function toWire(
     clients: clients.largest(limit).map(([name, row]) => ({ name: Buffer.from(name), ...rates(row) })),
     total: { name: Buffer.alloc(0), ...rates(prefixes.total) },
     silentReplicas: [],
+    quotas: [],
+    heldBack: [],
   };
 }
 
@@ -51,7 +55,7 @@ function toWire(
 export async function trafficOfReplica(
   { traffic }: TaskRunner,
   query: UsageQuery,
-  clock: Clock,
+  local: LocalGroup,
   signal: CancelSignal,
 ): Promise<UsagePart> {
   if (traffic.size >= countsLimit)
@@ -59,12 +63,18 @@ export async function trafficOfReplica(
       ...{ code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', retryAfterMs: periodMs },
       message: 'too many clients are counting the requests',
     });
+  const { clock } = local;
   const [count, startMs] = [new TrafficCount(query), clock.now()];
   traffic.add(count);
   await clock.sleep(periodMs, signal);
   traffic.delete(count);
   const factor = 1000 / Math.max(periodMs, clock.now() - startMs);
-  return { space: undefined, traffic: toWire(count.prefixes, count.clients, rowsLimit, factor, 0) };
+  const rates = toWire(count.prefixes, count.clients, rowsLimit, factor, 0);
+  return {
+    space: undefined,
+    traffic: { ...rates, heldBack: count.heldBack.largest() },
+    quotas: quotaReportOf(local),
+  };
 }
 
 export async function trafficOfCluster(
@@ -82,8 +92,12 @@ export async function trafficOfCluster(
     ),
   ];
   const [query, prefixes, clients] = [{ $case: 'traffic', value } as const, rateSums(), rateSums()];
+  const reports = new QuotaReports();
+  const heldBack = new HeldBackSums();
   const add = (bytes: Uint8Array): void => {
-    const { traffic } = UsagePart.decode(bytes);
+    const { traffic, quotas } = UsagePart.decode(bytes);
+    reports.add(quotas);
+    for (const row of traffic?.heldBack ?? []) heldBack.add(row);
     prefixes.merge(
       traffic?.prefixes.map(
         (row) => [toBinaryString(row.name), row, row.dominantKey && keyFromWire(row.dominantKey)] as const,
@@ -101,5 +115,10 @@ export async function trafficOfCluster(
         .then(add, () => silentReplicas.push(peer.address)),
     ),
   ]);
-  return { ...toWire(prefixes, clients, limit, 1, dominantShare), silentReplicas: silentReplicas.sort() };
+  return {
+    ...toWire(prefixes, clients, limit, 1, dominantShare),
+    silentReplicas: silentReplicas.sort(),
+    quotas: reports.quotas,
+    heldBack: heldBack.largest(limit),
+  };
 }

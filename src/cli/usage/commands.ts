@@ -1,24 +1,25 @@
-import type { MethodDefinition } from '@grpc/grpc-js';
 import {
   UsageServiceService as service,
+  type HeldBack,
   type KeyRates,
   type KeySpace,
   type PrefixSpace,
   type Rates,
   type SpaceRequest,
 } from '../../../gen/synod/usage/v1/usage.js';
-import { CallError } from '../../rpc/call-error.js';
-import { isUtf8 } from 'node:buffer';
 import { printable } from '../../runtime/printable.js';
+import { describeCause } from '../../status/held-back.js';
 import type { ClientFlags } from '../client.js';
-import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { exitCodes, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
-import { alignColumns, joinLines } from '../layout.js';
-import { callAnyReplica, refusedByCluster } from '../member/calls.js';
-import { keyFields, keyText, refused } from '../shards/calls.js';
+import { joinLines } from '../layout.js';
+import { quotaJson, quotaSection } from '../quota/output.js';
+import { keyFields, keyText } from '../shards/calls.js';
 import { silenceText } from '../shards/silence.js';
 import { watchStatus, type Frame } from '../status/watch.js';
 import { printResult, type Terminal } from '../terminal.js';
+import { call } from './call.js';
+import { prefixField, table } from './output.js';
 
 interface UsageFlags extends ClientFlags {
   readonly depth?: number;
@@ -26,41 +27,11 @@ interface UsageFlags extends ClientFlags {
   readonly count?: number;
 }
 
-/** @throws CommandFailure */
-async function call<Response>(
-  method: MethodDefinition<SpaceRequest, Response>,
-  prefix: string,
-  flags: UsageFlags,
-  terminal: Terminal,
-): Promise<Response> {
-  const unsupported = refused('this command needs a voting engine, and replicas of this release');
-  if (flags.viewService !== undefined) throw unsupported;
-  const request = { prefix: Buffer.from(prefix), depth: flags.depth ?? 0, limit: flags.limit };
-  const response = await callAnyReplica(method, request, flags, terminal);
-  if (response instanceof CallError)
-    throw response.code === 'UNIMPLEMENTED' ? unsupported : refusedByCluster(response);
-  if (response !== undefined) return response;
-  throw new CommandFailure({
-    kind: 'timed-out',
-    message: `no response from ${flags.endpoints.join(', ')}; see \`synod status\``,
-  });
-}
-
-const prefixField = (prefix: Buffer): object => ({
-  prefix: prefix.toString(),
-  ...(!isUtf8(prefix) && { prefixBase64: prefix.toString('base64') }),
+const requestOf = (prefix: string, { depth = 0, limit }: UsageFlags): SpaceRequest => ({
+  prefix: Buffer.from(prefix),
+  depth,
+  limit,
 });
-
-/** The name comes last, so that a long one does not move the figures. */
-function table(heading: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const all = [heading, ...rows];
-  const widthOf = (column: number): number => Math.max(...all.map((row) => row[column]?.length ?? 0));
-  return alignColumns(
-    all.map((row) =>
-      row.map((cell, column) => (column === row.length - 1 ? cell : cell.padStart(widthOf(column)))),
-    ),
-  );
-}
 
 const noSpace: PrefixSpace = { prefix: Buffer.alloc(0), keys: 0, bytes: 0, historyBytes: 0 };
 
@@ -73,7 +44,12 @@ function largeKeyOf({ dominantKey, keys, bytes, historyBytes }: PrefixSpace): Ke
 }
 
 export async function duCommand(prefix: string, flags: UsageFlags, terminal: Terminal): Promise<ExitCode> {
-  const { prefixes, total = noSpace, silentGroups } = await call(service.space, prefix, flags, terminal);
+  const {
+    prefixes,
+    total = noSpace,
+    silentGroups,
+    quotas,
+  } = await call(service.space, requestOf(prefix, flags), flags, terminal);
   const figures = ({ keys, bytes, historyBytes }: PrefixSpace): object => ({ keys, bytes, historyBytes });
   const row = ({ keys, bytes, historyBytes }: PrefixSpace, name: string): string[] => [
     ...[`${keys}`, formatSize(bytes), formatSize(historyBytes), name],
@@ -103,8 +79,9 @@ export async function duCommand(prefix: string, flags: UsageFlags, terminal: Ter
       prefixes: prefixes.map(jsonOf),
       total: figures(total),
       silentGroups,
+      ...(quotas.length > 0 && { quotas: quotas.map(quotaJson) }),
     },
-    joinLines(table(['KEYS', 'BYTES', 'HISTORY', 'PREFIX'], rows)),
+    joinLines([...table(['KEYS', 'BYTES', 'HISTORY', 'PREFIX'], rows), ...quotaSection(quotas)]),
   );
 }
 
@@ -114,13 +91,23 @@ const noRates: Rates = { name: Buffer.alloc(0), reads: 0, writes: 0, bytes: 0 };
 const busyKeyOf = ({ name, dominantKey }: Rates): KeyRates | undefined =>
   dominantKey?.key.equals(name) ? undefined : dominantKey;
 
+function heldBackSection(heldBack: readonly HeldBack[]): string[] {
+  const rows = heldBack.map(({ requests, client, cause, prefix }) => {
+    const text = printable(`${client}, ${describeCause(cause)}`);
+    return [`${requests}`, prefix.length === 0 ? text : `${text} ${keyText(prefix)}`];
+  });
+  return rows.length === 0 ? [] : ['', ...table(['REQUESTS', 'HELD BACK'], rows)];
+}
+
 async function trafficFrame(prefix: string, flags: UsageFlags, terminal: Terminal): Promise<Frame> {
   const {
     prefixes,
     clients,
     total = noRates,
     silentReplicas,
-  } = await call(service.traffic, prefix, flags, terminal);
+    quotas,
+    heldBack,
+  } = await call(service.traffic, requestOf(prefix, flags), flags, terminal);
   const figures = ({
     reads,
     writes,
@@ -152,6 +139,8 @@ async function trafficFrame(prefix: string, flags: UsageFlags, terminal: Termina
       [...heading, 'CLIENT'],
       clients.map((one) => row(one, printable(one.name.toString()))),
     ),
+    ...quotaSection(quotas),
+    ...heldBackSection(heldBack),
     ...silentReplicas.map((address) => `The requests at ${printable(address)} are missing.`),
   ];
   const json = {
@@ -159,6 +148,8 @@ async function trafficFrame(prefix: string, flags: UsageFlags, terminal: Termina
     clients: clients.map((one) => ({ client: one.name.toString(), ...figures(one) })),
     total: figures(total),
     silentReplicas,
+    ...(quotas.length > 0 && { quotas: quotas.map(quotaJson) }),
+    ...(heldBack.length > 0 && { heldBack: heldBack.map((one) => ({ ...one, ...prefixField(one.prefix) })) }),
   };
   return { json, lines, situation: lines.join() };
 }

@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Binary, RatesView, SpaceRow, SpaceView, TrafficView } from '../protocol.js';
 import { counted, messageOf, number, size, toText } from './format.js';
+import { HeldBackTable, QuotaTable } from './quotas.js';
 import { tilesOf } from './treemap.js';
 import { call } from './wire.js';
 
@@ -123,6 +124,12 @@ function Traffic({ prefix, isLive }: { prefix: Binary; isLive: boolean }): JSX.E
           <RatesTable title="Client" rows={view.clients} />
         </div>
       )}
+      {view.quotas.length + view.heldBack.length > 0 && (
+        <div class="halves traffic">
+          {view.quotas.length > 0 && <QuotaTable rows={view.quotas} />}
+          {view.heldBack.length > 0 && <HeldBackTable rows={view.heldBack} />}
+        </div>
+      )}
       {view.silentReplicas.length > 0 && (
         <p class="aside">The requests at {view.silentReplicas.join(', ')} are missing.</p>
       )}
@@ -156,7 +163,7 @@ export function Usage({ isLive }: { isLive: boolean }): JSX.Element {
         </button>
       </header>
       {prefix === undefined ? (
-        <p class="empty">Shows which prefixes fill the store, and which clients use them.</p>
+        <p class="empty">Shows which prefixes fill the store and their quotas, and which clients use them.</p>
       ) : (
         <>
           <nav aria-label="Prefixes">

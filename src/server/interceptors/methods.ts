@@ -12,6 +12,7 @@ import { MembersServiceService } from '../../../gen/synod/members/v1/members.js'
 import { OmniPaxosPeerServiceService } from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { PaxosPeerServiceService } from '../../../gen/synod/paxos/v1/paxos.js';
 import { PeerServiceService } from '../../../gen/synod/peer/v1/peer.js';
+import { QuotaServiceService } from '../../../gen/synod/quota/v1/quota.js';
 import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import { SnapshotServiceService } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { UsageServiceService } from '../../../gen/synod/usage/v1/usage.js';
@@ -32,6 +33,7 @@ const services: readonly ServiceDefinition[] = [
     ShardServiceService,
     GroupServiceService,
     UsageServiceService,
+    QuotaServiceService,
   ],
 ];
 

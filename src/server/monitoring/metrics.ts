@@ -10,6 +10,7 @@ import type { CallCounters, MethodCounters } from './call-counters.js';
 import { etcdMetrics, type EtcdMetricSources } from './etcd-metrics.js';
 import { counter, gauge, histogram, type Family } from './families.js';
 import type { LogTimes } from './log-times.js';
+import { prefixQuotaMetrics } from './quota-metrics.js';
 import { shardMetrics } from './shard-metrics.js';
 import { hasAlarm, usedBytes } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
@@ -33,6 +34,7 @@ export async function metricsPage(
     ...clusterMetrics(status),
     ...stateMetrics(status, view.isAvailable ? view : undefined, sources.watches),
     ...quotaMetrics(sources.replica.space, view),
+    ...prefixQuotaMetrics(sources.replica.group?.options.state),
     ...diskMetrics(status, sources),
     certificateMetric(sources),
     ...backupMetrics(sources),

@@ -19,6 +19,7 @@ import {
 } from "@grpc/grpc-js";
 import { Status } from "../../../google/rpc/status.js";
 import { Login } from "../../admin/v1/admin.js";
+import { QuotaStatus } from "../../quota/v1/quota.js";
 import { LeaseName, MovedVersion, Place, Reclaim, ShardCommand, Span } from "../../shard/v1/state.js";
 import { SpaceResponse, TrafficResponse } from "../../usage/v1/usage.js";
 
@@ -139,6 +140,9 @@ export interface GroupRequest {
     | //
     /** Returns the Spans in which a lease can have keys. Only group 1 knows them. */
     { $case: "spansOfLease"; value: string }
+    | //
+    /** Returns a UsagePart with only the quotas, after a read barrier. */
+    { $case: "quotas"; value: boolean }
     | undefined;
 }
 
@@ -173,6 +177,14 @@ export interface UsagePart {
   /** Absent after the last part. */
   nextKey?: string | undefined;
   nextRevision?: number | undefined;
+  quotas?: QuotaReport | undefined;
+}
+
+/** QuotaReport has all quotas of prefixes, with their use in one group. */
+export interface QuotaReport {
+  /** Counts the changes of the quotas. */
+  revision: number;
+  quotas: QuotaStatus[];
 }
 
 /** SpanRequest is executed only by the group that serves all keys of the span. */
@@ -854,6 +866,9 @@ export const GroupRequest: MessageFns<GroupRequest> = {
       case "spansOfLease":
         writer.uint32(104).int64(message.kind.value);
         break;
+      case "quotas":
+        writer.uint32(112).bool(message.kind.value);
+        break;
     }
     return writer;
   },
@@ -973,6 +988,14 @@ export const GroupRequest: MessageFns<GroupRequest> = {
             }
 
             message.kind = { $case: "spansOfLease", value: reader.int64().toString() };
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.kind = { $case: "quotas", value: reader.bool() };
             continue;
           }
         }
@@ -1169,7 +1192,7 @@ export const UsageQuery: MessageFns<UsageQuery> = {
 };
 
 function createBaseUsagePart(): UsagePart {
-  return { space: undefined, traffic: undefined, nextKey: undefined, nextRevision: undefined };
+  return { space: undefined, traffic: undefined, nextKey: undefined, nextRevision: undefined, quotas: undefined };
 }
 
 export const UsagePart: MessageFns<UsagePart> = {
@@ -1185,6 +1208,9 @@ export const UsagePart: MessageFns<UsagePart> = {
     }
     if (message.nextRevision !== undefined) {
       writer.uint32(32).uint64(message.nextRevision);
+    }
+    if (message.quotas !== undefined) {
+      QuotaReport.encode(message.quotas, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1232,6 +1258,71 @@ export const UsagePart: MessageFns<UsagePart> = {
             }
 
             message.nextRevision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.quotas = QuotaReport.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuotaReport(): QuotaReport {
+  return { revision: 0, quotas: [] };
+}
+
+export const QuotaReport: MessageFns<QuotaReport> = {
+  encode(message: QuotaReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    for (const v of message.quotas) {
+      QuotaStatus.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QuotaReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuotaReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.quotas.push(QuotaStatus.decode(reader, reader.uint32()));
             continue;
           }
         }

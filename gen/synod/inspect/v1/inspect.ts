@@ -43,7 +43,10 @@ export interface GetStatusResponse {
   serving: boolean;
   slots: Slots | undefined;
   sessions: Sessions | undefined;
-  queue: Queue | undefined;
+  queue:
+    | Queue
+    | undefined;
+  /** 0 for a user who may not read all keys. */
   keyCount: number;
   stateVersion: number;
   peers: Peer[];

@@ -18,6 +18,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { QuotaStatus } from "../../quota/v1/quota.js";
 
 export const protobufPackage = "synod.usage.v1";
 
@@ -40,6 +41,8 @@ export interface SpaceResponse {
     | undefined;
   /** Their keys are missing. */
   silentGroups: number[];
+  /** The quotas that cover keys with the prefix. */
+  quotas: QuotaStatus[];
 }
 
 export interface PrefixSpace {
@@ -78,6 +81,24 @@ export interface TrafficResponse {
     | undefined;
   /** The peer addresses of the replicas whose requests are missing. */
   silentReplicas: string[];
+  /** As in SpaceResponse. */
+  quotas: QuotaStatus[];
+  /** Most requests first. Only the role root sees other clients than its own user. */
+  heldBack: HeldBack[];
+}
+
+/** HeldBack counts the requests of one client that do not run for one cause. */
+export interface HeldBack {
+  /** USER@HOST. */
+  client: string;
+  /**
+   * "quota" for the writes that were rejected during the second. Any other cause is the queue in
+   * which requests wait at its end: "write-rate", "writes", "reads", "lists" or "renewals".
+   */
+  cause: string;
+  /** Only for "quota" and "write-rate". */
+  prefix: Buffer;
+  requests: number;
 }
 
 /** Rates are per second. */
@@ -169,7 +190,7 @@ export const SpaceRequest: MessageFns<SpaceRequest> = {
 };
 
 function createBaseSpaceResponse(): SpaceResponse {
-  return { prefixes: [], total: undefined, silentGroups: [] };
+  return { prefixes: [], total: undefined, silentGroups: [], quotas: [] };
 }
 
 export const SpaceResponse: MessageFns<SpaceResponse> = {
@@ -186,6 +207,9 @@ export const SpaceResponse: MessageFns<SpaceResponse> = {
         writer.uint32(v);
       }
       writer.join();
+    }
+    for (const v of message.quotas) {
+      QuotaStatus.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -236,6 +260,14 @@ export const SpaceResponse: MessageFns<SpaceResponse> = {
             }
 
             break;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.quotas.push(QuotaStatus.decode(reader, reader.uint32()));
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -477,7 +509,7 @@ export const TrafficRequest: MessageFns<TrafficRequest> = {
 };
 
 function createBaseTrafficResponse(): TrafficResponse {
-  return { prefixes: [], clients: [], total: undefined, silentReplicas: [] };
+  return { prefixes: [], clients: [], total: undefined, silentReplicas: [], quotas: [], heldBack: [] };
 }
 
 export const TrafficResponse: MessageFns<TrafficResponse> = {
@@ -493,6 +525,12 @@ export const TrafficResponse: MessageFns<TrafficResponse> = {
     }
     for (const v of message.silentReplicas) {
       writer.uint32(34).string(v!);
+    }
+    for (const v of message.quotas) {
+      QuotaStatus.encode(v!, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.heldBack) {
+      HeldBack.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -540,6 +578,101 @@ export const TrafficResponse: MessageFns<TrafficResponse> = {
             }
 
             message.silentReplicas.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.quotas.push(QuotaStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.heldBack.push(HeldBack.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseHeldBack(): HeldBack {
+  return { client: "", cause: "", prefix: Buffer.alloc(0), requests: 0 };
+}
+
+export const HeldBack: MessageFns<HeldBack> = {
+  encode(message: HeldBack, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.client !== "") {
+      writer.uint32(10).string(message.client);
+    }
+    if (message.cause !== "") {
+      writer.uint32(18).string(message.cause);
+    }
+    if (message.prefix.length !== 0) {
+      writer.uint32(26).bytes(message.prefix);
+    }
+    if (message.requests !== 0) {
+      writer.uint32(32).uint64(message.requests);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HeldBack {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHeldBack();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.requests = longToNumber(reader.uint64());
             continue;
           }
         }

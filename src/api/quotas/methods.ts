@@ -1,0 +1,69 @@
+import { UsagePart } from '../../../gen/synod/group/v1/group.js';
+import { QuotaServiceService as service, type ListResponse } from '../../../gen/synod/quota/v1/quota.js';
+import { CallError } from '../../rpc/call-error.js';
+import { toBinaryString } from '../../runtime/bytes.js';
+import { describePrefix, nestedQuota, type QuotaChange } from '../../state/quotas/table.js';
+import { StoreRefused } from '../../state/read-view.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { barrier, type Call } from '../call/call.js';
+import type { Traits } from '../call/context.js';
+import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
+import { notUpgraded, refusalError } from '../etcd/errors.js';
+import { unary, type Method } from '../method.js';
+import type { GroupQueries } from '../shards/queries.js';
+import { quotaReportOf, QuotaReports, withVisibleQuotas } from './status.js';
+
+/** The service `synod.quota.v1.QuotaService`. Changes belong to group 1, which copies the table to the other groups. */
+export function quotaMethods(tasks: TaskRunner, queries: GroupQueries): Method[] {
+  const { replica } = tasks;
+  const { local, router } = queries;
+  const { state } = local.options;
+
+  function errorOf({ refusal }: StoreRefused, prefix: string): CallError {
+    const error = refusalError(refusal);
+    const other = refusal === 'quota-nested' ? nestedQuota(state.administration.quotas, prefix) : undefined;
+    if (other === undefined) return error;
+    const message = `quotas cannot nest: ${describePrefix(other.prefix)} has one`;
+    return new CallError({ code: error.code, reason: error.reason, message });
+  }
+
+  async function apply(change: QuotaChange, call: Call): Promise<object> {
+    // A replica of an earlier release would stop at the command.
+    if (!state.version.hasQuotas) await barrier(call, replica);
+    if (!state.version.hasQuotas) throw notUpgraded('quotas cannot be changed');
+    try {
+      await tasks.run(changeTask({ kind: 'change-quota', change }, unchanged), call);
+    } catch (error) {
+      throw error instanceof StoreRefused ? errorOf(error, change.prefix) : error;
+    }
+    await router.publish();
+    return {};
+  }
+
+  async function list(call: Call): Promise<ListResponse> {
+    await barrier(call, replica);
+    const reports = new QuotaReports();
+    const silentGroups: number[] = [];
+    reports.add(quotaReportOf(local));
+    const addGroup = (group: number): Promise<unknown> =>
+      queries.ask(group, { $case: 'quotas', value: true }, call.signal).then(
+        (bytes) => reports.add(UsagePart.decode(bytes).quotas),
+        () => silentGroups.push(group),
+      );
+    const others = mapOf(local.sharding).groups.filter(({ number }) => number !== local.number);
+    await Promise.all(others.map(({ number }) => addGroup(number)));
+    silentGroups.sort((one, other) => one - other);
+    return withVisibleQuotas({ quotas: reports.quotas, silentGroups }, call);
+  }
+
+  const forAdmins: Traits = { permission: 'admin', recheck: 'by-task', isPatient: true };
+  return [
+    unary(service.set, forAdmins, ({ prefix, ...limits }, call) =>
+      apply({ ...limits, prefix: toBinaryString(prefix), isRemoval: false }, call),
+    ),
+    unary(service.remove, forAdmins, ({ prefix }, call) =>
+      apply({ prefix: toBinaryString(prefix), isRemoval: true }, call),
+    ),
+    unary(service.list, { permission: 'user', isPatient: true }, (_request, call) => list(call)),
+  ];
+}
