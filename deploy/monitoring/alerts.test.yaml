@@ -129,6 +129,20 @@ tests:
           - { labels: '{alertname="SynodDiskAlmostFull"}', value: 1 }
           - { labels: '{alertname="SynodQuotaAlmostReached"}', value: 1 }
           - { labels: '{alertname="SynodHeapAlmostFull"}', value: 1 }
+  - name: a prefix near its quota
+    interval: 1m
+    input_series:
+      - series: 'synod_prefix_quota_used{job="synod",prefix="a/",resource="keys"}'
+        values: '95x5'
+      - series: 'synod_prefix_quota_limit{job="synod",prefix="a/",resource="keys"}'
+        values: '100x5'
+      - series: 'synod_prefix_quota_used{job="synod",prefix="a/",resource="bytes"}'
+        values: '9500x5'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="SynodPrefixQuotaAlmostReached"}', value: 1 }
   - name: backups that stop
     interval: 1m
     input_series:

@@ -109,6 +109,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has used most of its quota, above which writes are rejected.'
           description: Delete keys and compact, or raise --quota-backend-bytes on all members.
+      - alert: SynodPrefixQuotaAlmostReached
+        expr: max by (job, prefix, resource) (synod_prefix_quota_used / synod_prefix_quota_limit) > 0.9
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The prefix {{ $labels.prefix }} has used most of its quota of {{ $labels.resource }}, above which its writes are rejected.'
+          description: synod top shows which clients write there, and which are held back. Delete keys, or raise the limit with synod quota set.
       - alert: SynodBackupTooOld
         expr: time() - synod_backup_timestamp_seconds > 2 * synod_backup_interval_seconds
         for: 5m

@@ -200,6 +200,7 @@ export const counterGroups: readonly CounterGroup[] = [
       'idle sessions opened',
       'sessions expired',
       'quotas reached',
+      'writes beyond the quota of a prefix',
       'restored backups',
       'state-version-raised',
       'replicas replaced',

@@ -32,6 +32,8 @@ export interface SimulationOptions {
   readonly changesMembers?: boolean | undefined;
   /** Whether the cluster has no access file, and enables Auth during the run. Default: in every fourth seed of a quorum-based engine. */
   readonly enablesAuth?: boolean | undefined;
+  /** Whether prefixes get quotas. Default: in a quarter of the seeds. */
+  readonly setsQuotas?: boolean | undefined;
 }
 
 export interface ClientPlan {
@@ -84,6 +86,7 @@ export interface Plan {
   readonly enabledFaults: readonly number[];
   readonly hasImpostor: boolean;
   readonly enablesAuth: boolean;
+  readonly setsQuotas: boolean;
 }
 
 const longPrefixWords = 80;
@@ -152,6 +155,8 @@ export function drawPlan(options: SimulationOptions): Plan {
     enabledFaults: options.onlyFaults ?? faults.map((_fault, index) => index),
     hasImpostor: options.hasImpostor ?? false,
     enablesAuth: engine !== 'primary-backup' && (options.enablesAuth ?? deriveSeed(seed, 'auth') % 4 === 0),
+    setsQuotas:
+      engine !== 'primary-backup' && (options.setsQuotas ?? deriveSeed(seed, 'prefix quotas') % 4 === 0),
   };
 }
 

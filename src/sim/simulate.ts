@@ -6,6 +6,7 @@ import { Root } from './auth/root.js';
 import { Clients } from './clients.js';
 import type { SimulatedCluster } from './clusters/cluster.js';
 import { PrimaryBackupCluster } from './clusters/primary-backup-cluster.js';
+import { QuotaClient } from './clusters/quota-client.js';
 import { VotingCluster } from './clusters/voting-cluster.js';
 import type { Recording } from './core/recording.js';
 import { Simulation, type SimulationSettings, type Violation } from './core/simulation.js';
@@ -115,6 +116,7 @@ class Run {
   readonly #lockClients: LockClients;
   /** Tries what access control must prevent. */
   readonly #accessTester: Guest | Root;
+  readonly #quotaClient: QuotaClient | undefined;
   readonly #nemesis: Nemesis;
   /** Whether all faults have ended. */
   #isHealed = false;
@@ -140,6 +142,9 @@ class Run {
     this.#accessTester = plan.enablesAuth
       ? new Root(simulation, this.#cluster, plan.safetyPhaseMs)
       : new Guest(simulation, this.#cluster);
+    // Its keys would leave the other clients no room within a small quota of the store.
+    if (plan.setsQuotas && plan.proposedLimits === undefined)
+      this.#quotaClient = new QuotaClient(simulation, this.#cluster);
     this.#nemesis = new Nemesis({
       simulation,
       faultPolicy: plan.faultPolicy,
@@ -236,6 +241,7 @@ class Run {
     this.#storeClients.start();
     this.#lockClients.start();
     this.#accessTester.start();
+    this.#quotaClient?.start();
     this.#cluster.activity?.start();
     const endMs = beginMs + safetyPhaseMs;
     time.schedule(endMs, () => undefined);
@@ -253,6 +259,7 @@ class Run {
     this.#storeClients.onHealed();
     this.#lockClients.onHealed();
     this.#accessTester.stop();
+    this.#quotaClient?.stop();
     this.#cluster.activity?.onHealed();
     await this.#runUntil(
       () => (this.#clients.areDone ? undefined : `${this.#clients.inFlight} requests have not completed`),

@@ -13,6 +13,7 @@ import { omnipaxosMutants } from './omnipaxos.js';
 import { operationMutants } from './operations.js';
 import { peerMessageMutants } from './peer-messages.js';
 import { primaryBackupMutants } from './primary-backup.js';
+import { quotaMutants } from './quotas.js';
 import { readMutants } from './reads.js';
 import { shardMutants } from './shards.js';
 import { stateFileMutants } from './state-file.js';
@@ -40,4 +41,5 @@ export const mutants: readonly Mutant[] = [
   ...batchMutants,
   ...operationMutants,
   ...archiveMutants,
+  ...quotaMutants,
 ];

@@ -192,7 +192,11 @@ export const apiMutants: readonly Mutant[] = [
     engine,
     detectedBy: 'state/administration',
     edits: [
-      { file: 'state/machine.js', find: 'this.#state.administration = built.administration;', replace: '' },
+      {
+        file: 'state/machine.js',
+        find: 'this.#state.administration = prefixUses ? administration : built.administration;',
+        replace: '',
+      },
     ],
   },
   {

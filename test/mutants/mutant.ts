@@ -30,6 +30,8 @@ export interface Mutant {
   readonly changesMembers?: boolean;
   /** Whether Auth is enabled during every seed; by default in none. */
   readonly enablesAuth?: boolean;
+  /** Whether prefixes get quotas in every seed; by default in none. */
+  readonly setsQuotas?: boolean;
   /** Runs in place of random faults. */
   readonly scenario?: keyof typeof memberScenarios | keyof typeof groupScenarios;
   /** A test file that runs in place of the simulation, for instance `state/sessions`. */

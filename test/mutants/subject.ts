@@ -56,6 +56,7 @@ async function runSeed(mutant: Mutant, seed: number) {
     hasImpostor,
     changesMembers,
     enablesAuth: mutant.enablesAuth ?? false,
+    setsQuotas: mutant.setsQuotas ?? false,
     hasTrace: false,
   });
   return verdict.kind === 'failed' ? verdict : undefined;

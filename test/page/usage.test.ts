@@ -5,6 +5,7 @@ import { killCommands } from '../processes/command.js';
 import { devCluster } from '../processes/dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { freePorts } from '../support/free-ports.js';
+import { runClient } from '../support/run-client.js';
 import { useBrowser } from './browser.js';
 import { click, inspectHeld, shows } from './live-page.js';
 
@@ -40,9 +41,21 @@ describe('the space and the traffic on the page', function () {
     const writer = (clerk = new Clerk({ endpoints: cluster.addresses }));
     for (const [key, size] of [...Object.entries(sizes), ['sessions/1', 300] as const])
       await writer.transaction({ then: [{ put: key, value: 'x'.repeat(1000 * size) }] });
+    await runClient([
+      'quota',
+      'set',
+      'plans/',
+      '--keys',
+      '1',
+      '--bytes',
+      '1MiB',
+      '--endpoints',
+      cluster.addresses.join(),
+    ]);
+    const exceed = () => writer.put('plans/2', '').catch(() => undefined);
     writing = (async () => {
       while (!isOver)
-        await Promise.all([writer.put('orders/eu/count', ''), writer.get('users/1'), sleep(50)]);
+        await Promise.all([writer.put('orders/eu/count', ''), writer.get('users/1'), exceed(), sleep(50)]);
     })();
     const tab = await open((await cluster.dev.printed('stderr', /http:\S+(?=\n)/))[0]);
     const { page } = tab;
@@ -56,6 +69,8 @@ describe('the space and the traffic on the page', function () {
     expect((orders!.width * orders!.height) / (users!.width * users!.height)).to.be.closeTo(710 / 200, 0.1);
     await shows(page, '.traffic tr', /^users\/[1-9]\d*0\d/);
     await shows(page, '.traffic tr', '127.0.0.1');
+    await shows(page, '.quotas tr', 'plans/1 of 1');
+    await shows(page, '.held-back tr', 'rejected by the quota of plans/');
     await inspectHeld(tab, 'usage');
 
     await click(page, /^orders\/ \d+ kB/);

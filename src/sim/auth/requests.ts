@@ -12,6 +12,7 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService as texts } from '../../../gen/synod/kv/v1/kv.js';
 import { MembersServiceService as members } from '../../../gen/synod/members/v1/members.js';
+import { QuotaServiceService as quotas } from '../../../gen/synod/quota/v1/quota.js';
 import { ShardServiceService as shards } from '../../../gen/synod/shard/v1/shard.js';
 import { ElectionService as elections } from '../../../gen/v3electionpb/v3election.js';
 import { LockService as locks } from '../../../gen/v3lockpb/v3lock.js';
@@ -85,6 +86,7 @@ export const changes: ReadonlyMap<string, Buffer> = new Map([
   encoded(cluster.memberAdd, { peerURLs: [`http://${address}`], isLearner: true }),
   encoded(members.setPolicy, { replaceAfterMs: number * 1000 }),
   encoded(shards.allow, { prefix: key, depth: 1 }),
+  encoded(quotas.set, { prefix: key }),
 ]);
 
 /** These can respond from a state before Auth, because they work without a majority. */
@@ -106,19 +108,20 @@ export const localMethods: ReadonlySet<string> = new Set(
 
 /** Whether group 1 executes a method, whichever group receives the call. */
 export const belongsToRootGroup = (path: string): boolean =>
-  /^\/etcdserverpb\.(Auth\/(UserAdd|RoleAdd|AuthDisable)|Lease\/Lease(Grant|KeepAlive))|ShardService/.test(
+  /^\/etcdserverpb\.(Auth\/(UserAdd|RoleAdd|AuthDisable)|Lease\/Lease(Grant|KeepAlive))|ShardService|QuotaService\/(Set|Remove)/.test(
     path,
   );
 
 /** Describes what one of `changes` has left in the state of a replica; undefined if there is nothing. */
 export function traceIn(replica: ServiceBackend): string | undefined {
   const view = replica.view();
-  const { auth: users, sharding } = view.administration;
+  const { auth: users, sharding, quotas: table } = view.administration;
   if (users.users.has(name) || users.roles.has(name)) return 'a user or a role';
   if (view.leases.get(String(number)) !== undefined) return 'a lease';
   if ([name, `${name}/${rootLease.toString(16)}`].some((own) => view.get(own) !== undefined)) return 'a key';
   if (replica.space.limits?.alarms.includes(String(number)) === true) return 'an alarm';
   if (mapOf(sharding).rules.some(({ prefix }) => prefix === name)) return 'a rule for shards';
+  if (table?.entries.some(({ prefix }) => prefix === name) === true) return 'a quota';
   const membership = replica.group?.options.state.membership;
   if (membership?.replaceAfterMs === number * 1000) return 'a policy for members';
   return membership?.replicas.some((member) => member.address === address) === true ? 'a member' : undefined;

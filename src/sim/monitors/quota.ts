@@ -1,6 +1,7 @@
 import type { Replica } from '../../replica/replica.js';
 import { usedBytes } from '../../state/quota.js';
 import type { Simulation } from '../core/simulation.js';
+import { monitorPrefixQuotas } from './prefix-quotas.js';
 
 /** A PutHash is admitted with the length of its argument, and the hash that it stores can be longer. */
 const hashBytes = 10;
@@ -15,6 +16,7 @@ export class QuotaMonitor {
   /** Must be called with each replica when it starts. */
   follow(replica: Replica): void {
     replica.stateChanged.add(() => this.#observe(replica));
+    monitorPrefixQuotas(replica.group.options.state, this.simulation);
   }
 
   #observe({ space: { limits }, versions }: Replica): void {

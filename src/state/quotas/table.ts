@@ -18,7 +18,7 @@ export interface Quota {
 }
 
 export interface QuotaTable {
-  /** Counts the changes, so that a group can tell which of two copies is newer. */
+  /** Counts the changes, so that a group keeps the newer of two copies. */
   readonly revision: number;
   /** That of the store at the last change. The table holds for the later revisions. */
   readonly storeRevision: number;

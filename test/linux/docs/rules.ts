@@ -37,6 +37,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: './synod top', append: '--count 1' },
     { command: 'backups', notRun: 'docs/backup.md has the same commands' },
   ],
+  'docs/quotas.md': [{ command: 'quota list', prints: /of 500000/ }],
   'docs/usage.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
   'docs/backup.md': [
     { command: 'synod serve', replace: backups, ready: listening, after: 'serving 7101' },
@@ -165,6 +166,7 @@ export const continuations: Readonly<Record<string, readonly string[]>> = {
   'docs/deployment.md': ['docs/operations.md'],
   'README.md': [
     'docs/usage.md',
+    'docs/quotas.md',
     'docs/checking.md',
     'docs/monitoring.md',
     'docs/etcd-api.md',

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { QuotaServiceService } from '../../../gen/synod/quota/v1/quota.js';
 import { Clerk } from '../../../src/client/clerk.js';
 import type { RunningReplica } from '../../../src/server/services/client-services.js';
 import { startReplica } from '../../../src/server/start-replica.js';
@@ -11,6 +12,7 @@ import { freePorts } from '../../support/free-ports.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
+import { callAt } from '../../support/users.js';
 
 const namesIn = (text: string): string[] => [
   ...new Set(text.match(/\b(synod|etcd|grpc_server|process|nodejs)_\w+/g)),
@@ -61,6 +63,10 @@ describe('the metrics of a replica', () => {
     );
     await client.get({ key: '' }, callOptions).catch(() => undefined);
     client.close();
+    await callAt(replicas[0]!.address)(QuotaServiceService.set, {
+      prefix: Buffer.from('limited/'),
+      limitKeys: 1,
+    });
   });
   after(async () => {
     await clerk.close();

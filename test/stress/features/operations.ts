@@ -1,6 +1,7 @@
 /** Features that do the work of an operator, or of a failing machine. */
 import { KVService, MaintenanceService } from '../../../gen/etcdserverpb/rpc.js';
 import { MembersServiceService } from '../../../gen/synod/members/v1/members.js';
+import { QuotaServiceService } from '../../../gen/synod/quota/v1/quota.js';
 import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import { SnapshotServiceService } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { UsageServiceService } from '../../../gen/synod/usage/v1/usage.js';
@@ -8,7 +9,7 @@ import { put } from '../../api/etcd/etcd-client.js';
 import { heads } from '../../scenarios/random-choices.js';
 import { endpointsOf } from '../cluster.js';
 import { dataPrefix } from '../data.js';
-import { around, bytesOf, isOneIn, keyStarts, pick } from '../draws.js';
+import { around, bytesOf, isOneIn, keyStarts, pick, times } from '../draws.js';
 import type { Feature } from '../load.js';
 
 /** Compacts all history, and defragments every replica. */
@@ -57,6 +58,26 @@ const usage: Feature = (load) =>
         load.send(UsageServiceService.traffic, request),
       ]),
     );
+  });
+
+/** Counts the data again and again while it changes, and writes beyond the limits of another prefix. */
+const prefixQuotas: Feature = (load) =>
+  load.repeatBeyondChanges(async () => {
+    const { random } = load;
+    const prefix = bytesOf(pick(random, [dataPrefix, ...load.data.units]));
+    load.verdict.note(`a quota for ${prefix.toString()}`);
+    await load.send(QuotaServiceService.set, { prefix, limitBytes: 2 ** 40 });
+    await load.send(QuotaServiceService.set, {
+      prefix: bytesOf('limited/'),
+      limitKeys: pick(random, [0, 1, 100]),
+      limitBytes: pick(random, [0, 1, 2 ** 20]),
+      rateBytesPerSecond: pick(random, [0, 2 ** 10, 2 ** 20]),
+    });
+    const writes = times(load.scaled(500), (index) => put(`limited/${index}`, 'x'.repeat(10_000)));
+    await Promise.all(writes.map((write) => load.send(KVService.put, write)));
+    await load.pause(0.05, 0.5);
+    await load.send(QuotaServiceService.list, {});
+    await load.send(QuotaServiceService.remove, { prefix });
   });
 
 /** Kills one replica or a whole group. */
@@ -117,7 +138,12 @@ const moves: Feature = (load) =>
     });
   });
 
-export const operations = { compactions, backups, usage, kills, joins, moves } satisfies Record<
-  string,
-  Feature
->;
+export const operations = {
+  compactions,
+  backups,
+  usage,
+  'prefix-quotas': prefixQuotas,
+  kills,
+  joins,
+  moves,
+} satisfies Record<string, Feature>;

@@ -1,0 +1,87 @@
+import type { Mutant } from './mutant.js';
+
+const simulated = (name: string, rule: string, file: string, find: string, replace: string): Mutant => ({
+  name,
+  rule: `R26: ${rule}`,
+  engine: 'omnipaxos',
+  setsQuotas: true,
+  edits: [{ file: `state/${file}.js`, find, replace }],
+});
+
+const withShards = (...mutant: Parameters<typeof simulated>): Mutant => ({
+  ...simulated(...mutant),
+  groups: 3,
+});
+
+const tested = (...mutant: Parameters<typeof simulated>): Mutant => ({
+  ...simulated(...mutant),
+  detectedBy: 'state/prefix-quotas',
+});
+
+const report = 'this.sizeObserver?.onChange(change, superseded);';
+
+export const quotaMutants: readonly Mutant[] = [
+  simulated(
+    'deferred-deletion-keeps-quota',
+    'a deferred deletion frees the quota',
+    'mvcc/store',
+    'this.#count(tombstone, version);',
+    'this.#count(tombstone, version); this.sizeObserver?.onChange(version, undefined);',
+  ),
+  simulated(
+    'ended-lease-keeps-quota',
+    'the end of a lease frees the quota',
+    'mvcc/large-deletions',
+    'store.delete(oneKey(key));',
+    'store.sizeObserver?.onChange(store.get(key), undefined); store.delete(oneKey(key));',
+  ),
+  simulated(
+    'uncounted-key-counted-twice',
+    'a counter ignores the keys from its cursor on',
+    'quotas/meter',
+    'change.key >= counter.cursor',
+    'false',
+  ),
+  simulated(
+    'counters-not-installed',
+    'a replica takes the counters from a snapshot',
+    'machine',
+    'store.versions, prefixUses ?? []',
+    'store.versions, (prefixUses ?? []).map((use) => ({ ...use, bytes: 0 }))',
+  ),
+  simulated(
+    'quota-checks-one-put',
+    'the puts of a transaction count together',
+    'quotas/check',
+    'growths.get(quota) ??',
+    '',
+  ),
+  withShards(
+    'moved-keys-not-counted',
+    'the keys that a move brings or erases count',
+    'mvcc/store',
+    report,
+    `if (change.origin === undefined) ${report}`,
+  ),
+  withShards(
+    'copied-quota-not-counted',
+    'a group counts the quotas that it receives',
+    'parts/shards',
+    'followQuotas(state);',
+    '',
+  ),
+  tested(
+    'imported-keys-not-counted',
+    'the keys of an import count',
+    'mvcc/store',
+    'this.sizeObserver?.onChange(version, before);',
+    '',
+  ),
+  tested(
+    'replaced-key-freed-twice',
+    'a key that is deleted and put frees its bytes once',
+    'quotas/check',
+    '|| puts.has(key)',
+    '',
+  ),
+];
