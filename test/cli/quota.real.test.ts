@@ -57,9 +57,12 @@ describe('synod quota', () => {
       const metrics = await (await fetch(`http://${address}/metrics`)).text();
       expect(metrics).to.include('synod_prefix_quota_used{prefix="a/",resource="bytes"} 4');
       expect(metrics).to.include('synod_prefix_quota_rejected_writes_total{prefix="a/"} 4');
-      const writer = setInterval(() => void errorOf(call(KVService.put, put('a/2', ''))), 100);
-      await untilPrinted(address, 'top --count 1', '127.0.0.1, rejected by the quota of "a/"').finally(() =>
-        clearInterval(writer),
+      const whileWriting = (body: () => Promise<unknown>) => {
+        const writer = setInterval(() => void errorOf(call(KVService.put, put('a/2', ''))), 100);
+        return body().finally(() => clearInterval(writer));
+      };
+      await whileWriting(() =>
+        untilPrinted(address, 'top --count 1', '127.0.0.1, rejected by the quota of "a/"'),
       );
 
       expect((await run(address, 'quota set a/b/ --keys 1')).stderr).to.include('prefix "a/" has one');
@@ -67,6 +70,10 @@ describe('synod quota', () => {
       expect((await run(address, 'quota set b/')).exitCode).to.equal(exitCodes.usage);
       await synod(address, 'quota set a/ --keys none');
       await synod(address, 'put a/2 x');
+      await synod(address, 'quota set a/ --write-rate 1');
+      await whileWriting(() =>
+        untilPrinted(address, 'top --count 1', '127.0.0.1, waiting for the write rate of "a/"'),
+      );
       await synod(address, 'quota remove a/');
       expect(await synod(address, 'quota list')).to.equal('no quotas\n');
     }));

@@ -1,6 +1,8 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../src/runtime/random.js';
 import { miscount } from '../../src/sim/monitors/prefix-quotas.js';
+import { initialAdministration } from '../../src/state/administration.js';
+import { encodeAdministration } from '../../src/state/codec/administration-wire.js';
 import type { ImportAction } from '../../src/state/import-steps.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
@@ -8,6 +10,7 @@ import { contains, oneKey, withPrefix, type KeyRange } from '../../src/state/mvc
 import type { TransactionOperation } from '../../src/state/mvcc/transaction.js';
 import type { Result, WriteOperation } from '../../src/state/operation.js';
 import { quotaCountLimit, type QuotaChange } from '../../src/state/quotas/table.js';
+import { firstMap, vacancy } from '../../src/state/shards/map.js';
 import { session } from '../support/commands.js';
 import { DrivenState, keeping, putting, transaction } from './driven-state.js';
 
@@ -148,12 +151,38 @@ describe('the quota of a prefix', () => {
     expect(driven.state.administration.quotas!.entries[0]).to.include({ limitKeys: 0, limitBytes: 2 });
   });
 
-  it('needs state version 15', () => {
+  it('needs state version 15, and reaches a group after its upgrade', () => {
     driven.state = new KeyValueStateMachine({
       sessionParameters: defaultSessionParameters,
       initialStateVersion: 14,
     });
     driven.apply({ kind: 'open-session', idOffset: 0 });
     expect(change('a/')).to.equal('not-available');
+
+    const copy = (version: number, revision: number) => {
+      const entries = [{ prefix: 'a/', limitKeys: revision, limitBytes: 0, rateBytesPerSecond: 0 }];
+      const quotas = { revision, storeRevision: 1, entries };
+      const administration = Buffer.from(encodeAdministration({ ...initialAdministration, quotas }));
+      const groups = [vacancy(1, 'one'), vacancy(2, 'two')];
+      const value = {
+        group: 2,
+        map: { ...firstMap(groups[0]!), groups, version },
+        administration,
+        revision: 1,
+      };
+      const result = driven.apply({ kind: 'shard', command: { kind: { $case: 'copy', value } } });
+      const taken = driven.state.administration;
+      return [
+        result.kind === 'sharded' && result.result.hasQuotas,
+        taken.sharding!.map!.version,
+        taken.quotas?.revision,
+      ];
+    };
+    driven.apply({ kind: 'shard', command: { kind: { $case: 'enrol', value: 'one' } } });
+    expect(copy(3, 9)).to.deep.equal([undefined, 3, undefined]);
+    driven.apply({ kind: 'raise-version', stateVersion: 15 });
+    expect(copy(2, 8), 'a late copy').to.deep.equal([true, 3, 8]);
+    expect(copy(3, 9)).to.deep.equal([true, 3, 9]);
+    expect(copy(2, 8)).to.deep.equal([true, 3, 9]);
   });
 });

@@ -31,7 +31,7 @@ function bytesOf(response: unknown): number {
   return 'value' in response && typeof response.value === 'string' ? response.value.length : 0;
 }
 
-const hostOf = (connection: object): string =>
+export const hostOf = (connection: object): string =>
   'remoteAddress' in connection && typeof connection.remoteAddress === 'string'
     ? connection.remoteAddress.replace(/^::ffff:/, '')
     : 'local';

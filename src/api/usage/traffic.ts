@@ -10,6 +10,7 @@ import { dominantShare } from '../../state/usage/prefixes.js';
 import type { TaskRunner } from '../call/task.js';
 import { quotaReportOf, QuotaReports } from '../quotas/status.js';
 import type { GroupQueries } from '../shards/queries.js';
+import { hostOf } from './count-traffic.js';
 import { HeldBackSums } from './held-back.js';
 import { rateSums, TrafficCount, type RateSums } from './traffic-count.js';
 
@@ -53,7 +54,7 @@ function toWire(
 
 /** Counts the requests that this replica receives in the next second. @throws CallError */
 export async function trafficOfReplica(
-  { traffic }: TaskRunner,
+  { traffic, replica }: TaskRunner,
   query: UsageQuery,
   local: LocalGroup,
   signal: CancelSignal,
@@ -68,6 +69,8 @@ export async function trafficOfReplica(
   traffic.add(count);
   await clock.sleep(periodMs, signal);
   traffic.delete(count);
+  for (const { cause, prefix = '', user, connection, requests } of replica.queue.heldBack())
+    count.addHeldBack(cause, prefix, user, hostOf(connection), requests);
   const factor = 1000 / Math.max(periodMs, clock.now() - startMs);
   const rates = toWire(count.prefixes, count.clients, rowsLimit, factor, 0);
   return {

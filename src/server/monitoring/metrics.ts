@@ -10,6 +10,7 @@ import type { CallCounters, MethodCounters } from './call-counters.js';
 import { etcdMetrics, type EtcdMetricSources } from './etcd-metrics.js';
 import { counter, gauge, histogram, type Family } from './families.js';
 import type { LogTimes } from './log-times.js';
+import { queueMetrics } from './queue-metrics.js';
 import { prefixQuotaMetrics } from './quota-metrics.js';
 import { shardMetrics } from './shard-metrics.js';
 import { hasAlarm, usedBytes } from '../../state/quota.js';
@@ -31,6 +32,7 @@ export async function metricsPage(
   const families = [
     ...callMetrics(sources.calls),
     ...logMetrics(status, sources.times),
+    ...queueMetrics(sources.replica.queue),
     ...clusterMetrics(status),
     ...stateMetrics(status, view.isAvailable ? view : undefined, sources.watches),
     ...quotaMetrics(sources.replica.space, view),
