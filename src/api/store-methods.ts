@@ -98,6 +98,7 @@ export function storeMethods({
     auth: new AuthApi(replica, access, tasks, router),
   };
   methods.push(importMethod(replica), ...etcdMethods(replica, services, etcd));
+  if (replica.group) methods.push(...quotaMethods(tasks, replica.group, queries));
   if (!queries || !groups || !routedFeed) return { methods, peerMethods: [], watches };
 
   const { local } = queries;
@@ -105,11 +106,7 @@ export function storeMethods({
   local.readAll = (signal) => readAllGroups(replica, queries, signal);
   local.followChanges = followChanges(tasks, routedFeed, local.clock);
   const group = { replica, execute, local, hasAccessFile: access?.file !== undefined };
-  methods.push(
-    ...shardMethods(group, queries),
-    ...usageMethods(replica, queries),
-    ...quotaMethods(tasks, queries),
-  );
+  methods.push(...shardMethods(group, queries), ...usageMethods(replica, queries));
   const passedOn = methods.filter(({ path }) => keyServices.test(path) || rootServices.test(path));
   return {
     methods: methods.map((method) =>

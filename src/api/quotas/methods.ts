@@ -1,5 +1,6 @@
 import { UsagePart } from '../../../gen/synod/group/v1/group.js';
 import { QuotaServiceService as service, type ListResponse } from '../../../gen/synod/quota/v1/quota.js';
+import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { describePrefix, nestedQuota, type QuotaChange } from '../../state/quotas/table.js';
@@ -14,9 +15,12 @@ import type { GroupQueries } from '../shards/queries.js';
 import { quotaReportOf, QuotaReports, withVisibleQuotas } from './status.js';
 
 /** The service `synod.quota.v1.QuotaService`. Changes belong to group 1, which copies the table to the other groups. */
-export function quotaMethods(tasks: TaskRunner, queries: GroupQueries): Method[] {
+export function quotaMethods(
+  tasks: TaskRunner,
+  local: LocalGroup,
+  queries: GroupQueries | undefined,
+): Method[] {
   const { replica } = tasks;
-  const { local, router } = queries;
   const { state } = local.options;
 
   function errorOf({ refusal }: StoreRefused, prefix: string): CallError {
@@ -36,7 +40,7 @@ export function quotaMethods(tasks: TaskRunner, queries: GroupQueries): Method[]
     } catch (error) {
       throw error instanceof StoreRefused ? errorOf(error, change.prefix) : error;
     }
-    await router.publish();
+    await queries?.router.publish();
     return {};
   }
 
@@ -45,8 +49,8 @@ export function quotaMethods(tasks: TaskRunner, queries: GroupQueries): Method[]
     const reports = new QuotaReports();
     const silentGroups: number[] = [];
     reports.add(quotaReportOf(local));
-    const addGroup = (group: number): Promise<unknown> =>
-      queries.ask(group, { $case: 'quotas', value: true }, call.signal).then(
+    const addGroup = async (group: number): Promise<unknown> =>
+      queries?.ask(group, { $case: 'quotas', value: true }, call.signal).then(
         (bytes) => reports.add(UsagePart.decode(bytes).quotas),
         () => silentGroups.push(group),
       );
