@@ -92,7 +92,7 @@ const codecs = [
   '^src/api/',
   // The state of shards is kept in its messages.
   '^src/(state|replica|sim)/shards/',
-  '^src/sim/(auth|archive)/',
+  '^src/sim/(auth|archive|quotas)/',
   '^src/sim/clusters/[a-z]+-connection\\.ts$',
 ];
 

@@ -6,7 +6,6 @@ import { Root } from './auth/root.js';
 import { Clients } from './clients.js';
 import type { SimulatedCluster } from './clusters/cluster.js';
 import { PrimaryBackupCluster } from './clusters/primary-backup-cluster.js';
-import { QuotaClient } from './clusters/quota-client.js';
 import { VotingCluster } from './clusters/voting-cluster.js';
 import type { Recording } from './core/recording.js';
 import { Simulation, type SimulationSettings, type Violation } from './core/simulation.js';
@@ -16,6 +15,7 @@ import { Guest } from './guest.js';
 import { LockClients } from './lock-clients.js';
 import { repeatedWrite, splitHistory } from './periods.js';
 import { drawPlan, type Plan, type SimulationOptions } from './plan.js';
+import { QuotaClient } from './quotas/client.js';
 import { ShardedCluster } from './shards/sharded-cluster.js';
 import { StoreClients } from './store-clients.js';
 

@@ -25,9 +25,9 @@ describe('a quota for a large prefix in a state file', function () {
       };
       await Promise.all(Array.from({ length: writerCount }, fill));
 
-      let isCounted = false;
-      const counting = synod('quota set large/ --keys 1000000').finally(() => (isCounted = true));
-      while (!isCounted) await clerk.transaction({ then: [nextPut()] });
+      const counted = new AbortController();
+      const counting = synod('quota set large/ --keys 1000000').finally(() => counted.abort());
+      while (!counted.signal.aborted) await clerk.transaction({ then: [nextPut()] });
       await counting;
       expect(writtenKeys - keyCount, 'writes during the count').to.be.above(20);
       expect(await synod('quota list')).to.include(` ${writtenKeys} of 1000000`);

@@ -11,7 +11,7 @@ import type { LogTimes } from './log-times.js';
 import type { PeerCounters } from './peer-counters.js';
 
 export interface EtcdMetricSources {
-  readonly replica: Pick<ServiceBackend, 'status' | 'view' | 'space' | 'group'>;
+  readonly replica: Pick<ServiceBackend, 'status' | 'view' | 'space' | 'group' | 'queue'>;
   readonly calls: CallCounters;
   readonly times: LogTimes;
   readonly watches: number | undefined;

@@ -11,8 +11,8 @@ import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import { leasedPrefix, storePrefix } from '../monitors/store-changes.js';
 import { movingPrefix, unitPrefix } from '../shards/monitor.js';
-import { ApiTransport, type ClientEnds } from './api-transport.js';
-import type { SimulatedCluster } from './cluster.js';
+import { ApiTransport, type ClientEnds } from '../clusters/api-transport.js';
+import type { SimulatedCluster } from '../clusters/cluster.js';
 
 /** With shards, it moves with the keys of the plain clients. */
 const ownPrefix = `${movingPrefix}kept/`;
@@ -79,7 +79,7 @@ export class QuotaClient {
     const random = this.#random;
     const lease = hasLease ? (await this.#call(leases.leaseGrant, { ID: 0n, TTL: 2n })).ID : 0n;
     const keys = new Set(
-      Array.from({ length: 1 + random.below(8) }, () => ownPrefix + random.below(keyCount)),
+      Array.from({ length: 1 + random.below(8) }, () => `${ownPrefix}${random.below(keyCount)}`),
     );
     const then = [...keys].map((key) =>
       random.below(6) === 0 ? { delete: key } : { put: key, value: 'x'.repeat(random.below(30)) },
