@@ -38,8 +38,11 @@ export class FrameReader {
     this.prefaceBytes = sender === 'client' ? 0 : preface.length;
   }
 
-  /** @throws ConnectionError */
-  push(chunk: Buffer): void {
+  /**
+   * Returns the number of bytes that it has used: all, unless `shouldStop` returns true after a frame.
+   * @throws ConnectionError
+   */
+  push(chunk: Buffer, shouldStop?: () => boolean): number {
     let offset = this.prefaceBytes < preface.length ? this.checkPreface(chunk) : 0;
     if (this.headerBytes > 0) offset = this.completeFrame(chunk, offset);
     while (chunk.length - offset >= frameHeaderBytes) {
@@ -48,8 +51,10 @@ export class FrameReader {
       if (end > chunk.length) break;
       this.handle(chunk, offset, chunk, start, end);
       offset = end;
+      if (shouldStop?.() === true) return offset;
     }
     if (offset < chunk.length) this.completeFrame(chunk, offset);
+    return chunk.length;
   }
 
   private checkPreface(chunk: Buffer): number {
