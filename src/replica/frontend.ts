@@ -27,7 +27,7 @@ import {
 import { LeaderWait, leaderWaitLimitMs } from './leader-wait.js';
 import { LeaseRenewals } from './lease-renewals.js';
 import type { Origin } from './origin.js';
-import { costOfWrite, keyCost } from './queue/cost.js';
+import { costOfWrite, keyCost, rangeCost } from './queue/cost.js';
 import type { Lane, Place } from './queue/lane.js';
 import { noCharges, type Charge } from './queue/write-rates.js';
 import type { ReadPath } from './replica-options.js';
@@ -71,6 +71,8 @@ interface Demand {
   readonly bytes: number;
   /** The request involves no other replica, so its time is no round trip. */
   readonly isLocal: boolean;
+  /** A scan follows in the same turn of the event loop. It keeps the place for that turn, which bounds the scans in one. */
+  readonly scans?: boolean;
   readonly charges?: readonly Charge[];
 }
 
@@ -149,11 +151,12 @@ export class KeyValueFrontend implements Frontend {
     return this.#leaseRenewals.isPending(id);
   }
 
-  read(isSerializable: boolean, origin: Origin): Promise<ReadView> {
+  read(isSerializable: boolean, origin: Origin, scans = false): Promise<ReadView> {
     // Without a leader, the places can be taken by reads that wait for an election.
     if (isSerializable && this.#options.hasLeader?.() === false) return this.#readAtOnce(origin);
     const barrier = () => (isSerializable ? Promise.resolve() : this.#log.readBarrier(origin.signal));
-    const demand = { lane: this.queue.reads, cost: keyCost, bytes: 0, isLocal: isSerializable };
+    const cost = scans ? rangeCost : keyCost;
+    const demand = { lane: this.queue.reads, cost, bytes: 0, isLocal: isSerializable, scans };
     return this.#inTurn(origin, demand, barrier, this.#options.view);
   }
 
@@ -192,7 +195,7 @@ export class KeyValueFrontend implements Frontend {
   /** @param respond returns undefined to run the request again, in the same turn of the queue */
   async #inTurn<Done, Response>(
     origin: Origin,
-    { lane, cost, bytes, isLocal, charges = noCharges }: Demand,
+    { lane, cost, bytes, isLocal, scans = false, charges = noCharges }: Demand,
     run: () => Promise<Done>,
     respond: (done: Done) => Response | undefined,
     isRetryable = lacksLeader,
@@ -216,7 +219,7 @@ export class KeyValueFrontend implements Frontend {
       } catch (error) {
         failure = error;
       } finally {
-        if (place !== undefined) lane.end(place, response !== undefined && !isLocal);
+        if (place !== undefined) this.#leave(place, response !== undefined && !isLocal, scans);
         for (const held of charged) held.lane.end(held, response !== undefined);
       }
       endMs ??= this.#options.clock.now() + leaderWaitLimitMs;
@@ -225,6 +228,11 @@ export class KeyValueFrontend implements Frontend {
       const leaderWait = lane === this.queue.renewals ? this.#renewalsLeaderWait : this.#leaderWait;
       if (!mayWait || !(await leaderWait.wait(bytes, endMs, origin))) throw logCallError(failure);
     }
+  }
+
+  #leave(place: Place, isSample: boolean, scans: boolean): void {
+    if (scans) this.#options.clock.timer(0, () => place.lane.end(place, isSample));
+    else place.lane.end(place, isSample);
   }
 
   #propose(proposal: Proposal, signal: CancelSignal, outcomeWaitMs: number): Promise<Result> {

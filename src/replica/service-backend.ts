@@ -58,8 +58,11 @@ export type Proposal =
 export interface Frontend {
   /** Resolves with the result of the command once this replica has applied it. */
   propose(proposal: Proposal, origin: Origin): Promise<Result>;
-  /** Resolves when the local store contains every write that was acknowledged before, or at once for a serializable read. */
-  read(isSerializable: boolean, origin: Origin): Promise<ReadView>;
+  /**
+   * Resolves when the local store contains every write that was acknowledged before, or at once for a serializable read.
+   * @param scans whether the caller will read a range
+   */
+  read(isSerializable: boolean, origin: Origin, scans?: boolean): Promise<ReadView>;
   /** Reads a text of `KVService`, which every engine and state version has, also through the log. */
   get(operation: GetOperation, origin: Origin): Promise<Result>;
 }

@@ -15,6 +15,7 @@ import { peerMessageMutants } from './peer-messages.js';
 import { primaryBackupMutants } from './primary-backup.js';
 import { quotaMutants } from './quotas.js';
 import { readMutants } from './reads.js';
+import { requestQueueMutants } from './request-queue.js';
 import { shardMutants } from './shards.js';
 import { stateFileMutants } from './state-file.js';
 import { upgradeMutants } from './upgrades.js';
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...stateFileMutants,
   ...largeStoreMutants,
   ...neighbourMutants,
+  ...requestQueueMutants,
   ...apiMutants,
   ...upgradeMutants,
   ...membershipMutants,

@@ -32,7 +32,8 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
     case 'read': {
       const key = onlyKeyOf(task);
       const loading = key === undefined ? undefined : replica.view().prefetch(key);
-      const read = (): Promise<ReadView> => frontend.read(task.isSerializable, call);
+      const read = (): Promise<ReadView> =>
+        frontend.read(task.isSerializable, call, attempt.turn !== undefined);
       return (loading?.then(read) ?? read()).then((view) => {
         checkAgain(attempt);
         view.memory = attempt.memory;

@@ -6,6 +6,9 @@ import type { SessionOperation } from '../../state/operation.js';
 /** Cost is measured in bytes. A key takes about as long as this many. */
 export const keyCost = 1024;
 
+/** Stands for a page. A longer list also takes a turn among the lists. */
+export const rangeCost = 16 * keyCost;
+
 /** The estimate reads the store, so it stops at a cost that fills a usual window. */
 const estimateLimits = { items: 512, bytes: 4 * 2 ** 20, pauseMs: 0 };
 

@@ -3,7 +3,7 @@ import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { internalCall } from '../../../src/api/call/call.js';
 import { taskRunner } from '../../../src/api/call/pipeline.js';
 import { changeTask, unchanged } from '../../../src/api/call/task.js';
-import { put, remove } from '../../api/etcd/etcd-client.js';
+import { put, range, remove } from '../../api/etcd/etcd-client.js';
 import { execute } from '../../support/execute.js';
 import { contextOf, textOf } from './etcd-api.js';
 import { FloodedCluster } from './floods.js';
@@ -26,6 +26,19 @@ describe('A quiet client with links of 8 MB/s', () => {
       expect(await timeOf(cluster, cluster.put(follower, 'quiet', short))).to.be.below(300);
       expect(cluster.replica(follower).queue.counts()[0]).to.include({ cause: 'writes', rejected: 0 });
     });
+
+  it('waits for few of the pages of another', async () => {
+    const cluster = await FloodedCluster.of('omnipaxos', 1, 8e6);
+    const flood = contextOf();
+    let pages = 0;
+    for (let count = 0; count < 500; count += 1)
+      void cluster
+        .api(1)
+        .call(KVService.range, range('a', 'b'), flood)
+        .then(() => (pages += 1));
+    const quiet = cluster.api(1).call(KVService.range, range('a', 'b'), contextOf());
+    expect(await cluster.run(quiet.then(() => pages))).to.be.below(100);
+  });
 
   it('gets an early error without a majority, although the writes of another hold all places', async () => {
     const cluster = await FloodedCluster.of('omnipaxos', 1, 8e6);

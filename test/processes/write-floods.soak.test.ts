@@ -1,0 +1,65 @@
+import { readFileSync } from 'node:fs';
+import { expect } from 'chai';
+import { Clerk } from '../../src/index.js';
+import { EtcdClient, put } from '../api/etcd/etcd-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { flaggedCluster, type FlaggedCluster } from './flagged-cluster.js';
+
+describe('floods of writes at a replica with a heap of 256 MiB', function () {
+  this.timeout(5 * hangLimitMs);
+  let cluster: FlaggedCluster;
+  let peakKibibytes = 0;
+  let sampler: NodeJS.Timeout;
+
+  /** Returns the errors. */
+  async function flood(connections: number, count: number, valueBytes: number): Promise<string[]> {
+    const value = Buffer.alloc(valueBytes, 'v');
+    const clients = Array.from({ length: connections }, () => new EtcdClient(cluster.addresses[0]!));
+    const outcomes = await Promise.allSettled(
+      Array.from({ length: count }, (_, index) =>
+        clients[index % connections]!.put(put(`key/${index % 16}`, '', { value })),
+      ),
+    );
+    for (const client of clients) client.close();
+    return outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [String(outcome.reason)] : []));
+  }
+
+  before(async () => {
+    cluster = await flaggedCluster([], { NODE_OPTIONS: '--max-old-space-size=256' });
+    await cluster.start();
+    sampler = setInterval(() => {
+      const status = readFileSync(`/proc/${cluster.pidOf(1)}/status`, 'utf8');
+      peakKibibytes = Math.max(peakKibibytes, Number(/RssAnon:\s+(\d+)/.exec(status)?.[1] ?? Infinity));
+    }, 100);
+  });
+  afterEach(() => {
+    expect(peakKibibytes).to.be.below(512 * 1024);
+  });
+  after(async () => {
+    clearInterval(sampler);
+    await cluster.close();
+  });
+
+  it('slow one connection down, and reject nothing', async () => {
+    expect(await flood(1, 1000, 50_000)).to.deep.equal([]);
+  });
+
+  it('slow the stream of a clerk down', async () => {
+    const clerk = new Clerk({ endpoints: cluster.addresses, timeoutMs: hangLimitMs });
+    const value = 'v'.repeat(50_000);
+    const puts = Array.from({ length: 1000 }, (_, index) => clerk.put(`key/${index % 16}`, value));
+    await Promise.all(puts).finally(() => clerk.close());
+  });
+
+  it('from many connections leave room for a quiet client', async () => {
+    const flooded = flood(32, 400, 1_000_000);
+    for (let count = 0; count < 30; count += 1) await cluster.client(1).put(put('quiet', 'v'.repeat(4096)));
+    for (const error of await flooded)
+      expect(error).to.match(/too many requests|too much incomplete|DEADLINE_EXCEEDED/);
+  });
+
+  it('fail within that memory without a leader', async () => {
+    await cluster.kill([2, 3]);
+    expect(await flood(8, 400, 1_000_000)).to.have.lengthOf(400);
+  });
+});
