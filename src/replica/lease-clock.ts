@@ -11,19 +11,20 @@ export interface LeaseClockOptions {
 /** The latest time without an outage, as a replica reports it. */
 export interface Uptime {
   readonly lengthMs: number;
-  /** Time since the probe that ended the measurement. */
+  /** Time since the sign that ended the measurement. */
   readonly endedMsAgo: number;
 }
 
 const probeIntervalMs = 100;
-/** The clock runs this long after a successful probe, so ordinary delays do not slow it down. */
+/** The clock runs this long after a sign that the cluster serves, so ordinary delays do not slow it down. */
 const probeValidMs = 400;
-/** A longer time without a successful probe is an outage. */
+/** A longer time without such a sign is an outage. */
 const outageMs = 1000;
 
 /**
  * Measures the time in which renewals can be processed. It never runs faster than the clock of the process. The probe is a read
- * barrier, which writes nothing, and fails whether the majority, the leader or this process is missing.
+ * barrier, which writes nothing, and fails whether the majority, the leader or this process is missing. Behind large writes a
+ * probe can take as long as an outage, so an applied write also counts as a sign that the cluster serves.
  */
 export class LeaseClock {
   readonly #options: LeaseClockOptions;
@@ -32,8 +33,10 @@ export class LeaseClock {
   readonly #closing = new AbortController();
   /** Is set from `start` until a probe is due and there are no leases. */
   #timer: Timer | undefined;
-  /** The last successful probe: its beginning and end on the clock of the process, and its end on this clock. */
-  #probe = { beganMs: -Infinity, endedMs: -Infinity, countedMs: 0 };
+  /** The last successful probe: its beginning on the clock of the process, and its end on this clock. */
+  #probe = { beganMs: -Infinity, countedMs: 0 };
+  /** The last sign that the cluster serves, on the clock of the process and on this clock. */
+  #sign = { endedMs: -Infinity, countedMs: 0 };
   /** The log after the last barrier. */
   #slots = { applied: -1, last: -1 };
   /** When the cluster is last known to have served, on the clock of the process. */
@@ -58,12 +61,26 @@ export class LeaseClock {
     this.#timer?.cancel();
   }
 
+  /** Keeps the clock running while a probe waits. Only a probe ends an outage, because a write can have been committed before that. */
+  onApplied(): void {
+    if (this.#timer === undefined) return;
+    const nowMs = this.#options.clock.now();
+    const silentMs = nowMs - this.#sign.endedMs;
+    if (silentMs > probeIntervalMs && silentMs <= outageMs && this.#options.isServing())
+      this.#noteSign(nowMs);
+  }
+
+  #noteSign(endedMs: number): void {
+    this.#sign = { endedMs, countedMs: this.#at(endedMs) };
+    this.#noteUptime(0, endedMs, endedMs);
+  }
+
   now(): number {
     return this.#at(this.#options.clock.now());
   }
 
   #at(processMs: number): number {
-    const { endedMs, countedMs } = this.#probe;
+    const { endedMs, countedMs } = this.#sign;
     return countedMs + Math.min(processMs - endedMs, probeValidMs);
   }
 
@@ -82,11 +99,11 @@ export class LeaseClock {
     return this.#options.clock.now() - this.#lastUpMs > outageMs ? this.now() : this.#upSinceMs;
   }
 
-  /** Undefined unless a recent probe has succeeded. */
+  /** Undefined without a recent sign that the cluster serves. */
   uptime(): Uptime | undefined {
-    const endedMsAgo = Math.ceil(this.#options.clock.now() - this.#probe.endedMs);
+    const endedMsAgo = Math.ceil(this.#options.clock.now() - this.#sign.endedMs);
     if (endedMsAgo > probeValidMs) return undefined;
-    return { lengthMs: Math.max(0, Math.floor(this.probedMs - this.#upSinceMs)), endedMsAgo };
+    return { lengthMs: Math.max(0, Math.floor(this.#sign.countedMs - this.#upSinceMs)), endedMsAgo };
   }
 
   /**
@@ -119,9 +136,8 @@ export class LeaseClock {
     const { clock } = this.#options;
     const beganMs = clock.now();
     if (await this.#canRenew()) {
-      const endedMs = clock.now();
-      this.#probe = { beganMs, endedMs, countedMs: this.#at(endedMs) };
-      this.#noteUptime(0, endedMs, endedMs);
+      this.#noteSign(clock.now());
+      this.#probe = { beganMs, countedMs: this.#sign.countedMs };
       this.#onProbed();
     }
     this.#probeAfter(Math.max(0, beganMs + probeIntervalMs - clock.now()));

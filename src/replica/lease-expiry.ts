@@ -101,7 +101,10 @@ export class LeaseExpiry {
   }
 
   start(): void {
-    this.#options.stateChanged.add(() => this.#follow());
+    this.#options.stateChanged.add(() => {
+      this.#follow();
+      this.#leaseClock.onApplied();
+    });
     this.#follow();
   }
 

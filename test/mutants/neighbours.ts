@@ -15,6 +15,8 @@ const ofRenewals = breaking(
   'A lease lasts while a renewal waits at a replica with a majority, and for one TTL after its commit',
   'sim/timing/pending-renewals',
 );
+const ofFloods = breaking('A renewal does not wait behind a flood of writes', 'sim/timing/flooded-leases');
+const ofExpiry = breaking('A lease that nobody renews expires, also under a flood', 'replica/lease-expiry');
 const ofWatches = breaking('The watches of a stream take turns', 'api/etcd/watch-turns');
 const ofOwners = breaking(
   'R8: no user ends the sessions or request ids of a user that holds fewer',
@@ -37,6 +39,19 @@ export const neighbourMutants: readonly Mutant[] = [
     '(await batch.renewed).has(id)',
     'true',
   ),
+  ofFloods(
+    'renewal-queued-with-writes',
+    'replica/frontend.js',
+    '? this.queue.renewals',
+    '? this.queue.writes',
+  ),
+  ofFloods(
+    'flood-admitted-to-the-log',
+    'replica/request-queue.js',
+    'new Window(leastWritesCost, leader)',
+    '{ limit: Infinity }',
+  ),
+  ofExpiry('slow-probe-taken-for-outage', 'replica/lease-expiry.js', 'this.#leaseClock.onApplied();', ''),
   ofWatches('short-event-waits-for-history', 'api/etcd/watch.js', 'lightShare = 1 / 16', 'lightShare = 0'),
   ofWatches('watch-keeps-its-turn', 'api/etcd/watch-turns.js', 'this.#served.add(watch);', ''),
   ofOwners('session-open-to-all-users', 'state/owner.js', 'client === owner', 'true'),

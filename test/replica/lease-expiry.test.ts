@@ -21,6 +21,7 @@ class Replica {
   precedence = 0;
   isServing = true;
   canPropose = true;
+  barrierMs = 0;
   hasPendingRenewal = false;
   /** What the lease clock sees of the log. */
   readonly probed = { barriers: 0, applied: 0, lastSlot: 0, readBarrier: () => this.#barrier() };
@@ -47,7 +48,7 @@ class Replica {
 
   #barrier(): Promise<void> {
     this.probed.barriers += 1;
-    return Promise.resolve();
+    return this.barrierMs === 0 ? Promise.resolve() : this.clock.sleep(this.barrierMs);
   }
 
   get versions(): VersionedStore {
@@ -136,6 +137,16 @@ describe('LeaseExpiry', () => {
     expect(replica.expiry.remainingMs('7')).to.equal(undefined);
     await replica.pass(100);
     expect(replica.clock.waiting).to.equal(0);
+  });
+
+  it('ends a lease although each probe waits behind writes for longer than an outage', async () => {
+    await replica.pass(100);
+    replica.barrierMs = 1300;
+    while (replica.hasLease && replica.clock.now() < 20_000) {
+      log.push({ kind: 'get', key: 'k' });
+      await replica.pass(300);
+    }
+    expect(replica.clock.now()).to.be.within(5000, 5000 + replica.barrierMs);
   });
 
   it('does not end a lease while a renewal is pending, and ends it soon if that is lost', async () => {

@@ -18,7 +18,7 @@ export interface KeptLease {
   readonly errors: string[];
 }
 
-/** A cluster with the production limits of its log, whose clients call the etcd API of a replica directly. */
+/** A cluster with links of limited bandwidth, whose clients call the etcd API of a replica directly. */
 export class FloodedCluster extends SimulatedCluster {
   /** Successful requests of all floods. */
   completedRequests = 0;
