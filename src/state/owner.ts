@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 
-/** Whom a session or a request id belongs to. It is a hash of the user's name, so records have the same size for all names. */
+/** The user of a session or a request id. It is a hash of the user's name, so records have the same size for all names. */
 export type Owner = number;
 
 /** Of what was created without authentication, or before state version 15. */

@@ -19,7 +19,7 @@ export interface RecordedRequest {
   /** The start of a key of the write, with which the request moves (S12). From state version 9 on. */
   readonly key?: string | undefined;
   readonly isImported?: boolean | undefined;
-  /** Decides only which request is evicted. A retry finds the request whoever sends it. */
+  /** Decides only which request is evicted. A retry finds the request even if another user sends it. */
   readonly owner?: Owner;
 }
 

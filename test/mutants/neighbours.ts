@@ -16,7 +16,7 @@ const ofRenewals = breaking(
   'sim/timing/pending-renewals',
 );
 const ofFloods = breaking('A renewal does not wait behind a flood of writes', 'sim/timing/flooded-leases');
-const ofExpiry = breaking('A lease that nobody renews expires, also under a flood', 'replica/lease-expiry');
+const ofExpiry = breaking('A lease that is not renewed expires, also under a flood', 'replica/lease-expiry');
 const ofWatches = breaking('The watches of a stream take turns', 'api/etcd/watch-turns');
 const ofOwners = breaking(
   'R8: no user ends the sessions or request ids of a user that holds fewer',

@@ -100,7 +100,7 @@ export class Network {
     return () => change(-1);
   }
 
-  /** Limits one direction of a link. All its messages wait in one queue, whatever their connection. */
+  /** Limits one direction of a link. The messages of all its connections wait in one queue. */
   limitBandwidth(from: string, to: string, bytesPerSecond: number): void {
     const bandwidths = this.#bandwidths.get(from) ?? new Map<string, Bandwidth>();
     bandwidths.set(to, new Bandwidth(bytesPerSecond));
