@@ -75,7 +75,7 @@ export class QuotaClient {
     return this.#putSome(draw < 13);
   }
 
-  async #putSome(hasLease: boolean): Promise<unknown> {
+  async #putSome(hasLease: boolean): Promise<void> {
     const random = this.#random;
     const lease = hasLease ? (await this.#call(leases.leaseGrant, { ID: 0n, TTL: 2n })).ID : 0n;
     const keys = new Set(
@@ -87,7 +87,9 @@ export class QuotaClient {
     const transaction = transactionToWire({ then });
     for (const { request } of transaction.success)
       if (request?.$case === 'requestPut') request.value.lease = lease;
-    return this.#call(keyValues.txn, transaction);
+    await this.#call(keyValues.txn, transaction);
+    // Most keys are overwritten or deleted before their lease expires.
+    if (hasLease && random.below(2) === 0) await this.#call(leases.leaseRevoke, { ID: lease });
   }
 
   #call<Request, Response>(stub: Stub<Request, Response>, request: NoInfer<Request>): Promise<Response> {
