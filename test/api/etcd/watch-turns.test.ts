@@ -14,7 +14,11 @@ describe('The watches of one stream', () => {
   /** Takes one response at a time, so that the stream stays full. */
   function readSlowly(): WatchResponse[] {
     const responses: WatchResponse[] = [];
-    for (store.settle(); client.waiting > 0; store.settle()) responses.push(...client.take(1));
+    store.settle();
+    while (client.waiting > 0) {
+      responses.push(...client.take(1));
+      store.settle();
+    }
     return responses.filter(({ events }) => events.length > 0);
   }
 
