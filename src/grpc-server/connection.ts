@@ -135,7 +135,7 @@ export class Connection implements StreamHost {
   private announceWindow(): void {
     const window = this.uploads.isNarrow ? narrowWindowBytes : streamWindow;
     this.writer.frame(frameType.settings, 0, 0, encodeSettings([[setting.initialWindowSize, window]]));
-    for (const stream of this.streams.values()) if (!stream.isUpload) stream.widen();
+    for (const stream of this.streams.values()) if (!stream.isUpload()) stream.widen();
   }
 
   /** The client has made no call yet. */
@@ -304,7 +304,7 @@ export class Connection implements StreamHost {
     stream.isRemoteEnded = endsStream;
     stream.start();
     if (endsStream) endRequest(stream);
-    else if (!stream.isUpload) stream.widen();
+    else if (!stream.isUpload()) stream.widen();
   }
 
   private receiveTrailers(

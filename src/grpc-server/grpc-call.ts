@@ -126,7 +126,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     return this.host.uploads;
   }
 
-  override get isUpload(): boolean {
+  override isUpload(): boolean {
     return this.head.handler.request === 'single' && this.message === undefined;
   }
 
@@ -201,7 +201,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     const offset = this.read(chunk, start, end);
     if (offset < end && !this.isFinished) this.hold(chunk, offset, end);
     else this.countHeldBytes();
-    if (!this.isUpload || this.isFinished || this.reader?.isBetweenMessages !== false) return;
+    if (!this.isUpload() || this.isFinished || this.reader?.isBetweenMessages !== false) return;
     const { expectedBytes } = this.reader;
     if (messagePrefixBytes + expectedBytes > narrowWindowBytes) this.uploads?.add(this, expectedBytes);
     // Padding counts against the window too.

@@ -92,7 +92,7 @@ export abstract class Stream implements QueuedStream {
   }
 
   /** Whether `Uploads` decides when the stream is widened. */
-  get isUpload(): boolean {
+  isUpload(): boolean {
     return false;
   }
 

@@ -89,7 +89,7 @@ export const apiMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'api/call/identify.js',
-        find: "call.method.permission === 'admin' ? 'admin' : 'user'",
+        find: "permission === 'admin' ? 'admin' : 'user'",
         replace: "'user'",
       },
     ],

@@ -74,7 +74,14 @@ export class OmnipaxosPeer {
   readonly core: Readonly<
     Pick<
       OmnipaxosCore,
-      'phase' | 'log' | 'epoch' | 'election' | 'hasLeader' | 'submissionBallot' | 'isConnected'
+      | 'phase'
+      | 'log'
+      | 'epoch'
+      | 'election'
+      | 'hasLeader'
+      | 'submissionBallot'
+      | 'hasAnswered'
+      | 'isConnected'
     >
   >;
   readonly #core: OmnipaxosCore;

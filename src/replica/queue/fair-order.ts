@@ -1,6 +1,6 @@
 /**
  * Deficit round robin on two levels: users take turns, and within a user its connections do. Each turn adds the same credit, and a
- * request leaves when the credit covers its cost. So all get the same share of the cost, whatever the number and size of their requests.
+ * request leaves when the credit covers its cost. So all get the same share of the cost, regardless of the number and size of their requests.
  */
 
 /** The credit of one turn. */
