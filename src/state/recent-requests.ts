@@ -169,8 +169,15 @@ export class RecentRequests {
     return this.#own.requests.get(id) ?? this.#imported.requests.get(id);
   }
 
+  /** The newest request must stay, because a replica that loads a snapshot derives `#next` from it (R13). */
+  #ownerToEvict({ shares }: Queue, measure: Measure): Owner | undefined {
+    const owner = shares.largest(measure);
+    const hasOnlyNewest = owner !== undefined && shares.oldestOf(owner)?.reply.sequence === this.#next - 1;
+    return hasOnlyNewest ? shares.largest(measure, owner) : owner;
+  }
+
   #evict(queue: Queue, measure: Measure): void {
-    const owner = queue.shares.largest(measure);
+    const owner = this.#ownerToEvict(queue, measure);
     // An iterator that stands still would keep every table that its map has outgrown.
     queue.cursor = owner === undefined ? (queue.cursor ?? queue.requests.values()) : undefined;
     const oldest = owner === undefined ? queue.cursor?.next().value : queue.shares.oldestOf(owner);

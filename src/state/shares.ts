@@ -54,10 +54,11 @@ export class Shares<Item> {
   }
 
   /** The owner to evict from; undefined if the oldest item of the whole table is to go. Of equal shares, the lowest owner is chosen. */
-  largest(measure: Measure): Owner | undefined {
+  largest(measure: Measure, spared?: Owner): Owner | undefined {
     if (this.#shares.size === 1) return undefined;
     let largest: Share<Item> | undefined;
     for (const share of this.#large) {
+      if (share.owner === spared) continue;
       const order =
         largest === undefined ? 1 : share[measure] - largest[measure] || largest.owner - share.owner;
       if (order > 0 && this.#isLarge(share, measure)) largest = share;

@@ -150,6 +150,18 @@ describe('The owner of a request id', () => {
     expect([countOf('alice'), countOf('bob')]).to.deep.equal([10, 2]);
   });
 
+  it('keeps the newest one, after which a replica that loads a snapshot numbers the next', () => {
+    record('alice', 1);
+    record('bob', 2, 'x'.repeat(2 ** 19));
+    record('carol', 1, 'x'.repeat(1.5 * 2 ** 20));
+    requests.trim(2.25 * 2 ** 20);
+    const loaded = new RecentRequests(limit);
+    for (const request of requests.view().requests) loaded.add(request);
+    for (const table of [requests, loaded]) table.record('next', noIdentity, { kind: 'put' });
+    expect(loaded.view().sum).to.deep.equal(requests.view().sum);
+    expect(['alice', 'bob', 'carol'].map(countOf)).to.deep.equal([1, 1, 1]);
+  });
+
   it('gets a sixteenth of the table, however many users have left theirs', () => {
     for (let user = 0; user < limit; user += 1) record(`deleted ${user}`, 1);
     record('alice', 100);
