@@ -7,6 +7,7 @@ import type { HistoryName } from '../state/history-id.js';
 import type { RequestLimits } from '../state/limits.js';
 import type { LeaseCommand } from '../state/operation.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
+import { readBytes } from '../state/mvcc/work.js';
 import { ReadView } from '../state/read-view.js';
 import { MemoryBudget } from '../state/request-memory.js';
 import { keepResponseHistory, type ResponseHistory } from '../state/response-history.js';
@@ -190,6 +191,7 @@ export class Replica<Opened extends Engine = Engine> {
       quotas: {
         table: () => state.administration.quotas,
         writtenBytes: (prefix) => state.meter.activityOf(prefix).writtenBytes,
+        valueBytes: (key) => readBytes('', state.versions?.get(key), true),
       },
       spareHeapBytes: spareHeapBytes(settings),
       leader: () => this.engine.leader?.replica,

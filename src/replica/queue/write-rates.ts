@@ -6,7 +6,6 @@ import { toBinaryString } from '../../runtime/bytes.js';
 import type { Clock } from '../../runtime/clock.js';
 import { keyOf, type EncodedStoreOperation, type EncodedWrite } from '../../state/codec/encoded-write.js';
 import type { Transaction, TransactionOperation } from '../../state/mvcc/transaction.js';
-import { writtenBytes } from '../../state/mvcc/work.js';
 import type { SessionOperation } from '../../state/operation.js';
 import { itemOfKey, type QuotaTable } from '../../state/quotas/table.js';
 import { Lane, type Capacity } from './lane.js';
@@ -24,6 +23,8 @@ export interface RateSource {
   readonly table: () => QuotaTable | undefined;
   /** Counts the bytes that applied writes have added under the prefix of a quota. */
   readonly writtenBytes: (prefix: string) => number;
+  /** The size of a key's present value, which an append or a put without a value copies into the history. */
+  readonly valueBytes: (key: string) => number;
 }
 
 /**
@@ -124,8 +125,11 @@ export class WriteRates {
     const prefixes = this.prefixes();
     if (prefixes.length === 0) return noCharges;
     if (isText(write)) {
-      const rated = itemOfKey(prefixes, toBinaryString(keyOf(write)));
-      return rated === undefined ? noCharges : [{ lane: rated.lane, cost: write.fields.length }];
+      const key = toBinaryString(keyOf(write));
+      const rated = itemOfKey(prefixes, key);
+      if (rated === undefined) return noCharges;
+      const keptBytes = write.kind === 'append' ? this.#valueBytes(key) : 0;
+      return [{ lane: rated.lane, cost: write.fields.length + keptBytes }];
     }
     if (operation?.kind !== 'transaction') return noCharges;
     return [...this.#bytesOf(operation.transaction)]
@@ -143,14 +147,21 @@ export class WriteRates {
 
   #bytesOfBranch(branch: readonly TransactionOperation[]): Map<RatedPrefix, number> {
     const found = new Map<RatedPrefix, number>();
-    const add = (bytes: number, rated: RatedPrefix | undefined): void => {
-      if (rated !== undefined) found.set(rated, (found.get(rated) ?? 0) + bytes);
+    const add = (bytes: number, rated: RatedPrefix): void => {
+      found.set(rated, (found.get(rated) ?? 0) + bytes);
     };
     for (const operation of branch) {
-      if (operation.kind === 'put') add(writtenBytes(operation), itemOfKey(this.#prefixes, operation.key));
-      else if (operation.kind === 'transaction') this.#bytesOf(operation.transaction).forEach(add);
+      if (operation.kind === 'transaction') this.#bytesOf(operation.transaction).forEach(add);
+      if (operation.kind !== 'put') continue;
+      const { key, value } = operation;
+      const rated = itemOfKey(this.#prefixes, key);
+      if (rated !== undefined) add(key.length + (value?.length ?? this.#valueBytes(key)), rated);
     }
     return found;
+  }
+
+  #valueBytes(key: string): number {
+    return this.source?.valueBytes(key) ?? 0;
   }
 
   #create(prefix: string): RatedPrefix {

@@ -81,6 +81,25 @@ describe('The write rate of a prefix', () => {
     expect(cluster.replica(1).queue.heldBack()[0]).to.include({ prefix: '/flood/', connection });
   });
 
+  const copyingWrites: Record<string, (cluster: FloodedCluster) => Promise<unknown>> = {
+    'an append': (cluster) =>
+      execute(cluster.replica(1), {
+        kind: 'operation',
+        operation: { kind: 'append', key: '/flood/a', value: 'v' },
+        session: undefined,
+      }),
+    'a put with ignore_value': (cluster) =>
+      cluster.api(1).call(KVService.put, put('/flood/a', '', { ignoreValue: true }), contextOf()),
+  };
+  for (const [name, write] of Object.entries(copyingWrites))
+    it(`counts the value that ${name} copies into the history`, async () => {
+      const cluster = await FloodedCluster.of('omnipaxos', 1, 1e9);
+      await cluster.run(cluster.put(1, '/flood/a', Buffer.alloc(10_000)));
+      await setRate(cluster, 10_000);
+      await cluster.run(Promise.allSettled(Array.from({ length: 100 }, () => write(cluster))));
+      expect(cluster.replica(1).view().get('/flood/a')?.version).to.be.within(2, 7);
+    });
+
   it('admits a write far above it, and then rejects writes of both APIs until it is lifted', async () => {
     const cluster = await FloodedCluster.of('omnipaxos', 1, 1e9);
     await setRate(cluster, 1000);
