@@ -7,6 +7,7 @@ import type { User } from '../access/policy.js';
 import type { KeysOfLease, Rights } from '../access/rights.js';
 import { barrier, rightsOf, type Call, type CalledReplica } from './call.js';
 import { closedForImport, GroupUnavailable } from './errors.js';
+import { checkUnreservedId } from './session-request-id.js';
 import type { Attempt, OtherGroups, Task, TaskStep } from './task.js';
 
 /**
@@ -70,6 +71,7 @@ function permit<Response>(attempt: Attempt<Response>): void {
   const rights = rightsOf(attempt.call);
   attempt.user = rights && checkTask(rights, attempt);
   if (attempt.user !== undefined) attempt.call.user = attempt.user.name;
+  if (rights !== undefined) checkUnreservedId(attempt.call);
   attempt.fence = administration.fence;
 }
 

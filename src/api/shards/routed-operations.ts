@@ -8,6 +8,7 @@ import { clientId, type GetOperation, type Result, type SessionRequest } from '.
 import { ownerOf } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import type { Call } from '../call/call.js';
+import { requestIdOfSession } from '../call/session-request-id.js';
 import { textTask, type TaskRunner, type TextRequest } from '../call/task.js';
 import { NotHere } from './placement.js';
 import { holdOfRead, relayResult } from './relay.js';
@@ -78,8 +79,7 @@ export class RoutedOperations {
         if (!(error instanceof NotHere)) throw error;
       }
     }
-    const requestId =
-      call.requestId ?? (session && `session ${home} ${session.clientId} ${session.sequence}`);
+    const requestId = call.requestId ?? (session && requestIdOfSession(home, session));
     const attempts = {
       here: (): Promise<Result> =>
         tasks.run(textTask({ ...request, session: undefined }), { ...call, requestId }),

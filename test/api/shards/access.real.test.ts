@@ -102,7 +102,12 @@ describe('access to a cluster with shards', () => {
         expect(await failure(shop(texts.closeSession, { clientId }))).to.include('not issued to this user');
         expect(await failure(shop(texts.append, append))).to.include('not issued to this user');
       }
+      const forged = groups.owned(
+        new EtcdClient(first, { token, [requestIdKey]: `session 1 ${clientId} 1` }),
+      );
+      const refusal = await forged.unary(KVService.put)(put('shop/2', '')).catch(String);
       await root(texts.append, append);
+      expect(refusal).to.include('reserved');
       const named = groups.owned(new EtcdClient(first, { token, [requestIdKey]: 'once' }));
       await named.unary(KVService.put)(put('shop/2', ''));
       await root(AuthService.authDisable, {});
