@@ -222,6 +222,9 @@ export class KeyValueFrontend implements Frontend {
         if (place !== undefined) this.#leave(place, response !== undefined && !isLocal, scans);
         for (const held of charged) held.lane.end(held, response !== undefined);
       }
+      // The leader was lost during the wait for a place, but this request needs none.
+      if (isLocal && lacksLeader(failure)) response = respond(await run());
+      if (response !== undefined) return response;
       endMs ??= this.#options.clock.now() + leaderWaitLimitMs;
       const mayWait =
         origin.waitsForLeader === true && isRetryable(failure) && !this.#options.closing.aborted;
