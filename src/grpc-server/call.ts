@@ -54,7 +54,7 @@ export interface ServerCall {
   /** The socket of the connection, for example to read the certificate of the client. Read and write nothing. */
   readonly socket: Duplex;
   readonly flow: FlowControl;
-  /** Slows down the long unary requests of the connection that have not arrived yet. Absent if the transport cannot. */
+  /** Slows down the long unary requests of the connection that have not arrived yet. Present only if this request was one of them. */
   readonly uploads?: Pick<FlowControl, 'pause' | 'resume'> | undefined;
   readonly timeLimit?: TimeLimit | undefined;
   /**

@@ -78,6 +78,7 @@ const smallPartBytes = 256;
 
 /** One call of gRPC, on a stream of HTTP/2. */
 export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
+  uploads: Uploads | undefined;
   onCancel: (() => void) | undefined;
   private areHeadersSent = false;
   private reader: MessageReader | undefined;
@@ -120,10 +121,6 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
 
   get flow(): FlowControl {
     return this;
-  }
-
-  get uploads(): Uploads | undefined {
-    return this.host.uploads;
   }
 
   override isUpload(): boolean {
@@ -203,9 +200,13 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     else this.countHeldBytes();
     if (!this.isUpload() || this.isFinished || this.reader?.isBetweenMessages !== false) return;
     const { expectedBytes } = this.reader;
-    if (messagePrefixBytes + expectedBytes > narrowWindowBytes) this.uploads?.add(this, expectedBytes);
-    // Padding counts against the window too.
-    else if (expectedBytes > 0) this.widen();
+    if (messagePrefixBytes + expectedBytes > narrowWindowBytes) {
+      this.uploads = this.host.uploads;
+      this.uploads?.add(this, expectedBytes);
+    } else if (expectedBytes > 0) {
+      // Padding counts against the window too.
+      this.widen();
+    }
   }
 
   /** Delivers messages until the call is paused. Returns the offset behind what was read. */
@@ -310,7 +311,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
         if (this.heldBytes > 0) this.countHeldBytes();
         handler.handle(message, this);
         // The handler may just have paused the next ones.
-        if (this.reader !== undefined) this.uploads?.delete(this);
+        this.uploads?.delete(this);
       }
     } catch (error) {
       this.fail(error);
@@ -486,7 +487,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   protected onEnded(): void {
     if (this.startMs !== undefined) this.head.handler.observer?.onEnd(this.code, this.startMs, this);
     if (this.deadline !== undefined) this.options.deadlines.remove(this, this.deadline);
-    if (this.reader !== undefined) this.uploads?.delete(this);
+    this.uploads?.delete(this);
     if (this.heldBytes > 0) this.options.heldRequests.delete(this);
     this.host.requestBytes -= this.heldBytes;
     this.heldBytes = 0;

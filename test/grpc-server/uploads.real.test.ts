@@ -15,7 +15,7 @@ describe('the long requests of a connection', () => {
     grpc.add('/t/Unary', {
       request: 'single',
       handle: (message, call) => {
-        ({ uploads } = call);
+        uploads ??= call.uploads;
         longCount += Number(message.length === 50_000);
         call.reply(Buffer.alloc(0));
       },
@@ -38,6 +38,8 @@ describe('the long requests of a connection', () => {
     try {
       const earlier = open('Stream');
       await send(open('Unary'), 1);
+      expect(uploads === undefined, 'a short request must not pause the long ones').to.equal(true);
+      await send(open('Unary'), 20_000);
       uploads!.pause();
       const first = send(open('Unary'), 40_000);
       await once(session, 'remoteSettings');

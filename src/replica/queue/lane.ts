@@ -15,6 +15,8 @@ const pauseBytes = 2 * 2 ** 20;
 
 /** Late requests are rejected while more than this many wait. */
 const crowdRequests = 1024;
+/** The same for clients of etcd, which do not retry a rejected request. etcd serves a burst of this size. */
+const patientCrowdRequests = 8192;
 /** Late requests that are rejected for each one that has ended: clients may retry at once, and responses must keep most of the time. */
 const rejectionsPerResponse = 0.25;
 /** Part of the waiting requests that may be rejected in each check in any case. */
@@ -46,6 +48,8 @@ export interface LaneOptions {
 interface Account {
   runningCost: number;
   waitingBytes: number;
+  /** The part of that from requests with an inflow. Others keep arriving in a pause, and would never let it end. */
+  pausableBytes: number;
   paused: Set<Inflow> | undefined;
 }
 
@@ -81,6 +85,9 @@ export interface WaitingClient {
 }
 
 export const connectionOf = ({ client, signal }: Origin): object => client ?? signal;
+
+const crowdFor = ({ waitsForOutcome }: Origin): number =>
+  waitsForOutcome === true ? patientCrowdRequests : crowdRequests;
 
 /** The requests that compete for one capacity. Those beyond it wait, and start in a fair order. */
 export class Lane {
@@ -132,7 +139,8 @@ export class Lane {
       this.counts.waiting += 1;
       this.counts.delayed += 1;
       account.waitingBytes += request.bytes;
-      if (pushesBack === true && account.waitingBytes > pauseBytes) pause(account, origin.inflow);
+      if (origin.inflow !== undefined) account.pausableBytes += request.bytes;
+      if (pushesBack === true && account.pausableBytes > pauseBytes) pause(account, origin.inflow);
       if (this.#timer === undefined) this.#checkLater();
     });
   }
@@ -166,7 +174,7 @@ export class Lane {
     const connection = connectionOf(origin);
     let account = this.#accounts.get(connection);
     if (account === undefined) {
-      account = { runningCost: 0, waitingBytes: 0, paused: undefined };
+      account = { runningCost: 0, waitingBytes: 0, pausableBytes: 0, paused: undefined };
       this.#accounts.set(connection, account);
     }
     return account;
@@ -205,7 +213,8 @@ export class Lane {
     this.counts.waiting -= 1;
     this.#options.memory.release(request, bytes);
     account.waitingBytes -= bytes;
-    if (account.paused === undefined || account.waitingBytes > pauseBytes / 2) return;
+    if (request.origin.inflow !== undefined) account.pausableBytes -= bytes;
+    if (account.paused === undefined || account.pausableBytes > pauseBytes / 2) return;
     for (const inflow of account.paused) inflow.resume();
     account.paused = undefined;
   }
@@ -229,13 +238,13 @@ export class Lane {
     const { clock, expire, rejection = tooBusy } = this.#options;
     const nowMs = clock.now();
     const { waiting } = this.counts;
-    const affordable = Math.max(rejectionsPerResponse * this.#endedSinceCheck, rejectedPart * waiting);
-    let surplus = Math.min(waiting - crowdRequests, affordable);
+    let affordable = Math.max(rejectionsPerResponse * this.#endedSinceCheck, rejectedPart * waiting);
     const errorOf = ({ origin, sinceMs }: Waiting): Error | undefined => {
       if (origin.signal.aborted) return cancelled;
       if (nowMs - sinceMs < lateMs) return undefined;
-      if (surplus <= 0) return expire?.(origin, nowMs - sinceMs);
-      surplus -= 1;
+      if (affordable <= 0 || this.counts.waiting <= crowdFor(origin))
+        return expire?.(origin, nowMs - sinceMs);
+      affordable -= 1;
       return rejection;
     };
     this.#order.forEachLine((line) => {
@@ -249,8 +258,10 @@ export class Lane {
         }
       }
       line.items = kept;
+      const [oldest] = kept;
+      if (oldest === undefined) return;
       // Under a lasting overload, all requests would otherwise be late.
-      line.isNewestFirst = waiting > crowdRequests && nowMs - (kept[0]?.sinceMs ?? nowMs) >= lateMs;
+      line.isNewestFirst = waiting > crowdFor(oldest.origin) && nowMs - oldest.sinceMs >= lateMs;
     });
   }
 }

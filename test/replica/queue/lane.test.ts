@@ -109,6 +109,20 @@ describe('a lane of the request queue', () => {
     expect(lane.counts, 'a quarter of those that ended').to.include({ rejected: 150, delayed: 2000 });
   });
 
+  it('serves a larger crowd in order if its client does not retry', async () => {
+    const { clock, started, rejected, wait, end } = fullLane();
+    const client = { ...clientOf(), waitsForOutcome: true };
+    wait(client, 'first');
+    wait(client, 'burst', 1024, 8000);
+    clock.advance(750);
+    await end(1);
+    expect([started, rejected.length]).to.deep.equal([['first'], 0]);
+    wait(client, 'surplus', 1024, 200);
+    clock.advance(50);
+    await turns();
+    expect(rejected).to.have.length(8);
+  });
+
   it('does not start a request that was cancelled, or that would miss its deadline', async () => {
     const { clock, started, rejected, wait, end } = fullLane();
     clock.advance(2000);
@@ -130,6 +144,17 @@ describe('a lane of the request queue', () => {
     await end(2);
     expect(isPaused).to.equal(true);
     await end(1);
+    expect(isPaused).to.equal(false);
+  });
+
+  it('does not keep a connection paused for requests that the pause cannot slow down', async () => {
+    const { wait, end } = fullLane({ pushesBack: true });
+    let isPaused = false;
+    const inflow = { pause: () => (isPaused = true), resume: () => (isPaused = false) };
+    const client = clientOf();
+    wait({ ...client, inflow }, 'long', 500_000, 5);
+    wait(client, 'short', 12_000, 400);
+    await end(3);
     expect(isPaused).to.equal(false);
   });
 
