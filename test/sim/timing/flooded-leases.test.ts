@@ -76,4 +76,24 @@ describe('Leases of 5 s with links of 8 MB/s', () => {
       expect(cluster.completedRequests).to.be.above(10);
     });
   }
+
+  // Stalls extend all leases here, so only the one with renewals has a promise.
+  const competing = all.filter(([name]) => name.includes('all replicas'));
+  for (const [index, seed] of seedsOfRun(0, competing.length).entries()) {
+    const [name, flood] = competing[index % competing.length]!;
+
+    it(`last while they are renewed, beside ${name} (paxos, seed ${seed})`, async function () {
+      this.timeout(120_000);
+      const cluster = await FloodedCluster.of('paxos', seed, linkBytesPerSecond);
+      const [follower = 0] = cluster.followers;
+      await cluster.grant(renewed, ttlMs / 1000);
+      flood(cluster, follower, {});
+      const { renew, responses, errors } = cluster.keepAlive(follower, renewed);
+      cluster.every(ttlMs / 3, renew);
+      await cluster.pass(3 * ttlMs);
+      for (const id of cluster.ids) expect(cluster.hasLease(id, renewed), `replica ${id}`).to.equal(true);
+      expect(errors).to.deep.equal([]);
+      expect(responses).to.have.length.at.least(2);
+    });
+  }
 });
