@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { KVService, LeaseService } from '../../gen/etcdserverpb/rpc.js';
 import { InspectServiceService } from '../../gen/synod/inspect/v1/inspect.js';
 import { KVServiceService } from '../../gen/synod/kv/v1/kv.js';
@@ -7,6 +8,9 @@ import { QuotaServiceService as quotas } from '../../gen/synod/quota/v1/quota.js
 import { UsageServiceService as usage } from '../../gen/synod/usage/v1/usage.js';
 import { LockService } from '../../gen/v3lockpb/v3lock.js';
 import { exitCodes } from '../../src/cli/errors.js';
+import { MapCopies } from '../../src/replica/shards/map-copies.js';
+import { KeyValueStateMachine } from '../../src/state/machine.js';
+import { latestVersion } from '../../src/state/versions.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { eventually } from '../api/shards/three-groups.js';
 import { archivedThrough, restore } from '../server/archive/archived-cluster.js';
@@ -114,6 +118,19 @@ describe('synod quota', () => {
         expect((await root(InspectServiceService.getStatus, {})).keyCount).to.be.above(0);
         expect((await shop(InspectServiceService.getStatus, {})).keyCount).to.equal(0);
       }
+    }));
+
+  it('names a held state version, and a group that has not taken the quotas', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      const address = groups.endpoints(1)[0]!;
+      await groups.allow('shop/');
+      await groups.join(2);
+      const version = { ...latestVersion, hasQuotas: false };
+      const held = mock.getter(KeyValueStateMachine.prototype, 'version', () => version).mock;
+      const refused = await run(address, 'quota set s --keys 1').finally(() => held.restore());
+      const lost = mock.method(MapCopies.prototype, 'send', () => Promise.reject(new Error('lost'))).mock;
+      const partial = await run(address, 'quota set s --keys 1').finally(() => lost.restore());
+      expect(refused.stderr + partial.stderr).to.match(/--hold-state-version\n.*group 2 .* not upgraded/s);
     }));
 
   it('is restored from the archive as it was at a revision', () => {

@@ -48,10 +48,16 @@ export function quotaMethods(
     await barrier(call, replica);
     const reports = new QuotaReports();
     const silentGroups: number[] = [];
-    reports.add(quotaReportOf(local));
+    const ownReport = quotaReportOf(local);
+    reports.add(ownReport);
     const addGroup = async (group: number): Promise<unknown> =>
       queries?.ask(group, { $case: 'quotas', value: true }, call.signal).then(
-        (bytes) => reports.add(UsagePart.decode(bytes).quotas),
+        (bytes) => {
+          const report = UsagePart.decode(bytes).quotas;
+          reports.add(report);
+          // A group whose state version is held responds, but counts nothing.
+          if (report === undefined && ownReport !== undefined) silentGroups.push(group);
+        },
         () => silentGroups.push(group),
       );
     const others = mapOf(local.sharding).groups.filter(({ number }) => number !== local.number);

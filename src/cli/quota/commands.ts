@@ -4,7 +4,6 @@ import type { ClientFlags } from '../client.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import { joinLines } from '../layout.js';
 import { keyText, pollMs } from '../shards/calls.js';
-import { silenceText } from '../shards/silence.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { call } from '../usage/call.js';
 import { quotaJson, quotaTable } from './output.js';
@@ -20,7 +19,9 @@ const pollsBeforeNote = 10;
 function print({ quotas, silentGroups }: ListResponse, flags: ClientFlags, terminal: Terminal): ExitCode {
   if (!flags.json)
     for (const group of silentGroups)
-      terminal.note(`warning: keys are missing, because ${silenceText(group)}`);
+      terminal.note(
+        `warning: group ${group} does not respond or is not upgraded; its use is missing, and it may not have the quotas yet`,
+      );
   const lines = quotas.length === 0 ? ['no quotas'] : quotaTable(quotas);
   return printResult(terminal, flags, { quotas: quotas.map(quotaJson), silentGroups }, joinLines(lines));
 }

@@ -16,8 +16,11 @@ export async function call<Request, Response>(
   const unsupported = refused('this command needs a voting engine, and replicas of this release');
   if (flags.viewService !== undefined) throw unsupported;
   const response = await callAnyReplica(method, request, flags, terminal);
-  if (response instanceof CallError)
-    throw response.code === 'UNIMPLEMENTED' ? unsupported : refusedByCluster(response);
+  if (response instanceof CallError) {
+    // A replica that has the method but not its state version names the remedy itself.
+    const isUnknown = response.code === 'UNIMPLEMENTED' && !response.message.includes('--hold-state-version');
+    throw isUnknown ? unsupported : refusedByCluster(response);
+  }
   if (response !== undefined) return response;
   throw new CommandFailure({
     kind: 'timed-out',
