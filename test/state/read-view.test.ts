@@ -65,7 +65,10 @@ describe('a read view', () => {
       let nowMs = 0;
       const clock = Object.assign(new FakeClock(), {
         now: () => (nowMs += 10),
-        sleep: () => Promise.resolve(call.abort()),
+        sleep: () => {
+          call.abort();
+          return Promise.resolve();
+        },
       });
       const view = new ReadView(store, clock);
       view.signal = call;
