@@ -53,9 +53,6 @@ export interface ConnectionLimits extends LivenessLimits {
 const connectionWindow = 16 * 1024 * 1024;
 const streamWindow = 1024 * 1024;
 
-/** A chunk can hold a thousand calls. When the turn is over, a connection stops after this many, so that the others are read soon. */
-const callsPerCheck = 32;
-
 /** Time for a client to read the last frames, after which the socket is destroyed. */
 const lingerMs = 1000;
 
@@ -86,8 +83,6 @@ export class Connection implements StreamHost {
   private areSettingsReceived = false;
   private receiveWindow = connectionWindow;
   private lastStreamId = 0;
-  private uncheckedCalls = 0;
-  private uncheckedSinceMs = 0;
   /** The last stream that is served, once the client was informed of it. */
   private lastServedId = maxStreamId;
 
@@ -168,29 +163,18 @@ export class Connection implements StreamHost {
       this.sendSettings();
     }
     this.liveness.received();
-    this.uncheckedCalls = 0;
-    this.uncheckedSinceMs = performance.now();
-    let usedBytes = chunk.length;
+    const startMs = performance.now();
     try {
-      usedBytes = this.reader.push(chunk, this.hasUsedTurn);
+      this.reader.push(chunk);
       this.probes.check();
       if (this.writer.isCongested || this.sendQueue.unsentBytes > 0) this.checkUnsentBytes();
     } catch (error) {
       this.fail(error);
     }
-    if (usedBytes === chunk.length && !this.turn.isOverAfter(this.uncheckedSinceMs)) return;
+    if (!this.turn.isOverAfter(startMs)) return;
     this.socket.pause();
-    if (usedBytes < chunk.length) this.socket.unshift(chunk.subarray(usedBytes));
     setImmediate(() => this.socket.resume());
   }
-
-  private readonly hasUsedTurn = (): boolean => {
-    if (this.uncheckedCalls < callsPerCheck) return false;
-    const isOver = this.turn.isOverAfter(this.uncheckedSinceMs);
-    this.uncheckedCalls = 0;
-    this.uncheckedSinceMs = performance.now();
-    return isOver;
-  };
 
   private handOver(accept: AcceptHttp1, received: Buffer): void {
     this.socket
@@ -287,7 +271,6 @@ export class Connection implements StreamHost {
     }
     const open = this.requests.decode(block, start, end);
     this.lastStreamId = streamId;
-    this.uncheckedCalls += 1;
     const isRefused =
       streamId > this.lastServedId ||
       this.streams.size >= this.limits.maxConcurrentStreams ||

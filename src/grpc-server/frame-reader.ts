@@ -38,11 +38,8 @@ export class FrameReader {
     this.prefaceBytes = sender === 'client' ? 0 : preface.length;
   }
 
-  /**
-   * Returns the number of bytes that it has used: all, unless `shouldStop` returns true after a frame.
-   * @throws ConnectionError
-   */
-  push(chunk: Buffer, shouldStop?: () => boolean): number {
+  /** @throws ConnectionError */
+  push(chunk: Buffer): void {
     let offset = this.prefaceBytes < preface.length ? this.checkPreface(chunk) : 0;
     if (this.headerBytes > 0) offset = this.completeFrame(chunk, offset);
     while (chunk.length - offset >= frameHeaderBytes) {
@@ -51,10 +48,8 @@ export class FrameReader {
       if (end > chunk.length) break;
       this.handle(chunk, offset, chunk, start, end);
       offset = end;
-      if (shouldStop?.() === true) return offset;
     }
     if (offset < chunk.length) this.completeFrame(chunk, offset);
-    return chunk.length;
   }
 
   private checkPreface(chunk: Buffer): number {

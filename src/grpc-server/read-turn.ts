@@ -1,5 +1,5 @@
 /** Leaves time for timers and other sockets, which would otherwise wait when thousands of requests arrive at once. */
-const turnLimitMs = 3;
+const turnLimitMs = 10;
 
 /** Noticing the end of a turn costs more than reading a short message, so that begins only after this much work. */
 const unmeasuredLimitMs = 1;
@@ -12,7 +12,7 @@ export class ReadTurn {
   private startMs: number | undefined;
   private unmeasuredMs = 0;
 
-  /** Must be called after each chunk or part of one, with the time at which its reading began. */
+  /** Must be called after each chunk, with the time at which its reading began. */
   isOverAfter(chunkStartMs: number): boolean {
     const nowMs = performance.now();
     if (this.startMs === undefined) {
