@@ -5,7 +5,8 @@ import { encodeWrite, encodeWriteCommand, withBatchSession } from '../../src/sta
 import { encodeIssuer } from '../../src/state/codec/issuer.js';
 import type { KeyValueStateMachine } from '../../src/state/machine.js';
 import { clientId, type Command, type Result } from '../../src/state/operation.js';
-import { noOwner, ownerNamed, type Owner } from '../../src/state/owner.js';
+import { ownerNamed } from '../../src/api/access/owner.js';
+import { noOwner, type Owner } from '../../src/state/owner.js';
 import { RecentRequests } from '../../src/state/recent-requests.js';
 import { noIdentity } from '../../src/state/writes/write-identity.js';
 import { named, session, writeCommand } from '../support/commands.js';

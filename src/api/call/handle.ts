@@ -8,7 +8,7 @@ import { StoreRefused, type ReadView } from '../../state/read-view.js';
 import { routeAfterBarrier, routeAfterError } from '../shards/route.js';
 import { frontendFor } from './call.js';
 import { closedForImport } from './errors.js';
-import { ownerOfCall } from './owner.js';
+import { ownerOfCall } from '../access/owner.js';
 import { checkAgain, confirmRights } from './permissions.js';
 import { onlyKeyOf, type Attempt } from './task.js';
 

@@ -1,5 +1,12 @@
-import { noOwner, ownerNamed, type Owner } from '../../state/owner.js';
-import type { Call } from './call.js';
+import { createHash } from 'node:crypto';
+import { noOwner, replicasOwner, type Owner } from '../../state/owner.js';
+import type { Call } from '../call/call.js';
+
+const hashBytes = 6;
+
+/** Must not change, because all replicas must derive the same owner. */
+export const ownerNamed = (user: string): Owner =>
+  replicasOwner + 1 + createHash('sha256').update(user).digest().readUIntBE(0, hashBytes);
 
 const rememberedUsers = 1024;
 const owners = new Map<string, Owner>();
