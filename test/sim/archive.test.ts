@@ -8,6 +8,11 @@ describe('a simulated archive', () => {
   const runs = [
     ['one group', simulateTwice, { engine: 'paxos', seed, archive: true }],
     ['three groups', simulate, { engine: 'omnipaxos', seed, archive: true, groups: 3 }],
+    [
+      'a replica that is absent from its backup on',
+      simulate,
+      { engine: 'paxos', seed: 208_989_758, archive: true },
+    ],
   ] as const;
   for (const [name, run, options] of runs)
     it(`of ${name} restores what the model has`, async () => {

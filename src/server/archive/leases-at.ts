@@ -29,6 +29,9 @@ const lateGrantFrames = 10;
 const reliableLeases = ({ leases, layout }: SavedFile): readonly ImportedLease[] =>
   leases.filter(({ ttlSeconds }) => layout === undefined || ttlSeconds > 1);
 
+const savedTtls = (backup: SavedFile): Ttls =>
+  new Map(reliableLeases(backup).map(({ id, ttlSeconds }) => [id, ttlSeconds]));
+
 function applyComparison(ttls: Ttls, frame: Frame, revision: number): void {
   const isPast = frame.through <= revision;
   const isAfterGap = revision > (frame.leasesExactAfter ?? Infinity);
@@ -73,7 +76,7 @@ async function addRecorded(ttls: Ttls, ids: ReadonlySet<LeaseId>, range: ReplayR
 
 export async function leasesAt(range: ReplayRange): Promise<ArchivedLeases> {
   const { backup, segments, last, revision, isTime } = range;
-  const ttls: Ttls = new Map(reliableLeases(backup).map(({ id, ttlSeconds }) => [id, ttlSeconds]));
+  let ttls = savedTtls(backup);
   // The first later change of a lease shows whether it existed at the revision.
   const beforeLaterChange = new Map<LeaseId, number | undefined>();
   let exactAfter: number | undefined;
@@ -90,11 +93,13 @@ export async function leasesAt(range: ReplayRange): Promise<ArchivedLeases> {
   for (const [id, ttlSeconds] of beforeLaterChange)
     if (ttlSeconds === undefined) ttls.delete(id);
     else ttls.set(id, ttlSeconds);
+  const wasSeen = exactAfter === undefined ? wasOnTime(range) : revision > exactAfter;
+  // The frame after a gap has the leases of its end, whereas a backup of the revision itself is exact.
+  if (!isTime && !wasSeen && revision === backup.revision) ttls = savedTtls(backup);
   const missing = await missingLeases(range, ttls);
   if (missing.size > 0) await addRecorded(ttls, missing, range);
   const unknown = [...missing].filter((id) => !ttls.has(id));
   for (const id of unknown) ttls.set(id, unknownLeaseTtlSeconds);
-  const wasSeen = exactAfter === undefined ? wasOnTime(range) : revision > exactAfter;
   return {
     leases: Array.from(ttls, ([id, ttlSeconds]) => ({ id, ttlSeconds })),
     unknown,
