@@ -80,17 +80,18 @@ describe('writes without a session', () => {
         for (let round = 0; round < 3; round += 1) {
           await client.append({ key: 'k', value: `${round}`, session: undefined }, options);
           expected += String(round);
-          for (let opened = 0; opened < sessionParameters.sessionLimit; opened += 1) {
-            const { clientId } = await client.openSession({}, options);
-            const session = { clientId, sequence: 1, acknowledgedThrough: 0 };
-            await client.put({ key: 'other', value: '', session }, options);
+          // Clients evict their own sessions first, so the other servers must fill the table.
+          for (const server of [1, 2]) {
+            const other = new RawClient(cluster.endpoint(server));
+            await other.put({ key: 'other', value: '', session: undefined }, options);
+            other.close();
           }
         }
         const { value } = await client.get({ key: 'k' }, options);
         client.close();
         expect(value).to.equal(expected);
         const opened = cluster.replica(0).status().nextClientId - firstId;
-        expect(opened, 'the server opened one session per round').to.equal(10);
+        expect(opened, 'each server opened one session per round').to.equal(10);
       },
     );
   });
