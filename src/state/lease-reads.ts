@@ -1,3 +1,4 @@
+import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import { TimeSlices, type Sliced, type Steps } from '../runtime/time-slices.js';
 import type { KeySet } from './auth/key-set.js';
@@ -16,7 +17,7 @@ const shortSteps = 1024;
 /** Settles when the last long read of a store has ended. */
 const queueEnds = new WeakMap<VersionedStore, Promise<unknown>>();
 
-/** The reads whose work grows with the keys of a lease. */
+/** The reads whose work grows with the number of leases, or with the keys of one. */
 export class LeaseReads {
   constructor(
     private readonly store: VersionedStore,
@@ -39,13 +40,13 @@ export class LeaseReads {
    * Completes short work at once. Long work is dropped, and begins again after that of earlier calls, so that any number of requests
    * takes the memory and the time slices of one.
    */
-  run<Result>(begin: () => Sliced<Result>): Result | Promise<Result> {
+  run<Result>(begin: () => Sliced<Result>, signal?: CancelSignal): Result | Promise<Result> {
     const work = begin();
     for (let steps = 0; steps < shortSteps; steps += 1) {
       const step = work.next();
       if (step.done === true) return step.value;
     }
-    const result = this.#runAfter(queueEnds.get(this.store), begin);
+    const result = this.#runAfter(queueEnds.get(this.store), begin, signal);
     const ignore = (): void => undefined;
     queueEnds.set(this.store, result.then(ignore, ignore));
     return result;
@@ -54,9 +55,10 @@ export class LeaseReads {
   async #runAfter<Result>(
     earlier: Promise<unknown> | undefined,
     begin: () => Sliced<Result>,
+    signal: CancelSignal | undefined,
   ): Promise<Result> {
     await earlier;
     await this.clock.sleep(0);
-    return this.runningRead().through(new TimeSlices(this.clock).complete(begin()));
+    return this.runningRead().through(new TimeSlices(this.clock, signal).complete(begin()));
   }
 }

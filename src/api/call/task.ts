@@ -36,7 +36,7 @@ export interface ReadTask<Response> {
   readonly revision: number;
   /** True for a `Range`, whose keys may be in several units, unlike those of a transaction. */
   readonly isRange: boolean;
-  /** Whether the response has any number of keys, although the task has no range. */
+  /** Whether the response has any number of keys or leases, although the task has no range. */
   readonly listsKeys?: boolean;
   readonly respond: (view: ReadView, revision: number) => Responding<Response>;
 }

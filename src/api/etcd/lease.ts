@@ -1,7 +1,6 @@
 import type {
   LeaseGrantRequest,
   LeaseGrantResponse,
-  LeaseLeasesResponse,
   LeaseRevokeRequest,
   LeaseRevokeResponse,
   LeaseTimeToLiveRequest,
@@ -15,7 +14,7 @@ import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Random } from '../../runtime/random.js';
 import { TimeSlices, type Steps } from '../../runtime/time-slices.js';
 import { everyKey, oneKey } from '../../state/mvcc/key-range.js';
-import { isTimed, type Lease } from '../../state/mvcc/leases.js';
+import { isTimed } from '../../state/mvcc/leases.js';
 import { anyLease, type LeaseId } from '../../state/mvcc/version.js';
 import { StoreRefused, type ReadView } from '../../state/read-view.js';
 import { permissionDenied, type Rights } from '../access/rights.js';
@@ -27,7 +26,8 @@ import { Headers } from './header.js';
 import { KeepAliveStream } from './keep-alive.js';
 import type { EtcdBackend } from './kv.js';
 import { encodeTimeToLive } from './lease-keys.js';
-import type { EncodedReply } from './range-encoding.js';
+import { encodeLeaseList, listedLeaseBytes } from './lease-list.js';
+import { sentWithin, type EncodedReply } from './range-encoding.js';
 
 /** As in etcd. */
 export const ttlLimitSeconds = 9_000_000_000n;
@@ -130,11 +130,9 @@ export class LeaseApi {
     return this.tasks.run({ ...task, listsKeys: request.keys }, call);
   }
 
-  leases(call: Call): Promise<LeaseLeasesResponse> {
-    return this.tasks.run(
-      stateTask((view) => this.list(view, call)),
-      call,
-    );
+  leases(call: Call): Promise<EncodedReply> {
+    const task = stateTask((view) => this.list(view, call));
+    return this.tasks.run({ ...task, listsKeys: true }, call);
   }
 
   protected async describe(
@@ -163,24 +161,21 @@ export class LeaseApi {
     return Promise.resolve(view.leaseReads.keys(id, view.memory));
   }
 
-  protected async list({ revision, leases, leaseReads }: ReadView, call: Call): Promise<LeaseLeasesResponse> {
+  protected async list(
+    { revision, leases, leaseReads, memory }: ReadView,
+    call: Call,
+  ): Promise<EncodedReply> {
     const user = rightsOf(call)?.checkRead([]);
     if (user?.read.covers(everyKey) === false) {
       const key = await leaseReads.run(() => leaseReads.keyOutside(anyLease, user.read));
       if (key !== undefined) throw permissionDenied(user, 'read these keys');
     }
-    const ids = this.#byExpiry(leases.view().entries()).map((id) => ({ ID: BigInt(id) }));
-    return { header: this.headers.at(revision), leases: ids };
-  }
-
-  /** The ids of the leases, beginning with the one that expires first. */
-  #byExpiry(leases: Iterable<Lease>): LeaseId[] {
-    // The clock runs meanwhile. Reading the last renewal first keeps leases with equal TTLs in the order of their renewals.
-    return [...leases]
-      .sort((one, other) => other.renewal - one.renewal)
-      .map(({ id, renewal }) => ({ id, renewal, remainingMs: this.backend.leaseRemainingMs(id) ?? 0 }))
-      .sort((one, other) => one.remainingMs - other.remainingMs || one.renewal - other.renewal)
-      .map(({ id }) => id);
+    const all = leases.view();
+    memory?.countBytes(listedLeaseBytes * all.size);
+    const remainingMsOf = (id: LeaseId): number => this.backend.leaseRemainingMs(id) ?? 0;
+    const encode = () => encodeLeaseList(this.headers.at(revision), all.entries(), remainingMsOf);
+    const reply = await leaseReads.run(encode, call.signal);
+    return sentWithin(memory?.keep(), reply);
   }
 }
 

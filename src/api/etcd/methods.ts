@@ -135,7 +135,7 @@ const leaseMethods = ({ leases }: EtcdServices, traits: Traits): Method[] => [
   unary(leaseService.leaseGrant, traits, (request, call) => leases.grant(request, call)),
   unary(leaseService.leaseRevoke, traits, (request, call) => leases.revoke(request, call)),
   encodedUnary(leaseService.leaseTimeToLive, traits, (request, call) => leases.timeToLive(request, call)),
-  unary(leaseService.leaseLeases, traits, (_request, call) => leases.leases(call)),
+  encodedUnary(leaseService.leaseLeases, traits, (_request, call) => leases.leases(call)),
   duplex(keepAlive, traits, (send, call) => leases.keepAlive(send, call)),
 ];
 

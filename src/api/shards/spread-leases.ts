@@ -2,7 +2,6 @@ import {
   LeaseService as service,
   type LeaseGrantRequest,
   type LeaseGrantResponse,
-  type LeaseLeasesResponse,
   type LeaseRevokeRequest,
   type LeaseRevokeResponse,
   type LeaseTimeToLiveRequest,
@@ -77,7 +76,7 @@ export class SpreadLeases extends LeaseApi {
     return this.shared.local.hasLanes ? this.shared.keysOf(id, signal) : super.keysOf(id, view, signal);
   }
 
-  protected override list(view: ReadView, call: Call): Promise<LeaseLeasesResponse> {
+  protected override list(view: ReadView, call: Call): Promise<EncodedReply> {
     const { local } = this.shared;
     if (local.hasLanes) {
       rightsOf(call)?.checkRead([everyKey]);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { LeaseTimeToLiveResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { Step } from '../../../gen/synod/shard/v1/state.js';
 import { Rights } from '../../../src/api/access/rights.js';
 import { internalCall, type Call } from '../../../src/api/call/call.js';
@@ -44,7 +44,14 @@ function serviceOf(pair: PairedStates, limitBytes = 500_000) {
   const frontend = { read: () => Promise.resolve(view()), propose: () => Promise.resolve() };
   const identity = { clusterId: 'test', replica: replicaId(1), round: 1 };
   const { administration } = pair.state;
-  const replica = { frontend, view, administration, identity, group: {}, leaseRemainingMs: () => 0 } as never;
+  const replica = {
+    frontend,
+    view,
+    administration,
+    identity,
+    group: {},
+    leaseRemainingMs: (id: string) => -Number(id),
+  } as never;
   const tasks = taskRunner(replica);
   const own = new KeySet([withPrefix('shop/')]);
   const knownRights = new Rights(() => ({
@@ -62,6 +69,7 @@ function serviceOf(pair: PairedStates, limitBytes = 500_000) {
   const api = new LeaseApi(replica, tasks, clock, seededRandom(1));
   return {
     budget,
+    pauses: () => rowsPerTurn.length,
     mostRowsPerTurn: () => Math.max(...rowsPerTurn.splice(0), rows.take()),
     timeToLive: () => api.timeToLive({ ID: 7n, keys: true }, call),
     renew: () => tasks.run({ kind: 'renew', id: '7', respond: () => undefined }, call),
@@ -70,6 +78,22 @@ function serviceOf(pair: PairedStates, limitBytes = 500_000) {
 }
 
 const outcomeOf = (call: Promise<unknown>) => call.then(() => 'ok', String);
+
+describe('many leases', () => {
+  it('are listed by expiry, in slices, and within the memory that requests share', async () => {
+    const pair = await leasing();
+    const ids = Array.from({ length: 2500 }, (_, index) => `${index + 1}`);
+    for (const id of ids) pair.run({ kind: 'grant-lease', id, ttlSeconds: 9 });
+    const { list, pauses, budget } = serviceOf(pair);
+    const reply = await list();
+    expect(pauses()).to.be.above(10);
+    expect(budget.poolFor(reply.length).holders.size).to.equal(1);
+    const bytes = Buffer.concat([...reply.parts]);
+    expect(bytes).to.have.lengthOf(reply.length);
+    expect(LeaseLeasesResponse.decode(bytes).leases.map(({ ID }) => `${ID}`)).to.deep.equal(ids.toReversed());
+    expect(budget.poolFor(reply.length).holders.size).to.equal(0);
+  });
+});
 
 describe('the keys of a large lease', () => {
   it('are listed in slices, within the memory that requests share', async () => {
