@@ -8,7 +8,6 @@ import { encodeCommand } from '../state/codec/command.js';
 import { encodeWriteCommand } from '../state/codec/encoded-write.js';
 import { encodeIssuer } from '../state/codec/issuer.js';
 import { valueLimitBytes, type SessionParameters } from '../state/limits.js';
-import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import { postponed, type GetOperation, type Result } from '../state/operation.js';
 import { openSessionCommand } from '../state/parts/sessions.js';
@@ -27,7 +26,7 @@ import {
 import { LeaderWait, leaderWaitLimitMs } from './leader-wait.js';
 import { LeaseRenewals } from './lease-renewals.js';
 import type { Origin } from './origin.js';
-import { costOfWrite, keyCost, rangeCost } from './queue/cost.js';
+import { costOfWrite, keyCost, type CostedState } from './queue/cost.js';
 import type { Lane, Place } from './queue/lane.js';
 import { noCharges, type Charge } from './queue/write-rates.js';
 import type { ReadPath } from './replica-options.js';
@@ -52,7 +51,7 @@ export interface KeyValueFrontendOptions extends RequestQueueOptions {
   readonly prefetch?: (operation: GetOperation) => Promise<void> | undefined;
   readonly view: () => ReadView;
   /** For the cost of a write. */
-  readonly versions?: () => VersionedStore | undefined;
+  readonly state?: CostedState;
   /** Whether the replica is being removed from the cluster. Default: never. */
   readonly isLeaving?: () => boolean;
   /** Whether the replica leaves requests to the others, because its disk hangs. Default: never. */
@@ -151,12 +150,12 @@ export class KeyValueFrontend implements Frontend {
     return this.#leaseRenewals.isPending(id);
   }
 
-  read(isSerializable: boolean, origin: Origin, scans = false): Promise<ReadView> {
+  read(isSerializable: boolean, origin: Origin, scanCost = 0): Promise<ReadView> {
     // Without a leader, the places can be taken by reads that wait for an election.
     if (isSerializable && this.#options.hasLeader?.() === false) return this.#readAtOnce(origin);
     const barrier = () => (isSerializable ? Promise.resolve() : this.#log.readBarrier(origin.signal));
-    const cost = scans ? rangeCost : keyCost;
-    const demand = { lane: this.queue.reads, cost, bytes: 0, isLocal: isSerializable, scans };
+    const cost = Math.max(keyCost, scanCost);
+    const demand = { lane: this.queue.reads, cost, bytes: 0, isLocal: isSerializable, scans: scanCost > 0 };
     return this.#inTurn(origin, demand, barrier, this.#options.view);
   }
 
@@ -164,7 +163,7 @@ export class KeyValueFrontend implements Frontend {
     const lane = proposal.kind === 'renew-lease' ? this.queue.renewals : this.queue.writes;
     if (proposal.kind !== 'write') return { lane, cost: keyCost, bytes: 0, isLocal: false };
     const bytes = proposal.write.fields.length;
-    const cost = costOfWrite(bytes, proposal.operation, this.#options.versions?.());
+    const cost = costOfWrite(bytes, proposal.operation, this.#options.state);
     const charges = this.queue.rates.chargesOf(proposal.write, proposal.operation);
     return { lane, cost, bytes, isLocal: false, charges };
   }

@@ -187,7 +187,7 @@ export class Replica<Opened extends Engine = Engine> {
       numbersBatches: () => state.version.numbersBatches,
       reads: () => settings.reads,
       view: () => this.view(),
-      versions: () => state.versions,
+      state,
       quotas: {
         table: () => state.administration.quotas,
         writtenBytes: (prefix) => state.meter.activityOf(prefix).writtenBytes,

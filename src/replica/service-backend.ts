@@ -60,9 +60,9 @@ export interface Frontend {
   propose(proposal: Proposal, origin: Origin): Promise<Result>;
   /**
    * Resolves when the local store contains every write that was acknowledged before, or at once for a serializable read.
-   * @param scans whether the caller will read a range
+   * @param scanCost the cost of what the caller will read in the same turn, if that is more than single keys
    */
-  read(isSerializable: boolean, origin: Origin, scans?: boolean): Promise<ReadView>;
+  read(isSerializable: boolean, origin: Origin, scanCost?: number): Promise<ReadView>;
   /** Reads a text of `KVService`, which every engine and state version has, also through the log. */
   get(operation: GetOperation, origin: Origin): Promise<Result>;
 }

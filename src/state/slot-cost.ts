@@ -9,6 +9,7 @@
 
 import { SliceBudget } from '../runtime/time-slices.js';
 import { leaseDenial, type Administration } from './administration.js';
+import { authChangeItems } from './auth/auth.js';
 import type { VersionedStore } from './mvcc/store.js';
 import type { Transaction, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
@@ -70,6 +71,7 @@ export function spendIfShort(
     if (action.kind === 'count-prefix') return false;
     const lease = endedLease(action);
     if (action.kind === 'transaction') spendOnTransaction(store, action.transaction, work);
+    else if (action.kind === 'change-auth') work.spend(authChangeItems(administration.auth), 0);
     else if (lease !== undefined) spendOnLease(store, lease, work);
     // What the check has read before its first pause is remembered.
     if (entry.issuer.user !== '' && action.kind === 'transaction')

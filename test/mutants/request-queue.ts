@@ -15,7 +15,7 @@ export const requestQueueMutants: readonly Mutant[] = [
     rule: 'Fairness: few ranges are scanned in one turn',
     engine,
     detectedBy: 'sim/timing/fair-turns',
-    edits: [{ file: 'replica/frontend.js', find: 'scans ? rangeCost : keyCost', replace: 'keyCost' }],
+    edits: [{ file: 'replica/frontend.js', find: 'Math.max(keyCost, scanCost)', replace: 'keyCost' }],
   },
   {
     name: 'write-rate-for-each-replica',

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { defaultSliceLimits, SliceBudget, type SliceLimits } from '../../src/runtime/time-slices.js';
+import { noArguments } from '../../src/state/auth/changes.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
@@ -196,6 +197,20 @@ describe('a slot that is applied in slices', () => {
     expect(pausesOf(keyCount + 2)).to.equal(10);
     applyNext(machine, write(keyCount + 3, transaction({ success: [{ kind: 'delete', range: allKeys }] })));
     expect(pausesOf(keyCount + 4)).to.equal(10);
+  });
+
+  it('pauses between the changes of many roles, each of which copies them all', () => {
+    const machine = newMachine();
+    const additions = Array.from({ length: 400 }, (_, index): Command => ({
+      kind: 'store-write',
+      session: session(1, index + 1, index),
+      operation: { kind: 'change-auth', change: { ...noArguments, action: 'add-role', role: `${index}` } },
+    }));
+    for (const addition of additions.slice(0, 300)) applyNext(machine, addition);
+    let pauses = 0;
+    applySliced(machine, additions.slice(300), limits, () => (pauses += 1));
+    expect(pauses).to.be.within(10, 15);
+    expect(machine.administration.auth.roles.size).to.equal(400);
   });
 
   it('is applied at once if it is short, also in a large store', () => {

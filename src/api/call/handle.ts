@@ -1,3 +1,4 @@
+import { rangeCost } from '../../replica/queue/cost.js';
 import type { Proposal } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { EncodedStoreOperation, EncodedWrite } from '../../state/codec/encoded-write.js';
@@ -33,7 +34,7 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
       const key = onlyKeyOf(task);
       const loading = key === undefined ? undefined : replica.view().prefetch(key);
       const read = (): Promise<ReadView> =>
-        frontend.read(task.isSerializable, call, attempt.turn !== undefined);
+        frontend.read(task.isSerializable, call, attempt.turn === undefined ? 0 : rangeCost);
       return (loading?.then(read) ?? read()).then((view) => {
         checkAgain(attempt);
         view.memory = attempt.memory;

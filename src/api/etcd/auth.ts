@@ -8,7 +8,7 @@ import {
 import { permissionFromEtcd, permissionToEtcd } from '../../etcd-data/messages.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Login } from '../../state/administration.js';
-import { byName, root, rootPermission, type Auth } from '../../state/auth/auth.js';
+import { authBytes, byName, root, rootPermission, type Auth } from '../../state/auth/auth.js';
 import { noArguments, type AuthChange } from '../../state/auth/changes.js';
 import type { AccessControl } from '../access/access-control.js';
 import { shownName, storedName, type StoredUsers } from '../access/stored-users.js';
@@ -120,7 +120,8 @@ export class AuthApi {
     select: (auth: Auth) => Fields,
     isOwn?: (auth: Auth, user: string) => boolean,
   ): Promise<Headed & Fields> {
-    await barrier(call, this.backend);
+    // The response can hold nearly all users or permissions.
+    await frontendFor(call, this.backend).read(false, call, authBytes(this.#auth));
     const name = rightsOf(call)?.user().stored?.name;
     if (name === undefined || isOwn?.(this.#auth, name) !== true)
       rightsOf(call)?.checkMethod('Auth for other users', 'admin');

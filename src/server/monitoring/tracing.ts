@@ -62,8 +62,8 @@ const followed =
         origin,
         send: (traced) => frontend.propose(proposal, traced),
       }),
-    read: (isSerializable, origin, scans) =>
-      follow({ kind: 'read', origin, send: (traced) => frontend.read(isSerializable, traced, scans) }),
+    read: (isSerializable, origin, scanCost) =>
+      follow({ kind: 'read', origin, send: (traced) => frontend.read(isSerializable, traced, scanCost) }),
     get: (operation, origin) =>
       follow({ kind: 'get', origin, send: (traced) => frontend.get(operation, traced) }),
   });

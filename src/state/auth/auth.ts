@@ -38,7 +38,18 @@ export const initialAuth: Auth = { isEnabled: false, revision: 1, users: new Map
 export const authLimitBytes = 4 * 1024 * 1024;
 const itemBytes = 32;
 
-export function authBytes({ users, roles }: Auth): number {
+const knownBytes = new WeakMap<Auth, number>();
+
+export function authBytes(auth: Auth): number {
+  const bytes = knownBytes.get(auth) ?? countBytes(auth);
+  knownBytes.set(auth, bytes);
+  return bytes;
+}
+
+/** The work of a change in items of a slice. It copies all users or all roles, however short its command is. */
+export const authChangeItems = (auth: Auth): number => Math.ceil(authBytes(auth) / (32 * itemBytes));
+
+function countBytes({ users, roles }: Auth): number {
   let bytes = 0;
   for (const [name, user] of users) {
     bytes += itemBytes + name.length + (user.passwordHash?.length ?? 0);

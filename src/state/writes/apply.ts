@@ -6,6 +6,7 @@
 
 import type { Sliced } from '../../runtime/time-slices.js';
 import { leaseDenial, type Issuer } from '../administration.js';
+import { authChangeItems } from '../auth/auth.js';
 import { bytesWriteOf, type BytesWrite } from '../codec/write-decoder.js';
 import { textHashOf } from '../legacy/write-hash.js';
 import { recordedRepliesLimitBytes } from '../limits.js';
@@ -146,7 +147,11 @@ function* runOnStore(
   const { sharding } = administration;
   const store = state.store.versions;
   if (store === undefined) return notAvailable;
-  if (operation.kind === 'change-auth') return applyAuthChange(state, operation.change, store);
+  if (operation.kind === 'change-auth') {
+    if (budget?.isSpent === true) yield;
+    budget?.spend(authChangeItems(administration.auth), 0);
+    return applyAuthChange(state, operation.change, store);
+  }
   if (operation.kind === 'change-quota') return applyQuotaChange(state, operation.change, store);
   if (sharding && operation.kind === 'transaction' && readsLostHistory(sharding, operation.transaction))
     return { kind: 'stored', outcome: 'revision-compacted' };

@@ -4,6 +4,7 @@ import { lateMs } from '../../../src/replica/queue/rejections.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
+import { rangeCost } from '../../../src/replica/queue/cost.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import { FakeClock } from '../../support/fake-clock.js';
 
@@ -27,7 +28,8 @@ describe('a serializable read', () => {
       closing: new Cancellation(),
     });
     const origin = { signal: new Cancellation() };
-    for (let count = 0; count < 200; count += 1) frontend.read(false, origin, true).catch(() => undefined);
+    for (let count = 0; count < 200; count += 1)
+      frontend.read(false, origin, rangeCost).catch(() => undefined);
     const read = frontend.read(true, origin);
     hasLeader = false;
     clock.advance(lateMs);

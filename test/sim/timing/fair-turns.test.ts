@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { KVService } from '../../../gen/etcdserverpb/rpc.js';
+import { AuthService, KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { internalCall } from '../../../src/api/call/call.js';
 import { taskRunner } from '../../../src/api/call/pipeline.js';
 import { changeTask, unchanged } from '../../../src/api/call/task.js';
@@ -39,6 +39,20 @@ describe('A quiet client with links of 8 MB/s', () => {
     const quiet = cluster.api(1).call(KVService.range, range('a', 'b'), contextOf());
     expect(await cluster.run(quiet.then(() => pages))).to.be.below(100);
   });
+
+  for (const method of ['roleAdd', 'roleList'] as const)
+    it(`waits for few calls of ${method}, whose work grows with the roles`, async () => {
+      const cluster = await FloodedCluster.of('omnipaxos', 1, 8e6);
+      const api = cluster.api(1);
+      const flood = contextOf();
+      await cluster.run(api.call(AuthService.roleAdd, { name: 'r'.repeat(500_000) }, flood));
+      let ended = 0;
+      for (let count = 0; count < 100; count += 1)
+        void api.call(AuthService[method] as never, { name: `${count}` }, flood).then(() => (ended += 1));
+      await cluster.pass(1);
+      const quiet = api.call(KVService.put, put('a', ''), contextOf());
+      expect(await cluster.run(quiet.then(() => ended))).to.be.below(20);
+    });
 
   it('gets an early error without a majority, although the writes of another hold all places', async () => {
     const cluster = await FloodedCluster.of('omnipaxos', 1, 8e6);

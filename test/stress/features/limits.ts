@@ -30,6 +30,9 @@ function writeUnread(load: Load, call: Call, request: Uint8Array): Promise<void>
   return load.pause(0.1, 0.2);
 }
 
+/** Bursts of lists interrupt a flood whenever its count has doubled. */
+const isListed = (index: number) => index > 64 && index - 2 ** Math.floor(Math.log2(index)) < 32;
+
 const narrowWatch = watchOfData({ key: bytesOf('limits'), rangeEnd: bytesOf(''), progressNotify: true });
 
 const approaches: Record<string, (load: Load, connection: Connection) => Promise<void>> = {
@@ -47,8 +50,10 @@ const approaches: Record<string, (load: Load, connection: Connection) => Promise
       }),
     ),
   leases: (load, connection) =>
-    flood(load, heapBytes / heapBytesPerLease, () =>
-      connection.send(LeaseService.leaseGrant, { ID: 0n, TTL: 3600n }),
+    flood(load, heapBytes / heapBytesPerLease, (index) =>
+      isListed(index)
+        ? connection.send(LeaseService.leaseLeases, {})
+        : connection.send(LeaseService.leaseGrant, { ID: 0n, TTL: 3600n }),
     ),
   sessions: (load, connection) =>
     flood(load, defaultSessionParameters.sessionLimit / 2, () =>
@@ -63,7 +68,9 @@ const approaches: Record<string, (load: Load, connection: Connection) => Promise
   roles: (load, connection) => {
     const nameBytes = around(load.random, shortLengths);
     return flood(load, authLimitBytes / nameBytes, (index) =>
-      connection.send(AuthService.roleAdd, { name: String(index).padStart(nameBytes, 'a') }),
+      isListed(index)
+        ? connection.send(AuthService.roleList, {})
+        : connection.send(AuthService.roleAdd, { name: String(index).padStart(nameBytes, 'a') }),
     );
   },
   'open calls': (load, connection) => {
