@@ -4,22 +4,20 @@ import { withPrefix } from '../state/mvcc/key-range.js';
 import type { StoreView } from '../state/mvcc/store.js';
 import { isTombstone, type Version } from '../state/mvcc/version.js';
 import { ReadExpired } from '../runtime/table.js';
+import { RevisionOrder } from './revision-order.js';
 
-/** Versions are sorted in groups of revisions, because sorting an array cannot be interrupted. */
-const groupRevisions = 2 ** 14;
-/** An entry packs the revision within its group, and the number of a stored version or the position of one in memory. */
-const numberLimit = 2 ** 33;
+/** The versions in memory are numbered after the stored ones. */
 const firstInMemory = 2 ** 32;
 
 /**
  * Returns a function that lists the versions that etcd would keep after the same compaction, in the order of their revisions. Synod keeps
- * more, because it drops history in chunks. A stored key needs 8 bytes of memory.
+ * more, because it drops history in chunks. A stored key needs about 8 bytes of memory.
  */
 export async function keptVersions(
   { reader, revision, compactRevision, historyRevision }: StoreView,
   slices: TimeSlices,
 ): Promise<() => Iterable<Version>> {
-  const groups = new Map<number, number[]>();
+  const order = new RevisionOrder();
   const inMemory: Version[] = [];
   // A watch can start at this revision if the history has it, so its changes are read from there, in their order.
   const firstRevision = Math.max(compactRevision, historyRevision);
@@ -28,13 +26,9 @@ export async function keptVersions(
   await slices.forEach(steps, (version) => {
     if (version?.modRevision === firstRevision) indexesAtCompaction.push(version.index);
     else if (version !== undefined && !isTombstone(version)) {
-      const offset = version.modRevision % groupRevisions;
-      const entries = groups.get(version.modRevision - offset) ?? [];
-      groups.set(version.modRevision - offset, entries);
-      entries.push(
-        offset * numberLimit +
-          (version instanceof StoredVersion ? version.number : firstInMemory + inMemory.push(version) - 1),
-      );
+      const storedNumber = version instanceof StoredVersion ? version.number : undefined;
+      order.add(version.modRevision, storedNumber ?? firstInMemory + inMemory.length);
+      if (storedNumber === undefined) inMemory.push(version);
     }
   });
   const isKeptAtCompaction = new Uint8Array(
@@ -42,16 +36,13 @@ export async function keptVersions(
   );
   for (const index of indexesAtCompaction.splice(0)) isKeptAtCompaction[index] = 1;
   return function* () {
-    for (const [first, entries] of [...groups].sort(([one], [other]) => one - other)) {
-      for (const entry of Float64Array.from(entries).sort()) {
-        if (!reader.hold()) throw new ReadExpired();
-        const [modRevision, number] = [first + Math.floor(entry / numberLimit), entry % numberLimit];
-        const version =
-          number >= firstInMemory
-            ? inMemory[number - firstInMemory]
-            : reader.stored?.at({ modRevision, number });
-        if (version !== undefined) yield version;
-      }
+    for (const { revision: modRevision, number } of order.sorted()) {
+      if (!reader.hold()) throw new ReadExpired();
+      const version =
+        number >= firstInMemory
+          ? inMemory[number - firstInMemory]
+          : reader.stored?.at({ modRevision, number });
+      if (version !== undefined) yield version;
     }
     for (const { change } of reader.changes(firstRevision, 0, Infinity)) {
       if (change.modRevision > revision) return;

@@ -6,18 +6,17 @@
 import { createHash } from 'node:crypto';
 import type { Clock } from '../runtime/clock.js';
 import type { OpenFile } from '../runtime/files.js';
-import { TimeSlices, type Sliced } from '../runtime/time-slices.js';
+import { TimeSlices } from '../runtime/time-slices.js';
 import { valueBytesOf } from '../state/mvcc/version.js';
 import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { Entry } from './bolt-format.js';
 import { valueOffsetsIn, type Page } from './bolt-writer.js';
 import { boltFile, encodeVersion, revisionKey } from './export.js';
 import { readable, writeVerified } from './file.js';
+import { RevisionOrder } from './revision-order.js';
 import { verifySaved, type EtcdOutput } from './save.js';
 
 const hashedPartBytes = 256 * 1024;
-/** Entries that are sorted between two looks at the clock. */
-const entriesPerStep = 4096;
 
 /** A list of numbers outside the heap. */
 class Numbers {
@@ -38,26 +37,6 @@ class Numbers {
   }
 }
 
-/** Returns the positions of the numbers in their order. It is a merge sort, because sorting an array cannot be interrupted. */
-function* sortedPositions(numbers: Numbers): Sliced<Uint32Array> {
-  const { length } = numbers;
-  let [from, to] = [new Uint32Array(length), new Uint32Array(length)];
-  for (let position = 0; position < length; position += 1) from[position] = position;
-  for (let width = 1; width < length; width *= 2) {
-    for (let start = 0; start < length; start += 2 * width) {
-      const [middle, end] = [Math.min(start + width, length), Math.min(start + 2 * width, length)];
-      for (let [left, right, next] = [start, middle, start]; next < end; next += 1) {
-        const isLeft =
-          right === end || (left < middle && numbers.at(from[left] ?? 0) <= numbers.at(from[right] ?? 0));
-        to[next] = from[isLeft ? left++ : right++] ?? 0;
-        if (next % entriesPerStep === 0) yield;
-      }
-    }
-    [from, to] = [to, from];
-  }
-  return from;
-}
-
 /** The entry of the key at a position in the order of the keys, without its content. */
 class Gap implements Entry {
   constructor(
@@ -67,11 +46,13 @@ class Gap implements Entry {
   ) {}
 }
 
-function* gaps(order: Uint32Array, revisions: Numbers, sizes: Numbers): Generator<Gap> {
-  let [revision, index, zeros] = [0, 0, new Uint8Array()];
-  for (const position of order) {
-    index = revisions.at(position) === revision ? index + 1 : 0;
-    revision = revisions.at(position);
+function* gaps(order: RevisionOrder, sizes: Numbers): Generator<Gap> {
+  let previousRevision = 0;
+  let index = 0;
+  let zeros = new Uint8Array();
+  for (const { revision, number: position } of order.sorted()) {
+    index = revision === previousRevision ? index + 1 : 0;
+    previousRevision = revision;
     if (zeros.length < sizes.at(position)) zeros = new Uint8Array(2 * sizes.at(position));
     yield new Gap(revisionKey(revision, index), zeros.subarray(0, sizes.at(position)), position);
   }
@@ -96,21 +77,22 @@ export async function saveKeysAsEtcd(
   clock: Clock,
 ): Promise<number> {
   const [revisions, sizes] = [new Numbers(), new Numbers()];
+  const order = new RevisionOrder();
   for await (const versions of keys.pages(false))
     for (const version of versions) {
       onActivity?.();
+      order.add(version.modRevision, revisions.length);
       revisions.push(version.modRevision);
       sizes.push(encodeVersion({ ...version, value: '\0'.repeat(valueBytesOf(version)) }).length);
     }
   const [state, slices] = [keys.rest(), new TimeSlices(clock)];
-  const order = await slices.complete(sortedPositions(revisions));
-  const offsets = new Float64Array(order.length);
+  const offsets = new Float64Array(sizes.length);
   const onPage = (page: Page): void => {
     for (const [entry, offset] of valueOffsetsIn(page))
       if (entry instanceof Gap) offsets[entry.position] = offset;
   };
   async function write(handle: OpenFile): Promise<void> {
-    for await (const { bytes } of boltFile(state, () => gaps(order, revisions, sizes), slices, onPage)) {
+    for await (const { bytes } of boltFile(state, () => gaps(order, sizes), slices, onPage)) {
       signal.throwIfAborted();
       await handle.appendFile(bytes);
       onActivity?.();
@@ -124,7 +106,7 @@ export async function saveKeysAsEtcd(
         await writeAt(handle, bytes, offsets[position++] ?? 0);
         onActivity?.();
       }
-    if (position !== order.length) throw new RangeError('two reads of the same revision differ');
+    if (position !== sizes.length) throw new RangeError('two reads of the same revision differ');
     await appendHash(handle, onActivity);
   }
   return writeVerified(path, write, (file) => verifySaved(file, state, signal, onActivity), files);
