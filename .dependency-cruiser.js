@@ -158,7 +158,7 @@ export default {
       from: { path: '^src/sim/' },
       to: {
         path: '^src/server/',
-        pathNot: '^src/server/(archive/|(backups|group-restore|saved-file)\\.ts$)',
+        pathNot: '^src/server/(archive/|(backups|restore/(load|reader))\\.ts$)',
       },
     },
     {

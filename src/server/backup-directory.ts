@@ -15,7 +15,8 @@ import type { Files } from '../runtime/files.js';
 import { backupPathOf, compareStamps, suffixes, type FileNames, type NamedFile } from './archive/names.js';
 import { continues, readSegment, type Segment } from './archive/segment.js';
 import type { BackupWatch } from './backup-watch.js';
-import { heldRevision, savedOpening } from './saved-file.js';
+import { heldRevision } from './restore/reader.js';
+import { savedOpening } from './restore/saved-file.js';
 
 export interface OwnBackup extends NamedFile {
   /** Whether its header can be read. Only such a backup counts towards the retention. */

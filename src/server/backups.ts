@@ -10,7 +10,7 @@ import { BackupHealth, type RestorableMoment } from './backup-health.js';
 import { realHost } from './backup-host.js';
 import { failureFields, isOutOfSpace } from './backup-space.js';
 import { BackupWatch } from './backup-watch.js';
-import { heldRevision } from './saved-file.js';
+import { heldRevision } from './restore/reader.js';
 
 export interface BackupOptions {
   /** Created if missing. It must be outside the data directory. */

@@ -14,7 +14,8 @@ import { silentLogger } from '../runtime/logger.js';
 import { beginSnapshotFile } from '../storage/snapshots/files.js';
 import { engineNamed } from './engines.js';
 import { findState, lockFiles } from './layout.js';
-import { saveForEtcd, SnapshotError, type SnapshotFormat } from './snapshot-save-restore.js';
+import { SnapshotError } from './restore/errors.js';
+import { saveForEtcd, type SnapshotFormat } from './snapshot-save.js';
 
 export interface SnapshotOutput {
   readonly path: string;

@@ -13,7 +13,8 @@ import { backupProblem } from '../state/shards/holdings.js';
 import { writeState } from './directory-snapshot.js';
 import { engineNamed } from './engines.js';
 import { ReplicaFiles } from './layout.js';
-import { restoreSnapshot, SnapshotError } from './snapshot-save-restore.js';
+import { SnapshotError } from './restore/errors.js';
+import { restoreSnapshot } from './restore/restore.js';
 
 export interface ForceOptions {
   readonly dataDirectory: string;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { chooseSource, type SourceRequest } from '../../src/cli/archive/live-history.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { Archive } from '../../src/server/archive/archive.js';
-import { openSavedFile } from '../../src/server/saved-file.js';
+import { openSavedFile } from '../../src/server/restore/saved-file.js';
 import { FakeTerminal, runCommandLine } from '../cli/fake-terminal.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { restore } from '../server/archive/archived-cluster.js';

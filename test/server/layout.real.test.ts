@@ -18,7 +18,7 @@ import { saveDirectory } from '../../src/server/directory-snapshot.js';
 import { forceNewCluster } from '../../src/server/force-new-cluster.js';
 import { findState, newMemberDirectory, ReplicaFiles } from '../../src/server/layout.js';
 import type { RunningReplica } from '../../src/server/services/client-services.js';
-import { SnapshotError } from '../../src/server/snapshot-load.js';
+import { SnapshotError } from '../../src/server/restore/errors.js';
 import { runReplica } from '../../src/server/start-replica.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { writeChecksummedFile } from '../../src/storage/checksummed-file.js';

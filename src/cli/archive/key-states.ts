@@ -7,8 +7,8 @@ import type { ListOptions } from '../../client/store-client.js';
 import type { Keys } from '../../client/store.js';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { toBinaryString } from '../../runtime/bytes.js';
-import type { SavedFile } from '../../server/saved-file.js';
-import { SnapshotError } from '../../server/snapshot-load.js';
+import { SnapshotError } from '../../server/restore/errors.js';
+import type { SavedFile } from '../../server/restore/reader.js';
 import { CommandFailure } from '../errors.js';
 import { describeSystemError } from '../format.js';
 

@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { defaultEngine } from '../../server/defaults.js';
 import { saveDirectory } from '../../server/directory-snapshot.js';
-import { openSavedFile, type SavedFile } from '../../server/saved-file.js';
-import { restoreSnapshot } from '../../server/snapshot-save-restore.js';
+import type { SavedFile } from '../../server/restore/reader.js';
+import { restoreSnapshot } from '../../server/restore/restore.js';
+import { openSavedFile } from '../../server/restore/saved-file.js';
 import { storageFailure } from '../errors.js';
 import { aligned, bytesOfState, savedStates, type KeyState, type States } from './key-states.js';
 

@@ -5,7 +5,7 @@ import { withFile } from '../../etcd-data/file.js';
 import { statusOf, type DatabaseStatus } from '../../etcd-data/status.js';
 import { defaultEngine, version as synodVersion } from '../../server/defaults.js';
 import { newMemberDirectory } from '../../server/layout.js';
-import { restoreSnapshot } from '../../server/snapshot-save-restore.js';
+import { restoreSnapshot } from '../../server/restore/restore.js';
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
 import { describeSystemError } from '../format.js';
 import { joinLines } from '../layout.js';

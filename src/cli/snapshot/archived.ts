@@ -6,7 +6,7 @@ import type { Moment } from '../../server/archive/archive.js';
 import { planRestore, type PlannedRestore, type RestoredMembers } from '../../server/archive/restores.js';
 import type { GapEnd } from '../../server/archive/users-at.js';
 import type { MemberOption } from '../../server/members.js';
-import { saveRestoredAsEtcd } from '../../server/snapshot-save-restore.js';
+import { saveRestoredAsEtcd } from '../../server/restore/restore.js';
 import { findMoment, momentText, openArchive } from '../archive/moment.js';
 import { formatTime } from '../archive/time.js';
 import { uncertaintyWarnings, usersGapText } from '../archive/uncertainty.js';

@@ -1,8 +1,8 @@
 import { stat } from 'node:fs/promises';
 import { peerAddressOf } from '../../server/addresses.js';
-import { savedGroups } from '../../server/group-restore.js';
+import { restoreSnapshot } from '../../server/restore/restore.js';
+import { savedGroups } from '../../server/restore/selection.js';
 import type { MemberOption } from '../../server/members.js';
-import { restoreSnapshot } from '../../server/snapshot-save-restore.js';
 import { replicaAddresses } from '../dev/command.js';
 import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
 import { CommandFailure, directoryRefused, exitCodes, wrongUsage, type ExitCode } from '../errors.js';

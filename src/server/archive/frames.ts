@@ -3,8 +3,8 @@ import { Frame } from '../../../gen/synod/archive/v1/archive.js';
 import { MovedVersion } from '../../../gen/synod/shard/v1/state.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { ImportedChange } from '../../state/mvcc/import.js';
-import type { SavedFile } from '../saved-file.js';
-import { SnapshotError } from '../snapshot-load.js';
+import { SnapshotError } from '../restore/errors.js';
+import type { SavedFile } from '../restore/reader.js';
 import { recordsIn } from './records.js';
 import type { FrameTime, Segment } from './segment.js';
 

@@ -1,5 +1,5 @@
 import { historyAliasOf, type HistoryName } from '../../state/history-id.js';
-import { SnapshotError } from '../snapshot-load.js';
+import { SnapshotError } from '../restore/errors.js';
 import type { Segment } from './segment.js';
 
 export { historyAliasOf };

@@ -1,7 +1,8 @@
 /** Finds the latest state of a history in a backup directory: the end of its archive, or a backup that no archive continues. */
 
 import { historyAliasOf, historyIdOf } from '../../state/history-id.js';
-import { savedOpening, type SavedFile } from '../saved-file.js';
+import type { SavedFile } from '../restore/reader.js';
+import { savedOpening } from '../restore/saved-file.js';
 import type { Archive, Moment } from './archive.js';
 import type { ArchivedHistory } from './histories.js';
 import type { NamedFile } from './names.js';

@@ -9,7 +9,7 @@ import type { ImportedLease } from '../../state/import-steps.js';
 import { unknownLeaseTtlSeconds } from '../../state/limits.js';
 import type { ImportedChange } from '../../state/mvcc/import.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
-import type { SavedFile } from '../saved-file.js';
+import type { SavedFile } from '../restore/reader.js';
 import { changesAfter, recordsThrough, wasOnTime, type ReplayRange } from './frames.js';
 
 export interface ArchivedLeases {

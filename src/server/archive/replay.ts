@@ -1,6 +1,6 @@
 import type { ImportedChange } from '../../state/mvcc/import.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
-import type { SavedFile } from '../saved-file.js';
+import type { SavedFile } from '../restore/reader.js';
 import { changesAfter, type ReplayRange } from './frames.js';
 import { leasesAt } from './leases-at.js';
 import { quotasAt } from './quotas-at.js';

@@ -4,8 +4,8 @@ import { errorMessage } from '../../runtime/errors.js';
 import type { Random } from '../../runtime/random.js';
 import { Archive, type Moment, type Target } from '../../server/archive/archive.js';
 import { SeveralHistories } from '../../server/archive/histories.js';
-import { loadGroup } from '../../server/group-restore.js';
-import type { SavedFile } from '../../server/saved-file.js';
+import { loadSnapshot } from '../../server/restore/load.js';
+import type { SavedFile } from '../../server/restore/reader.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import { ReadView } from '../../state/read-view.js';
 import type { Simulation } from '../core/simulation.js';
@@ -27,7 +27,7 @@ const randomRevisions = 5;
 const frameGapLimitMs = 5000;
 
 async function restored(file: SavedFile, clock: Clock): Promise<Restored> {
-  const { state } = await loadGroup({ path: file.path, opened: file }, [], undefined);
+  const { state } = await loadSnapshot({ path: file.path, opened: file }, []);
   const view = new ReadView(state, clock);
   return {
     keys: [...view.range(everyKey)],

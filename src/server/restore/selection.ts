@@ -1,22 +1,20 @@
-// Restores one group of a cluster with shards, or takes keys from several files; see `state/shards/restore.ts`.
+/** Restores one group of a cluster with shards, or takes keys from several files; see state/shards/restore.ts. */
 
 import { createHash } from 'node:crypto';
-import type { ShardMap } from '../../gen/synod/shard/v1/state.js';
-import { inSteps, leasesInSteps } from '../etcd-data/database.js';
-import { importerInto } from '../etcd-data/load.js';
-import type { StateFileOptions } from '../replica/state-file/incoming.js';
-import type { Member } from '../replicated-log/peer-registry.js';
-import type { Administration } from '../state/administration.js';
-import { defaultSessionParameters } from '../state/limits.js';
-import { KeyValueStateMachine } from '../state/machine.js';
-import type { ImportedChange } from '../state/mvcc/import.js';
-import { revisionOfQuotas } from '../state/quotas/table.js';
-import { groupOf, rootGroup, vacancy } from '../state/shards/map.js';
-import { layoutOf, newestParts, restoredGroup, restoredRoot } from '../state/shards/restore.js';
-import { partAt } from '../state/shards/search.js';
-import { allKeys, overlaps, quotedKey } from '../state/shards/spans.js';
-import { openSavedFile, savedAdministration, type SavedFile } from './saved-file.js';
-import { keepingSteps, SnapshotError, type LoadedSnapshot, type LoadOptions } from './snapshot-load.js';
+import type { ShardMap } from '../../../gen/synod/shard/v1/state.js';
+import { inSteps, leasesInSteps } from '../../etcd-data/database.js';
+import { importerInto } from '../../etcd-data/load.js';
+import type { Member } from '../../replicated-log/peer-registry.js';
+import type { Administration } from '../../state/administration.js';
+import type { ImportedChange } from '../../state/mvcc/import.js';
+import { revisionOfQuotas } from '../../state/quotas/table.js';
+import { groupOf, rootGroup, vacancy } from '../../state/shards/map.js';
+import { layoutOf, newestParts, restoredGroup, restoredRoot } from '../../state/shards/restore.js';
+import { partAt } from '../../state/shards/search.js';
+import { allKeys, overlaps, quotedKey } from '../../state/shards/spans.js';
+import { SnapshotError } from './errors.js';
+import type { Loaded, LoadOptions, LoadTarget, SavedFile } from './reader.js';
+import { openSavedFile, savedOpening } from './saved-file.js';
 
 export interface GroupOptions {
   /** Only the keys of this group are restored, and group 1 gets the map. Default: all keys, without shards. */
@@ -27,10 +25,8 @@ export interface GroupOptions {
   readonly opened?: SavedFile | undefined;
 }
 
-export interface LoadedGroup extends LoadedSnapshot {
-  /** To be called after `beginCluster`. @param restore is equal for the groups that belong together */
-  readonly place: (clusterId: string, restore: string) => void;
-}
+/** To be called after `beginCluster`. @param restore is equal for the groups that belong together */
+export type PlaceGroup = (clusterId: string, restore: string) => void;
 
 const newestBy = <Item>(items: readonly Item[], numberOf: (item: Item) => number): Item | undefined =>
   items.toSorted((one, other) => numberOf(one) - numberOf(other)).at(-1);
@@ -43,9 +39,9 @@ function layoutIn(files: readonly Pick<Administration, 'layout' | 'sharding'>[])
 
 /** The numbers of the groups in the map of some files; none if they have no map. */
 export async function savedGroups(paths: readonly string[]): Promise<number[]> {
-  return (
-    layoutIn(await Promise.all(paths.map(savedAdministration)))?.groups.map(({ number }) => number) ?? []
-  );
+  const openings = await Promise.all(paths.map((path) => savedOpening(path)));
+  const layout = layoutIn(openings.map(({ administration }) => administration));
+  return layout?.groups.map(({ number }) => number) ?? [];
 }
 
 /** @throws SnapshotError unless all files are of one cluster */
@@ -91,20 +87,19 @@ function selection(
     (layout === undefined || partAt(layout.shards, key).group === group);
 }
 
-/** @throws SnapshotError */
-export async function loadGroup(
+/** Fills a new state with the present versions of the selected keys. @throws SnapshotError */
+export async function loadSelection(
+  { state, afterStep }: LoadTarget,
   options: LoadOptions & GroupOptions,
   members: readonly Member[],
-  scratch: StateFileOptions | undefined,
-): Promise<LoadedGroup> {
+): Promise<Loaded & { readonly place: PlaceGroup }> {
   const { path, group, newerPaths = [], opened = await openSavedFile(path) } = options;
   const files = [opened, ...(await Promise.all(newerPaths.map((newer) => openSavedFile(newer))))];
   const origin = clusterIdOf(files);
   const layout = group === undefined ? undefined : checkedLayout(files, group, path);
   const isRestored = selection(files, layout, group);
   const revision = Math.max(...files.map((file) => file.revision));
-  const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
-  const apply = importerInto(state, keepingSteps(state, options, scratch));
+  const apply = importerInto(state, afterStep);
   const usedLeases = new Set<string>();
   async function* restored(
     file: SavedFile,
@@ -150,5 +145,5 @@ export async function loadGroup(
     else
       state.beginGroup({ clusterId: origin, group, vacancy: vacancyOf(group) }, restoredGroup(layout, group));
   };
-  return { state, digest: Buffer.from(state.digest()).toString('hex'), isOwn: true, place };
+  return { digest: state.digest(), isOwn: true, place };
 }

@@ -1,0 +1,85 @@
+import type { ReadableFile } from '../../etcd-data/bolt-reader.js';
+import { EtcdDatabase } from '../../etcd-data/database.js';
+import { withFile } from '../../etcd-data/file.js';
+import { loadDatabase } from '../../etcd-data/load.js';
+import { ownBucket } from '../../etcd-data/messages.js';
+import { errorMessage } from '../../runtime/errors.js';
+import type { Files } from '../../runtime/files.js';
+import { historyOf } from '../../state/history-id.js';
+import { UnsupportedSnapshot } from '../../state/snapshot/format.js';
+import { damaged, isExplained, SnapshotError } from './errors.js';
+import {
+  openingOf,
+  type Loaded,
+  type LoadOptions,
+  type LoadTarget,
+  type Opening,
+  type SavedContent,
+  type SnapshotReader,
+} from './reader.js';
+
+/** Reads a snapshot in etcd's format, or the database of a stopped member of etcd. */
+export class EtcdReader implements SnapshotReader {
+  constructor(
+    private readonly path: string,
+    private readonly file: ReadableFile,
+    private readonly files: Files,
+  ) {}
+
+  async opening(): Promise<Opening> {
+    return openingIn(await EtcdDatabase.open(this.file, false));
+  }
+
+  async content(): Promise<SavedContent> {
+    const { path, files } = this;
+    const database = await EtcdDatabase.open(this.file, false);
+    const { header, administration } = await openingIn(database);
+    const { layout } = administration;
+    let revision = await database.compactRevision();
+    // A backup of several groups has no history.
+    if (layout === undefined)
+      for await (const { modRevision } of database.changes()) revision = Math.max(revision, modRevision);
+    return {
+      sharding: undefined,
+      layout,
+      revision,
+      clusterId: header?.clusterId ?? '',
+      history: historyOf(header, administration),
+      quotas: administration.quotas,
+      auth: await database.auth(),
+      leases: await database.leases(),
+      readChanges: (use) =>
+        withFile(path, async (file) => use((await EtcdDatabase.open(file)).changes()), files),
+    };
+  }
+
+  async load({ state, afterStep }: LoadTarget, { hashCheck }: LoadOptions): Promise<Loaded> {
+    const { path, file } = this;
+    try {
+      const database = await EtcdDatabase.open(file, hashCheck !== 'skipped');
+      const isOwn = await database.isOwn();
+      if (!database.bolt.hasHash && hashCheck === 'required')
+        throw new SnapshotError(
+          `${path} has no hash; add --skip-hash-check if it was copied from a data directory`,
+        );
+      if (!database.bolt.hasHash && isOwn && hashCheck === undefined)
+        throw new RangeError('its hash is missing');
+      await loadDatabase(state, database, afterStep);
+      return { digest: state.digest(), isOwn };
+    } catch (error) {
+      const isOfSystem = error instanceof Error && 'syscall' in error;
+      throw isExplained(error) || error instanceof UnsupportedSnapshot || isOfSystem
+        ? error
+        : damaged(path, errorMessage(error));
+    }
+  }
+}
+
+async function openingIn(database: EtcdDatabase): Promise<Opening> {
+  const isOwn = await database.isOwn();
+  if (isOwn && !database.bolt.hasHash) throw new RangeError('its hash is missing');
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    if (isOwn) for await (const { value } of database.bolt.entries(ownBucket)) yield value;
+  }
+  return openingOf(chunks());
+}

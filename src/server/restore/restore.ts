@@ -1,0 +1,175 @@
+/**
+ * Every restore takes the same steps, whether it starts from a snapshot, from salvaged files or from an archive. saved-file.ts opens the
+ * files, load.ts builds a state from them, and this file begins a new cluster with that state and writes it.
+ */
+
+import { mkdir, rmdir } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import type { EtcdOutput } from '../../etcd-data/save.js';
+import { realClock } from '../../nodejs/clock.js';
+import { lockDirectory } from '../../nodejs/directory-lock.js';
+import { directoryContent, directoryMode, openDirectory } from '../../nodejs/directory.js';
+import { realRandom } from '../../nodejs/random.js';
+import { openDataDirectory } from '../../replica/directory/data-directory.js';
+import type { StateFileOptions } from '../../replica/state-file/incoming.js';
+import { replicaId, type Slot } from '../../replicated-log/ids.js';
+import type { Member } from '../../replicated-log/peer-registry.js';
+import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../../state/limits.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
+import { restoredClusterId } from '../cluster-id.js';
+import { checkMembers, type MemberOption } from '../members.js';
+import { keepScratchFile, withScratchState } from '../scratch-state.js';
+import { saveForEtcd } from '../snapshot-save.js';
+import { SnapshotError } from './errors.js';
+import { loadSnapshot } from './load.js';
+import type { LoadOptions, SavedFile } from './reader.js';
+import type { GroupOptions } from './selection.js';
+
+export interface RestoreOptions extends LoadOptions, GroupOptions {
+  /** A new or empty directory. */
+  readonly dataDirectory: string;
+  readonly id: number;
+  /** All members of the new cluster, this one included. */
+  readonly peers: readonly MemberOption[];
+  readonly engine: string;
+  /** Added to the revision, the same for all members. Default: 1,024 × 10^9, and 0 for a file that etcd wrote. Only 0 keeps the history. */
+  readonly bumpRevision?: number | undefined;
+  /** Clusters that are restored with different tokens reject each other's members. */
+  readonly clusterToken?: string;
+}
+
+export interface RestoredSnapshot {
+  readonly through: Slot;
+  readonly keys: number;
+  /** The revision with which the new cluster begins. */
+  readonly revision: number;
+  /** Digest of the restored state (without sessions), in hexadecimal. */
+  readonly digest: string;
+  /** Derived from the file, the bump and the member list, so that members with different states refuse each other (R11). */
+  readonly clusterId: string;
+}
+
+/**
+ * Creates the data directory of one member of a new cluster from a snapshot file. Keeps the data, but no sessions.
+ * @throws SnapshotError, OptionsError
+ */
+export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredSnapshot> {
+  const members = checkMembers(options.peers, options.id);
+  const { dataDirectory } = options;
+  const firstCreated = await mkdir(resolve(dataDirectory), { recursive: true, mode: directoryMode });
+  if ((await directoryContent(dataDirectory)).length > 0) {
+    throw new SnapshotError(`${dataDirectory} is not empty; choose an empty or new directory`);
+  }
+  try {
+    return await withScratchState(dataDirectory, (scratch) => restoreWith(options, members, scratch));
+  } catch (error) {
+    // Only empty directories are removed.
+    for (
+      let path = resolve(dataDirectory);
+      path.length >= (firstCreated?.length ?? Infinity);
+      path = dirname(path)
+    )
+      await rmdir(path).catch(() => undefined);
+    throw error;
+  }
+}
+
+async function restoreWith(
+  options: RestoreOptions,
+  members: readonly Member[],
+  scratch: StateFileOptions,
+): Promise<RestoredSnapshot> {
+  const { state, digest, isOwn, place } = await loadSnapshot(options, members, scratch);
+  if (state.administration.isImporting)
+    throw new SnapshotError(`${options.path} holds an unfinished migration`);
+  const { dataDirectory, clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
+  checkBump(bumpRevision, revisionOf(state));
+  const { history } = state;
+  state.beginCluster(bumpRevision);
+  state.recordParent(history);
+  const clusterId = restoredClusterId(
+    `${Buffer.from(digest).toString('hex')}${clusterToken}${options.group ?? ''}`,
+    members,
+    bumpRevision,
+  );
+  place?.(clusterId, `${bumpRevision} ${clusterToken}`);
+  const lock = await lockDirectory(dataDirectory);
+  try {
+    return await initializeDirectory(options, members, clusterId, state, scratch);
+  } finally {
+    await lock.release();
+  }
+}
+
+/** As `restoreSnapshot`, but writes a file in etcd's format. @throws SnapshotError */
+export const saveRestoredAsEtcd = (
+  opened: SavedFile,
+  bumpRevision: number,
+  output: EtcdOutput,
+): Promise<{ readonly keys: number; readonly bytes: number }> =>
+  withScratchState(dirname(resolve(output.path)), async (scratch) => {
+    // The file names no member, but a state needs one.
+    const members = [{ id: replicaId(1), address: 'localhost:2380' }];
+    const { state } = await loadSnapshot({ path: opened.path, opened }, members, scratch);
+    checkBump(bumpRevision, revisionOf(state));
+    state.beginCluster(bumpRevision);
+    return { keys: state.store.size, bytes: await saveForEtcd(state, output) };
+  });
+
+const revisionOf = (state: KeyValueStateMachine): number => state.versions?.revision ?? 0;
+
+/** @throws SnapshotError */
+function checkBump(bump: number, revision: number): void {
+  const limit = Math.max(0, restoredRevisionLimit - revision);
+  if (Number.isInteger(bump) && bump >= 0 && bump <= limit) return;
+  throw new SnapshotError(
+    `revision ${revision} cannot be bumped by ${bump}; choose a whole number from 0 to ${limit}`,
+  );
+}
+
+/** Initializes a data directory with `state`. @throws SnapshotError */
+async function initializeDirectory(
+  { path, dataDirectory, id, engine, onProgress }: RestoreOptions,
+  members: readonly Member[],
+  clusterId: string,
+  state: KeyValueStateMachine,
+  scratch: StateFileOptions,
+): Promise<RestoredSnapshot> {
+  const snapshot = state.snapshot();
+  const { through, digest } = snapshot;
+  if (through === undefined) throw new SnapshotError(`${path} contains no applied slot`);
+  function* chunks(): Generator<Uint8Array> {
+    let bytes = 0;
+    for (const chunk of snapshot.chunks()) {
+      yield chunk;
+      bytes += chunk.length;
+      onProgress?.(bytes, 'writing');
+    }
+  }
+  const { log } = await openDataDirectory({
+    disk: await openDirectory(dataDirectory),
+    clock: realClock,
+    random: realRandom,
+    expected: {
+      engine,
+      members,
+      sessionParameters: defaultSessionParameters,
+      replica: replicaId(id),
+      clusterId,
+    },
+    newClusterId: clusterId,
+    initialSnapshot: { ...snapshot, chunks },
+    moveStateFile:
+      snapshot.isOnDisk === true ? () => keepScratchFile(state, scratch, dataDirectory) : undefined,
+    // A failed append rejects, so this callback has nothing to add.
+    fatal: () => undefined,
+  });
+  await log.close();
+  return {
+    through,
+    keys: state.store.size,
+    revision: revisionOf(state),
+    digest: Buffer.from(digest).toString('hex'),
+    clusterId,
+  };
+}
