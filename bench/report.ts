@@ -1,12 +1,10 @@
 import type { Measured } from './load/slices.js';
 import { median } from './statistics.js';
+import type { Memory } from './systems/usage.js';
 import type { Row } from './workloads.js';
 
 /** What one round has measured for one row and one system. */
-export interface Sample extends Measured {
-  /** The peak resident memory of the largest member since its start. */
-  readonly peakBytes: number;
-}
+export type Sample = Measured & Memory;
 
 /** The results of one system. Each list has an entry for each round. */
 export interface Results {
@@ -24,7 +22,8 @@ const perSecond: Figure = (samples) => total(samples, 'operations') / total(samp
 const cpuMicroseconds: Figure = (samples) =>
   (1e6 * total(samples, 'cpuSeconds')) / total(samples, 'operations');
 const p99Ms: Figure = (samples) => median(samples.map((sample) => sample.p99Ms));
-const peakMiB: Figure = (samples) => median(samples.map((sample) => sample.peakBytes)) / 2 ** 20;
+const anonymousMiB: Figure = (samples) => median(samples.map((sample) => sample.anonymousBytes)) / 2 ** 20;
+const mappedMiB: Figure = (samples) => median(samples.map((sample) => sample.mappedBytes)) / 2 ** 20;
 
 const formatted = (value: number): string =>
   value < 100 ? value.toFixed(1) : Math.round(value).toLocaleString('en-US');
@@ -43,7 +42,8 @@ function cellsOf({ title, load }: Row, own: readonly Sample[], other: readonly S
     ...(load.isPaced === true ? ['–', '–'] : rates),
     cost(cpuMicroseconds),
     load.workload === 'idle' ? '–' : cost(p99Ms),
-    cost(peakMiB),
+    cost(anonymousMiB),
+    cost(mappedMiB),
   ];
 }
 
@@ -58,7 +58,15 @@ function tableOf(head: readonly string[], rows: readonly (readonly string[])[]):
 }
 
 export function reportOf(own: Results, other: Results): string {
-  const head = ['Operation', 'Per second', 'Ratio (rounds)', 'CPU time, µs', 'p99, ms', 'Memory, MiB'];
+  const head = [
+    'Operation',
+    'Per second',
+    'Ratio (rounds)',
+    'CPU time, µs',
+    'p99, ms',
+    'Anonymous, MiB',
+    'Mapped, MiB',
+  ];
   const rows = [...own.samples].map(([row, samples]) => cellsOf(row, samples, other.samples.get(row) ?? []));
   const pauseOf = ({ name, pausesMs }: Results): string => `${formatted(median(pausesMs))} ms with ${name}`;
   const paragraphs = [

@@ -15,9 +15,9 @@ import { installKubernetes, withApiServer } from './systems/kubernetes.js';
 import { goProgram, ownCheckout, run } from './systems/programs.js';
 import { programIn, synod } from './systems/synod.js';
 import type { System } from './systems/system.js';
-import { peakBytesOf } from './systems/usage.js';
+import { peakMemoryDuring } from './systems/usage.js';
 import { Workspace } from './systems/workspace.js';
-import { selectSeries, type Row, type Series } from './workloads.js';
+import { preload, selectSeries, type Row, type Series } from './workloads.js';
 
 type Subject = System & Results;
 
@@ -43,18 +43,22 @@ async function runSeries(subjects: readonly Subject[], { hasTls, rows }: Series)
       subject.start(join(directory, subject.name), hasTls ? certificates : undefined),
     ),
   );
+  const firstPreloaded = rows.find(({ isCold }) => isCold !== true);
   for (const row of rows) {
     if (!hasTimeFor(row)) return false;
     const beganSeconds = process.uptime();
     console.error(`${beganSeconds.toFixed(0).padStart(4)} s  ${row.name}`);
+    if (row === firstPreloaded) await runSlices(workspace, clusters, preload);
     const targets =
       row.load.workload === 'kubernetes'
         ? await Promise.all(clusters.map((cluster) => withApiServer(workspace, cluster)))
         : clusters;
-    for (const [index, measured] of (await runSlices(workspace, targets, row.load)).entries()) {
+    const running = runSlices(workspace, targets, row.load);
+    const peaks = await Promise.all(clusters.map(({ processes }) => peakMemoryDuring(running, processes)));
+    for (const [index, measured] of (await running).entries()) {
       const samples = subjects[index]?.samples;
-      const peakBytes = peakBytesOf(clusters[index]?.processes ?? []);
-      samples?.set(row, [...(samples.get(row) ?? []), { ...measured, peakBytes }]);
+      const peak = peaks[index];
+      if (peak !== undefined) samples?.set(row, [...(samples.get(row) ?? []), { ...measured, ...peak }]);
     }
     rowSeconds.set(row, process.uptime() - beganSeconds);
   }

@@ -8,6 +8,8 @@ export interface Row {
   readonly after?: string;
   /** Whether only the first round has the row, which leaves more time for the rates that vary most. */
   readonly runsOnce?: boolean;
+  /** Whether the row runs before the `preload`. Such rows come first in their series. */
+  readonly isCold?: boolean;
   readonly load: Load;
 }
 
@@ -17,14 +19,22 @@ export interface Series {
   readonly rows: readonly Row[];
 }
 
+/** These 100 MB exceed what Synod keeps in memory, so the rows after them use a state file. */
+export const preload: Load = {
+  workload: 'put',
+  slices: 1,
+  count: 25_000,
+  prefix: '/preloaded/',
+  valueBytes: 4096,
+};
+
 const slices = 32;
 const small = { slices, prefix: '/small/', keys: 16_000 };
-/** These values exceed what Synod keeps in memory, so their rows use a state file. */
 const large = { slices, prefix: '/large/', keys: 12_000, valueBytes: 4096 };
 const firstPuts: Load = { workload: 'put', slices, count: 500, prefix: '/first/' };
 
 const plainRows: readonly Row[] = [
-  { name: 'put-cold', title: 'Put on a new cluster', load: firstPuts },
+  { name: 'put-cold', title: 'Put on a new cluster', isCold: true, load: firstPuts },
   {
     name: 'put',
     title: 'Put',
@@ -92,7 +102,10 @@ const plainRows: readonly Row[] = [
 ];
 
 const allSeries: readonly Series[] = [
-  { hasTls: true, rows: [{ name: 'put-tls', title: 'Put on a new cluster, TLS', load: firstPuts }] },
+  {
+    hasTls: true,
+    rows: [{ name: 'put-tls', title: 'Put on a new cluster, TLS', isCold: true, load: firstPuts }],
+  },
   { hasTls: false, rows: plainRows },
   {
     hasTls: false,

@@ -11,9 +11,19 @@ export function cpuSeconds(stat: string): number {
   return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond;
 }
 
-/** The highest resident memory in the text of /proc/PID/status. */
-export function peakBytes(status: string): number {
-  return Number(/^VmHWM:\s+(\d+) kB$/m.exec(status)?.[1] ?? NaN) * 1024;
+export interface Memory {
+  /** Heaps, stacks and buffers, which the system cannot reclaim without swap. */
+  readonly anonymousBytes: number;
+  /** The resident pages of the program and of the database, also if they are on a tmpfs. */
+  readonly mappedBytes: number;
+}
+
+/** The resident memory in the text of /proc/PID/status. */
+export function residentMemory(status: string): Memory {
+  const lines = status.split('\n').map((line) => line.split(':'));
+  const bytesOf = (field: string): number =>
+    1024 * Number.parseInt(lines.find(([name]) => name === field)?.[1] ?? '', 10);
+  return { anonymousBytes: bytesOf('RssAnon'), mappedBytes: bytesOf('RssFile') + bytesOf('RssShmem') };
 }
 
 const procFile = ({ pid = 0 }: ChildProcess, name: string): string =>
@@ -22,9 +32,26 @@ const procFile = ({ pid = 0 }: ChildProcess, name: string): string =>
 export const cpuSecondsOf = (processes: readonly ChildProcess[]): number =>
   processes.reduce((sum, child) => sum + cpuSeconds(procFile(child, 'stat')), 0);
 
-/** The peak of the largest process. */
-export const peakBytesOf = (processes: readonly ChildProcess[]): number =>
-  Math.max(...processes.map((child) => peakBytes(procFile(child, 'status'))));
+const sampleIntervalMs = 100;
+
+/** The peaks of the largest process until some work has ended. They are sampled, because Linux records only the peak of their sum. */
+export async function peakMemoryDuring(
+  work: Promise<unknown>,
+  processes: readonly ChildProcess[],
+): Promise<Memory> {
+  const ended = work.then(() => true);
+  const peak = { anonymousBytes: 0, mappedBytes: 0 };
+  for (let hasEnded = false; !hasEnded;) {
+    hasEnded = await Promise.race([ended, sleep(sampleIntervalMs, false)]);
+    // The work reports a process that has exited.
+    for (const child of processes.filter(({ exitCode, signalCode }) => (exitCode ?? signalCode) === null)) {
+      const { anonymousBytes, mappedBytes } = residentMemory(procFile(child, 'status'));
+      peak.anonymousBytes = Math.max(peak.anonymousBytes, anonymousBytes);
+      peak.mappedBytes = Math.max(peak.mappedBytes, mappedBytes);
+    }
+  }
+  return peak;
+}
 
 /** Three idle replicas take less of a processor, and one that writes a snapshot takes more. */
 const idleShare = 0.35;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { cpuSeconds, peakBytes, untilIdle } from '../../bench/systems/usage.js';
+import { cpuSeconds, residentMemory, untilIdle } from '../../bench/systems/usage.js';
 
 describe('process accounting', () => {
   it('reads processor time behind a program name with spaces and brackets', () => {
@@ -7,10 +7,9 @@ describe('process accounting', () => {
     expect(cpuSeconds(stat)).to.equal(3);
   });
 
-  it('reads the highest resident memory', () => {
-    expect(peakBytes('Name:\tnode\nVmPeak:\t 9999 kB\nVmHWM:\t   2048 kB\nVmRSS:\t 1000 kB\n')).to.equal(
-      2 << 20,
-    );
+  it('reads anonymous memory apart from mapped files', () => {
+    const status = 'VmRSS:\t 6144 kB\nRssAnon:\t   2048 kB\nRssFile:\t 3072 kB\nRssShmem:\t 1024 kB\n';
+    expect(residentMemory(status)).to.deep.equal({ anonymousBytes: 2 << 20, mappedBytes: 4 << 20 });
   });
 
   it('waits until the processor time of servers has almost stopped growing', async () => {

@@ -41,7 +41,8 @@ describe('the report of the benchmark', () => {
       seconds,
       cpuSeconds,
       p99Ms,
-      peakBytes: 2 ** 28,
+      anonymousBytes: 2 ** 28,
+      mappedBytes: 2 ** 29,
     }));
     return {
       name,
@@ -64,12 +65,13 @@ describe('the report of the benchmark', () => {
       '**500 / 200**',
       '7.0 / 9.0',
       '256 / 256',
+      '512 / 512',
     ]);
     expect(report).to.include('300 ms with Synod and 150 ms with etcd');
   });
 
   it('has no rate where the client sets it', () => {
-    expect(cellsOf('Idle second')).to.deep.equal(['–', '–', '**500 / 200**', '–', '256 / 256']);
+    expect(cellsOf('Idle second')).to.deep.equal(['–', '–', '**500 / 200**', '–', '256 / 256', '512 / 512']);
   });
 
   it('replaces only the results of a page', () => {
