@@ -18,8 +18,8 @@ import { WriteRates, type RateSource } from './queue/write-rates.js';
 
 export const waitingLimitBytes = 64 * 2 ** 20;
 
-const leastWritesCost = 192 * keyCost;
-const leastReadsCost = 1024 * keyCost;
+const leastWritesCost = 256 * keyCost;
+const leastReadsCost = 384 * keyCost;
 const reserveCost = 64 * keyCost;
 /** One list can be read while the other waits for its client or for the disk. */
 const runningLists = 2;
