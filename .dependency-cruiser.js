@@ -162,6 +162,15 @@ export default {
       },
     },
     {
+      name: 'state-file-behind-its-backend',
+      comment:
+        'Use backend.ts for a running store, builder.ts to write a new state file, and file.ts to open one.',
+      severity: 'error',
+      // The three readers merge the versions in memory with those in the file.
+      from: { path: '^src/', pathNot: '^src/state/mvcc/(disk/|(reader|view|leased-keys)\\.ts$)' },
+      to: { path: '^src/state/mvcc/disk/', pathNot: '/(backend|builder|file)\\.ts$' },
+    },
+    {
       name: 'handlers-serve-one-group',
       comment: 'The routing stage and src/api/shards deal with other groups.',
       severity: 'error',

@@ -1,5 +1,4 @@
 import type { TimeSlices } from '../runtime/time-slices.js';
-import { StoredVersion } from '../state/mvcc/disk/record.js';
 import { withPrefix } from '../state/mvcc/key-range.js';
 import type { StoreView } from '../state/mvcc/store.js';
 import { isTombstone, type Version } from '../state/mvcc/version.js';
@@ -26,7 +25,7 @@ export async function keptVersions(
   await slices.forEach(steps, (version) => {
     if (version?.modRevision === firstRevision) indexesAtCompaction.push(version.index);
     else if (version !== undefined && !isTombstone(version)) {
-      const storedNumber = version instanceof StoredVersion ? version.number : undefined;
+      const storedNumber = reader.storedNumberOf(version);
       order.add(version.modRevision, storedNumber ?? firstInMemory + inMemory.length);
       if (storedNumber === undefined) inMemory.push(version);
     }
@@ -39,9 +38,7 @@ export async function keptVersions(
     for (const { revision: modRevision, number } of order.sorted()) {
       if (!reader.hold()) throw new ReadExpired();
       const version =
-        number >= firstInMemory
-          ? inMemory[number - firstInMemory]
-          : reader.stored?.at({ modRevision, number });
+        number >= firstInMemory ? inMemory[number - firstInMemory] : reader.storedAt(modRevision, number);
       if (version !== undefined) yield version;
     }
     for (const { change } of reader.changes(firstRevision, 0, Infinity)) {

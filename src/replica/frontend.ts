@@ -47,7 +47,7 @@ export interface KeyValueFrontendOptions extends RequestQueueOptions {
   readonly reads: () => ReadPath;
   /** Reads a text from the local state. */
   readonly read: (operation: GetOperation) => Result;
-  /** See `VersionedStore.prefetch`. */
+  /** See `Backend.prefetch`. */
   readonly prefetch?: (operation: GetOperation) => Promise<void> | undefined;
   readonly view: () => ReadView;
   /** For the cost of a write. */

@@ -32,7 +32,7 @@ async function proposePage({ settings, state, log, closing }: CountingOptions): 
   const { prefix, cursor } = use;
   const rest = { ...withPrefix(prefix), key: cursor };
   const search = endOfPage(
-    state.versions.frozen(),
+    state.versions.backend.frozen(),
     rest,
     new SliceBudget(settings.sliceLimits ?? defaultSliceLimits),
   );

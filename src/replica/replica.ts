@@ -199,7 +199,8 @@ export class Replica<Opened extends Engine = Engine> {
       isWithdrawn: () => this.diskHealth.isWithdrawn,
       isLeaving: () => this.#membership.isLeaving,
       read: (operation) => state.get(operation),
-      prefetch: ({ key }) => state.versions?.stored && state.versions.prefetch(utf8Of(key).text),
+      prefetch: ({ key }) =>
+        state.versions?.backend.table && state.versions.backend.prefetch(utf8Of(key).text),
       clusterId: () => registry.clusterId,
       ...{ log, clock, random: settings.random, closing: this.#closing.signal },
     });

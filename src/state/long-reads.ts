@@ -56,7 +56,7 @@ export async function replyInSlices(
     return versions;
   });
   if (reply === undefined || reads.length === 0) return reply;
-  const reader = store.frozen();
+  const reader = store.backend.frozen();
   const slices = new TimeSlices(clock);
   let bytes = 0;
   for (const { range, at, versions } of reads) {
@@ -81,7 +81,7 @@ export async function evaluateInSlices(
   meter?: ReadMeter,
 ): Promise<TransactionReply | StoreRefusal> {
   const { revision, compactRevision } = store;
-  const reader = store.frozen();
+  const reader = store.backend.frozen();
   const slices = new TimeSlices(clock, signal);
   const decision: Decision = { succeeded: [], taken: [] };
   const scan: Scan = ({ range }, visit) => visitEach(reader.liveSteps(range, { revision }), visit);

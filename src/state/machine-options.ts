@@ -27,7 +27,7 @@ export interface KeyValueStateOptions {
   readonly changeDistanceSlots?: number;
   /** For tests: a lower limit for the cost of a slot, the same on all replicas. */
   readonly slotLimitBytes?: number | undefined;
-  /** See `VersionedStore.tombstonesLimitBytes`. */
+  /** See `Backend.tombstonesLimitBytes`. */
   readonly tombstonesLimitBytes?: number;
   /** For tests: fewer fragments in each chunk of a snapshot, so that a small state has several. */
   readonly chunkLimitFragments?: number | undefined;

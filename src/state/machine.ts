@@ -227,8 +227,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
     const { versions, version } = this;
     if (versions !== undefined) {
-      versions.defersDeletions = version.defersDeletions;
-      versions.tombstonesLimitBytes = this.#options.tombstonesLimitBytes ?? Infinity;
+      versions.backend.defersDeletions = version.defersDeletions;
+      versions.backend.tombstonesLimitBytes = this.#options.tombstonesLimitBytes ?? Infinity;
       versions.changedBytes = 0;
     }
     this.#options.observer?.onApplyStart(slot);
@@ -238,7 +238,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const { observer, onApply, onCheckpoint } = this.#options;
     this.#beforeSlot = undefined;
     this.#applied = slot;
-    this.versions?.sweep();
+    this.versions?.backend.sweep();
     onApply?.(slot, commands, results);
     this.changed.emit();
     if (this.#schedule.isDueAfter(slot, commands)) onCheckpoint?.(slot, this.digest());

@@ -7,13 +7,11 @@ import { initialAdministration, type Administration } from './administration.js'
 import { LeaseReads } from './lease-reads.js';
 import { evaluateInSlices, readsRanges, replyInSlices, type ReadMeter } from './long-reads.js';
 import { memoryBytesOfKey } from './mvcc/chunk.js';
-import { ReadAhead } from './mvcc/disk/read-ahead.js';
-import { RunningRead } from './mvcc/disk/running-read.js';
+import { ReadAhead, RunningRead, type LaterReader } from './mvcc/disk/backend.js';
 import { evaluate } from './mvcc/evaluator.js';
 import type { FollowedHistory } from './mvcc/followed-history.js';
 import type { StoreEvent } from './mvcc/history.js';
 import type { KeyRange } from './mvcc/key-range.js';
-import { LaterReader } from './mvcc/later-reader.js';
 import type { Leases } from './mvcc/leases.js';
 import type { VersionReader } from './mvcc/reader.js';
 import type { VersionedStore } from './mvcc/store.js';
@@ -143,7 +141,7 @@ export class ReadView {
 
   /** Changes with the store, until a snapshot replaces both. */
   get history(): FollowedHistory {
-    return this.#pin().history;
+    return this.#pin().backend.history;
   }
 
   get hasShortHistory(): boolean {
@@ -163,7 +161,7 @@ export class ReadView {
 
   /** What a defragmentation would free. It differs between replicas. */
   get reclaimableBytes(): number {
-    return this.#pin().stored?.reclaimableBytes ?? 0;
+    return this.#pin().backend.reclaimableBytes;
   }
 
   /** Bytes of the current keys and values. */
@@ -193,14 +191,14 @@ export class ReadView {
     return this.#unchanged().range(range);
   }
 
-  /** See `VersionedStore.prefetch`. It does not fix the revision of this view. */
+  /** See `Backend.prefetch`. It does not fix the revision of this view. */
   prefetch(key: string): Promise<void> | undefined {
-    return this.source.versions?.prefetch(key);
+    return this.source.versions?.backend.prefetch(key);
   }
 
   /** A store in memory needs no limit, because requests only refer to its versions. */
   requestMemory(): RequestMemory {
-    if (this.source.versions?.stored === undefined) return new RequestMemory(Infinity);
+    if (this.source.versions?.backend.table === undefined) return new RequestMemory(Infinity);
     return this.memory ?? this.copyMemory();
   }
 
@@ -208,7 +206,7 @@ export class ReadView {
    * As `requestMemory`, within the budget of all requests. Returns undefined if they need none.
    * @param isNeeded default: only with a state file
    */
-  sharedMemory(isNeeded = this.source.versions?.stored !== undefined): RequestMemory | undefined {
+  sharedMemory(isNeeded = this.source.versions?.backend.table !== undefined): RequestMemory | undefined {
     const { budget } = this;
     return isNeeded ? budget && new RequestMemory(budget.limitBytes, budget) : undefined;
   }
@@ -226,9 +224,9 @@ export class ReadView {
     return new RequestMemory(this.budget?.limitBytes ?? Infinity);
   }
 
-  /** See `VersionedStore.frozen`. */
+  /** See `Backend.frozen`. */
   frozen(): VersionReader {
-    return this.#unchanged().frozen();
+    return this.#unchanged().backend.frozen();
   }
 
   /** From now on, `scan` ignores compactions and checks no revision. The caller must name only those that can be read now. */
@@ -238,15 +236,13 @@ export class ReadView {
 
   /** Reads again what a `scan` of the same turn reads. Undefined for a store in memory, whose versions a request only refers to. */
   laterReader(revision: number): LaterReader | undefined {
-    const store = this.#at(revision);
-    return store.stored && new LaterReader(store, store.stored, revision);
+    return this.#at(revision).backend.laterReader(revision);
   }
 
   /** Keeps what is read in this turn across a defragmentation. */
   runningRead(): RunningRead {
-    const { stored, revision } = this.#pinned ?? this.source.versions ?? {};
-    const firstRevision = stored?.holdPresent() ?? 0;
-    return new RunningRead(() => stored?.hold(firstRevision, revision), stored?.runningReads);
+    const store = this.#pinned ?? this.source.versions;
+    return store?.backend.runningRead() ?? new RunningRead(() => undefined, undefined);
   }
 
   /** Leases stay in memory, however large the quota is. */
@@ -270,7 +266,7 @@ export class ReadView {
     if (2 * ranges.length * (liveBytes + entryBytes * keyCount) <= memory.limitBytes) return undefined;
     return async () => {
       const [reader, at, slices] = [
-        this.#pin().frozen(),
+        this.#pin().backend.frozen(),
         { revision: this.revision },
         new TimeSlices(this.clock, this.signal),
       ];
@@ -301,7 +297,8 @@ export class ReadView {
     const slices = new TimeSlices(this.clock, this.signal);
     // A single key needs no pause.
     const reader =
-      this.#frozen ?? (range.end === undefined ? this.#at(revision).reader : this.#at(revision).frozen());
+      this.#frozen ??
+      (range.end === undefined ? this.#at(revision).backend.reader : this.#at(revision).backend.frozen());
     const ahead = new ReadAhead(false);
     let longestKeyBytes = uncountedKeyBytes;
     for (const version of reader.liveSteps(range, { revision }, ahead)) {
@@ -402,7 +399,7 @@ export class ReadView {
 
   /** Hashes what a read at `revision` can see. */
   async hash(revision: number): Promise<Hash64> {
-    const { kept, others } = this.#at(revision).contentAt(revision);
+    const { kept, others } = this.#at(revision).view().contentAt(revision);
     const sum = new HashSum();
     sum.add(kept);
     await this.runningRead().through(
@@ -425,7 +422,7 @@ export class ReadView {
     return (
       sharding !== undefined &&
       this.source.version?.erasesMovedKeys === true &&
-      revision < this.#pin().purgeRevision &&
+      revision < this.#pin().backend.purgeRevision &&
       !servesTransaction(sharding, transaction)
     );
   }

@@ -64,11 +64,11 @@ export class ResponseHistory {
   /** Reads the store as if the latest compactions had not happened. Returns undefined if a new state file lacks what they dropped. */
   source(): ReplySource | undefined {
     const { compactRevision, historyRevision } = this.#kept;
-    const reader = this.store.frozen(historyRevision, this.#dropped);
+    const reader = this.store.backend.frozen(historyRevision, this.#dropped);
     if (!reader.hold()) return undefined;
     return {
       compactRevision,
-      frozen: () => reader,
+      backend: { frozen: () => reader },
       changes: (revision, skipped = 0) => reader.changes(revision, skipped, compactRevision),
       range: (range, at) => reader.range(range, at),
       get: (key, at) => [...reader.range(oneKey(key), at)][0],
@@ -98,8 +98,8 @@ export function keepResponseHistory(state: ChangingState, clock: Clock): () => R
       return;
     }
     const history = new ResponseHistory(store, clock);
-    store.history.followers.add(history);
-    store.history.dropped.add((chunks) => history.keep(chunks));
+    store.backend.history.followers.add(history);
+    store.backend.history.dropped.add((chunks) => history.keep(chunks));
     present = history;
   };
   follow();

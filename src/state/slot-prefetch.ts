@@ -36,14 +36,14 @@ export function prefetchSlot(
   store: VersionedStore | undefined,
   commands: readonly Uint8Array[],
 ): Promise<unknown> | undefined {
-  if (store?.reader.isCold !== true) return undefined;
+  if (store?.backend.reader.isCold !== true) return undefined;
   const loads: Promise<void>[] = [];
   let lastKey: string | undefined;
   const load: Load = (key, needsValue) => {
     // A transaction usually names one key several times.
     if (key === lastKey && !needsValue) return;
     lastKey = key;
-    const loading = store.prefetch(key, needsValue);
+    const loading = store.backend.prefetch(key, needsValue);
     if (loading !== undefined) loads.push(loading);
   };
   for (const command of commands) loadEntry(decodeEntry(command), load);

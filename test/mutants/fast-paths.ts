@@ -229,6 +229,6 @@ export const fastPathMutants: readonly Mutant[] = [
     rule: 'changes of one key are not throttled like those of many',
     engine,
     detectedBy: 'state/mvcc/unstored',
-    edits: [{ file: 'state/mvcc/unstored.js', find: '? repeatedChange : 1', replace: '? 1 : 1' }],
+    edits: [{ file: 'state/mvcc/disk/unstored.js', find: '? repeatedChange : 1', replace: '? 1 : 1' }],
   },
 ];

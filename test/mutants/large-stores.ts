@@ -38,7 +38,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     detectedBy: 'replica/state-file/summarized-keys',
     edits: [
       {
-        file: 'replica/state-file/keeper.js',
+        file: 'replica/state-file/writer.js',
         find: 'upkeepLimit, state.version.hasSummarizedKeys',
         replace: 'upkeepLimit, true',
       },
@@ -224,8 +224,8 @@ export const largeStoreMutants: readonly Mutant[] = [
     detectedBy: 'replica/state-file/deferred-deletions',
     edits: [
       {
-        file: 'state/mvcc/store.js',
-        find: 'neededRevision, this.#deletions[0]?.record.revision ?? Infinity',
+        file: 'state/mvcc/disk/backend.js',
+        find: 'neededRevision, this.#firstDeferredRevision()',
         replace: 'neededRevision',
       },
     ],
@@ -286,7 +286,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     detectedBy: 'api/etcd/long-lists',
     edits: [
       {
-        file: 'state/mvcc/later-reader.js',
+        file: 'state/mvcc/disk/later-reader.js',
         find: '!stored.hold(revision + 1, this.#horizon)',
         replace: 'false',
       },
@@ -325,6 +325,6 @@ export const largeStoreMutants: readonly Mutant[] = [
     rule: 'Lists: the end of a long one is loaded on another thread',
     engine,
     detectedBy: 'replica/state-file/cold-reads',
-    edits: [{ file: 'state/mvcc/later-reader.js', find: 'places.length > 0', replace: 'false' }],
+    edits: [{ file: 'state/mvcc/disk/stored-versions.js', find: 'places.length > 0', replace: 'false' }],
   },
 ];

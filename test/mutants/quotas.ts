@@ -32,8 +32,8 @@ export const quotaMutants: readonly Mutant[] = [
     'ended-lease-keeps-quota',
     'the end of a lease frees the quota',
     'mvcc/large-deletions',
-    'store.delete(oneKey(key));',
-    'store.sizeObserver?.onChange(store.get(key), undefined); store.delete(oneKey(key));',
+    'deleteKey(store, key);',
+    'store.sizeObserver?.onChange(store.get(key), undefined); deleteKey(store, key);',
   ),
   simulated(
     'uncounted-key-counted-twice',

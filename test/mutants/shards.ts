@@ -39,9 +39,9 @@ const [ofOldCopy, ofRandomFiles] = [
   inScenario('take-over-of-old-copy'),
   testedBy('replica/state-file/random'),
 ];
-const [joining, store, stored] = [
+const [joining, backend, stored] = [
   'api/shards/joining',
-  'state/mvcc/store',
+  'state/mvcc/disk/backend',
   'state/mvcc/disk/stored-versions',
 ];
 const [mover, ledger] = ['replica/shards/mover', 'state/writes/apply'];
@@ -487,12 +487,12 @@ export const shardMutants: readonly Mutant[] = [
     'false &&',
   ]),
   ofErasure('recounted-chunks-not-stored', 'S26: a state file has the counters after an erasure', [
-    store,
-    'this.#unstored?.recount(share.firstRevision);',
-    '',
+    backend,
+    'this.#unstored?.recount(firstRevision);',
+    ';',
   ]),
   ofErasure('erasures-not-stored', 'S26: a start knows what is erased', [
-    'state/mvcc/disk/counters',
+    'state/mvcc/disk/file',
     'readErasures(table)',
     '[]',
   ]),
@@ -507,8 +507,8 @@ export const shardMutants: readonly Mutant[] = [
     '',
   ]),
   ofErasure('purged-under-a-deletion', 'S26: a purge waits for deferred deletions', [
-    store,
-    '(this.#deletions[0]?.record.revision ?? Infinity) - 1',
+    backend,
+    'this.#firstDeferredRevision() - 1',
     'Infinity',
   ]),
   ofRandomFiles('purge-takes-returned-keys', 'S26: a purge leaves the keys that have returned', [
@@ -518,7 +518,7 @@ export const shardMutants: readonly Mutant[] = [
   ]),
   directed('reply-from-purged-history', 'S20: no response is built from purged keys', [
     'state/read-view',
-    'revision < this.#pin().purgeRevision',
+    'revision < this.#pin().backend.purgeRevision',
     'false',
   ]),
   inScenario('loss-during-move')(

@@ -22,7 +22,7 @@ export const stateFileMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/mvcc/unstored.js',
+        file: 'state/mvcc/disk/unstored.js',
         find: 'this.#remainder?.newest.set(change.key, change);',
         replace: '',
       },
@@ -81,10 +81,10 @@ export const stateFileMutants: readonly Mutant[] = [
     detectedBy: 'replica/state-file/keeper',
     edits: [
       {
-        file: 'replica/state-file/keeper.js',
-        find: 'await this.#commitMirrored(file, commit.batch);',
+        file: 'replica/state-file/writer.js',
+        find: 'await commitMirrored(file.table, commit.batch, [...this.copies]);',
         replace:
-          'await this.#commitMirrored(file, commit.batch).catch((error) => { commit.complete(); throw error; });',
+          'await commitMirrored(file.table, commit.batch, [...this.copies]).catch((error) => { backend.completeCommit(commit); throw error; });',
       },
     ],
   },
@@ -131,7 +131,9 @@ export const stateFileMutants: readonly Mutant[] = [
     rule: 'R13: a deletion hides the stored version until it is stored itself',
     engine,
     detectedBy: 'replica/state-file/random',
-    edits: [{ file: 'state/mvcc/store.js', find: 'if (this.#unstored !== undefined) return;', replace: '' }],
+    edits: [
+      { file: 'state/mvcc/disk/backend.js', find: 'if (this.#unstored !== undefined) return;', replace: '' },
+    ],
   },
   {
     name: 'imported-key-replaced-in-memory-only',
@@ -153,9 +155,9 @@ export const stateFileMutants: readonly Mutant[] = [
     detectedBy: 'replica/state-file/keeper',
     edits: [
       {
-        file: 'replica/state-file/keeper.js',
-        find: 'if (copy !== undefined) await copy',
-        replace: 'if (false) await copy',
+        file: 'replica/state-file/copy.js',
+        find: 'of copies) await copy',
+        replace: 'of []) await copy',
       },
     ],
   },

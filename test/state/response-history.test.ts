@@ -51,7 +51,7 @@ describe('the history that a replica keeps for responses', () => {
       expect(view().replyOf(clearing, outcome)).to.equal(undefined);
       pair.run(transaction(putting('later')));
       await pair.sweep();
-      expect(Array.from(pair.store.reader.newest(everything), ([key]) => key)).to.deep.equal([
+      expect(Array.from(pair.store.backend.reader.newest(everything), ([key]) => key)).to.deep.equal([
         'later',
         'marker',
       ]);

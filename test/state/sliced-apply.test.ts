@@ -66,12 +66,12 @@ function visible(machine: KeyValueStateMachine): string {
   const store = storeOf(machine);
   const view = new ReadView(machine, new FakeClock());
   const { revision, historyRevision, keyCount, liveBytes, historyBytes } = view;
-  const { kept, others } = store.contentAt(revision);
+  const { kept, others } = store.view().contentAt(revision);
   const compare = { range: allKeys, relation: 'greater', target: 'mod', operand: 0 } as const;
   return JSON.stringify({
     ...{ revision, keyCount, liveBytes, historyBytes },
     keys: [...view.range(allKeys)],
-    frozen: [...store.frozen().range(allKeys, { revision })],
+    frozen: [...store.backend.frozen().range(allKeys, { revision })],
     text: machine.store.get({ kind: 'get', key: 'a' }),
     outcome: view.evaluate({ compares: [compare], success: [], failure: [] }),
     changes: [...view.changes(historyRevision)],
@@ -168,8 +168,9 @@ describe('a slot that is applied in slices', () => {
         const counts = [0];
         const count = () =>
           counts.push(
-            [...storeOf(machine).reader.newest(allKeys)].filter(([, version]) => version === undefined)
-              .length,
+            [...storeOf(machine).backend.reader.newest(allKeys)].filter(
+              ([, version]) => version === undefined,
+            ).length,
           );
         applySliced(machine, [command], limits, count);
         count();

@@ -4,6 +4,7 @@ import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { oneKey, withPrefix } from '../../src/state/mvcc/key-range.js';
+import { totalsOf } from '../../src/state/mvcc/view.js';
 import { clientId, type Command, type Result, type SessionOperation } from '../../src/state/operation.js';
 import { DrivenState, keeping, putting, transaction } from './driven-state.js';
 
@@ -78,7 +79,7 @@ describe('the cost of a slot', () => {
       expect(first.map(isPostponed)).to.deep.equal(ids.map((_, index) => index >= 9));
       const second = state.apply(state.applied! + 1, commands.slice(9));
       expect([...first.slice(0, 9), ...second]).to.deep.equal(expected);
-      expect(state.versions!.totals()).to.deep.equal(earlier.versions!.totals());
+      expect(totalsOf(state.versions!)).to.deep.equal(totalsOf(earlier.versions!));
     });
   }
 

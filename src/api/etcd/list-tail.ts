@@ -1,5 +1,5 @@
 import type { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
-import type { LaterReader } from '../../state/mvcc/later-reader.js';
+import type { LaterReader } from '../../state/mvcc/disk/backend.js';
 import type { Version } from '../../state/mvcc/version.js';
 import { keyValueBytes, type Tail } from './range-encoding.js';
 import { filterOf } from './range.js';

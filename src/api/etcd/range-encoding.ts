@@ -1,4 +1,4 @@
-import type { RunningRead } from '../../state/mvcc/disk/running-read.js';
+import type { RunningRead } from '../../state/mvcc/disk/backend.js';
 import { revisionOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import { TooManyKeys, type RequestMemory } from '../../state/request-memory.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';

@@ -5,7 +5,7 @@
 
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
-import type { RunningRead } from '../../state/mvcc/disk/running-read.js';
+import type { RunningRead } from '../../state/mvcc/disk/backend.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import type { ReadView } from '../../state/read-view.js';
 

@@ -90,7 +90,7 @@ export class Backlog {
   /** A small state is sent as fast as its log. */
   get isEnabled(): boolean {
     const { versions, version } = this.options.state;
-    return version.hasBacklog && versions?.stored !== undefined;
+    return version.hasBacklog && versions?.backend.table !== undefined;
   }
 
   /** Returns the first slot that is needed if the log is truncated through one, or undefined if the disk has no room for a backlog. */

@@ -211,12 +211,13 @@ export class LogCompactor {
     const { storage, limits, log, clock, logger, activeTransferSlots } = this.#options;
     const { state, files } = keeper.options;
     if (storage === undefined || log.applied === undefined) return true;
-    const stored = state.versions?.stored;
+    const backend = state.versions?.backend;
+    const isInMemory = backend?.table === undefined;
     if (clock.now() >= this.#holdsExpireMs) {
       this.#holdsExpireMs = clock.now() + holdMs;
       // This renews the holds of interrupted transfers.
       activeTransferSlots();
-      stored?.expireHolds();
+      backend?.expireHolds();
     }
     const grownSlots = log.applied - (this.#covered ?? -1);
     const isLogLong =
@@ -227,7 +228,7 @@ export class LogCompactor {
     if (!keeper.isDue && !isLogLong && !isUpkeepDue && !this.#isWanted) return true;
     if (!(await this.#save(storage, log.applied, () => keeper.commit()))) return false;
     this.#nextSweepMs = clock.now() + sweepIntervalMs;
-    if (stored === undefined)
+    if (isInMemory)
       logger.info('state-file-created', 'moved the state from memory to a file', { through: this.#covered });
     await keeper.exclusively(async () => {
       for (const { through } of storage.snapshots.list())

@@ -36,9 +36,9 @@ async function verifyDigest(state: KeyValueStateMachine, clock: Clock, signal: C
       slices = new TimeSlices(clock);
     }
   }
-  const { stored } = view.reader;
-  if (stored !== undefined && (sum.first !== 0 || sum.second !== 0))
-    throw stored.table.damaged('its records do not match the digest');
+  const { table } = view.reader;
+  if (table !== undefined && (sum.first !== 0 || sum.second !== 0))
+    throw table.damaged('its records do not match the digest');
 }
 
 /** Reads the present values. That can take hours, in which one view would keep compactions from freeing space, so each batch has its own. */
@@ -88,7 +88,7 @@ export async function scrubRegularly(
     await clock.sleep(delayMs, signal);
     if (signal.aborted) return;
     delayMs = firstScrubMs;
-    if (state.versions?.stored === undefined) continue;
+    if (state.versions?.backend.table === undefined) continue;
     try {
       const revision = await scrub(state, clock, signal);
       logger.info('state-scrubbed', 'verified the state file', { revision });

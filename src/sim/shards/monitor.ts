@@ -26,7 +26,8 @@ const textOf = (version: Version | undefined): string =>
     ? `${version.value} (${version.createRevision}, ${revisionOf(version)}, ${version.version})`
     : 'nothing';
 
-function hasVersionOf({ reader, historyRevision }: VersionedStore, key: string): boolean {
+function hasVersionOf({ backend, historyRevision }: VersionedStore, key: string): boolean {
+  const { reader } = backend;
   const [newest] = reader.steps(oneKey(key), undefined);
   return (
     newest !== undefined &&
@@ -91,7 +92,7 @@ export class ShardMonitor {
       } = state;
       if (store === undefined || sharding === undefined) return;
       if (slot > (this.#latest.get(group)?.slot ?? -1)) this.#onLatest(group, slot, sharding, store);
-      const inputs = [sharding.holdings, store, store.stored?.progress];
+      const inputs = [sharding.holdings, store, store.backend.reader.stored?.progress];
       if (inputs.some((input, index) => input !== checked[index])) this.#checkHistory(sharding, store);
       checked = inputs;
     });

@@ -25,15 +25,15 @@ export class ErasedKeys {
 }
 
 interface ErasedStore {
-  readonly reader: VersionReader;
+  readonly backend: { readonly reader: VersionReader };
   readonly historyRevision: number;
 }
 
 /** Part of the state version. */
 const keysLimitBytes = 4 * 2 ** 20;
 
-const isInHistory = ({ reader, historyRevision }: ErasedStore, version: Version): boolean =>
-  version.modRevision >= historyRevision && !reader.isErased(version);
+const isInHistory = ({ backend, historyRevision }: ErasedStore, version: Version): boolean =>
+  version.modRevision >= historyRevision && !backend.reader.isErased(version);
 
 /** Lowers the limit for `firstKeysToErase` if the first keys of a range are too long to be held together. */
 export function* versionLimitFor(
@@ -42,11 +42,12 @@ export function* versionLimitFor(
   limitVersions: number,
   budget: SliceBudget | undefined,
 ): Sliced<number> {
+  const { reader } = store.backend;
   let keyCount = 0;
   let keyBytes = 0;
-  for (const newest of store.reader.steps(range, undefined)) {
+  for (const newest of reader.steps(range, undefined)) {
     if (budget?.isSpent) yield;
-    budget?.spend(store.reader.itemsPerKey, newest?.key.length ?? 0);
+    budget?.spend(reader.itemsPerKey, newest?.key.length ?? 0);
     if (newest === undefined || (isTombstone(newest) && !isInHistory(store, newest))) continue;
     keyCount += 1;
     keyBytes += newest.key.length;
@@ -66,7 +67,7 @@ export function* firstKeysToErase(
   limitVersions: number,
   budget: SliceBudget | undefined,
 ): Sliced<void> {
-  const { reader } = store;
+  const { reader } = store.backend;
   const isChange = (version: Version): boolean => isInHistory(store, version);
   let versionCount = 0;
   for (const newest of reader.steps(range, undefined)) {

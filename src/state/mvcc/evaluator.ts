@@ -13,7 +13,7 @@ import {
 } from '../../runtime/time-slices.js';
 import type { KeyRange } from './key-range.js';
 import { deferRange } from './large-deletions.js';
-import { latest, type VersionedStore } from './store.js';
+import { deleteKey, latest, type VersionedStore } from './store.js';
 import {
   revisionRefusal,
   type Compare,
@@ -95,7 +95,7 @@ export function* transact(
   if (isGuarded && !(yield* guard.admits(decision.taken, budget))) return 'no-space';
   const refusal = refusalOfTaken(store, decision.taken, admits);
   if (refusal !== undefined) return refusal;
-  const range = store.canDefer ? onlyDeletionOf(decision.taken) : undefined;
+  const range = store.backend.canDefer ? onlyDeletionOf(decision.taken) : undefined;
   if (range === undefined || !(yield* deferRange(store, range, budget))) {
     if (budget) store.beginDraft();
     for (const operation of decision.taken) {
@@ -154,12 +154,12 @@ function put(store: VersionedStore, { key, value, lease, keepsLease }: PutOperat
 
 function* deleteRange(store: VersionedStore, range: KeyRange, budget: SliceBudget | undefined): Sliced<void> {
   if (range.end === undefined) {
-    budget?.spend(store.reader.itemsPerKey, range.key.length);
-    store.delete(range);
+    budget?.spend(store.backend.reader.itemsPerKey, range.key.length);
+    deleteKey(store, range.key);
     return;
   }
   yield* scanNewest(store, range, false, budget, (version) => {
-    store.deleteVersion(version);
+    store.delete(version);
     return true;
   });
 }
@@ -179,12 +179,12 @@ function* scanNewest(
     // A page bounds the memory of a scan that has no budget, as during the replay at a start.
     const page = new SliceBudget(defaultSliceLimits);
     let next: KeyRange | undefined;
-    for (const [key, version] of store.reader.newest(rest)) {
+    for (const [key, version] of store.backend.reader.newest(rest)) {
       if (budget?.isSpent || page.isSpent) {
         next = { key, end: range.end };
         break;
       }
-      budget?.spend(store.reader.itemsPerKey, readBytes(key, version, readsValues));
+      budget?.spend(store.backend.reader.itemsPerKey, readBytes(key, version, readsValues));
       page.spend(1, key.length);
       if (version !== undefined) versions.push(version);
     }

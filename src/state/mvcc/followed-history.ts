@@ -11,7 +11,7 @@ export class FollowedHistory {
 
   constructor(
     private readonly history: History,
-    private readonly store: { readonly reader: VersionReader },
+    private readonly backend: { readonly reader: VersionReader },
   ) {
     this.dropped = history.dropped;
   }
@@ -22,7 +22,7 @@ export class FollowedHistory {
 
   /** `changes` and `before` work from this revision on. Chunks that were dropped before it hold their changes themselves. */
   get readableRevision(): number {
-    return this.store.reader.stored?.floor ?? this.firstRevision;
+    return this.backend.reader.stored?.floor ?? this.firstRevision;
   }
 
   get neededRevision(): number {
@@ -32,7 +32,7 @@ export class FollowedHistory {
   }
 
   get hasStateFile(): boolean {
-    return this.store.reader.stored !== undefined;
+    return this.backend.reader.stored !== undefined;
   }
 
   /** The chunks with changes in memory. The last one may still grow. */
@@ -40,17 +40,12 @@ export class FollowedHistory {
     return [...this.history.inMemory];
   }
 
-  /** See `History.chunkAt`. */
-  chunkAt(revision: number): Chunk {
-    return this.history.chunkAt(revision);
-  }
-
   /** See `VersionedStore.changes`. */
   changes(revision: number, skipped: number, compactRevision: number): Generator<StoreEvent> {
-    return this.store.reader.changes(revision, skipped, compactRevision);
+    return this.backend.reader.changes(revision, skipped, compactRevision);
   }
 
   before(version: Version): Version | undefined {
-    return this.store.reader.before(version);
+    return this.backend.reader.before(version);
   }
 }

@@ -49,7 +49,7 @@ function adopt(store: VersionedStore, change: ImportedChange): void {
  */
 function adoptPredecessor(store: VersionedStore, change: ImportedChange): void {
   // An earlier part of the revision has changed the key.
-  if (store.changedAt(change.key) === change.modRevision) return;
+  if (store.backend.newest(change.key)?.modRevision === change.modRevision) return;
   const modRevision = store.revision;
   const numbers =
     change.version === 0 ? { version: 1, createRevision: modRevision } : { version: change.version - 1 };
@@ -60,7 +60,7 @@ function adoptPredecessor(store: VersionedStore, change: ImportedChange): void {
 function repeat(store: VersionedStore, change: ImportedChange): boolean {
   const before = store.get(change.key);
   if (change.version === 0) {
-    if (before !== undefined) store.deleteVersion(before);
+    if (before !== undefined) store.delete(before);
     return before !== undefined;
   }
   const { version = 0, createRevision = change.modRevision } = before ?? {};

@@ -6,9 +6,9 @@
 import sortedBTree from 'sorted-btree';
 import { defaultSliceLimits, type Sliced, type SliceBudget } from '../../runtime/time-slices.js';
 import { costOfChange } from './chunk.js';
-import { compareKeys, contains, oneKey, type KeyRange } from './key-range.js';
+import { compareKeys, contains, type KeyRange } from './key-range.js';
 import { isSelected, type DeletedKeys, type DeletedPage } from './range-deletion.js';
-import type { VersionedStore } from './store.js';
+import { deleteKey, type VersionedStore } from './store.js';
 import type { LeaseId } from './version.js';
 
 /** A page is read in one turn, so its other keys and its old tombstones count too. */
@@ -29,7 +29,7 @@ const keysPerSlice = (budget: SliceBudget | undefined): number =>
  * once the slot has used up its memory.
  */
 function directLimits(store: VersionedStore, budget: SliceBudget | undefined): Size {
-  const divisor = store.changedBytes > store.tombstonesLimitBytes ? 16 : 1;
+  const divisor = store.changedBytes > store.backend.tombstonesLimitBytes ? 16 : 1;
   return { keyCount: keysPerSlice(budget) / divisor, keyBytes: defaultSliceLimits.bytes / divisor };
 }
 
@@ -38,7 +38,7 @@ const exceeds = (size: Size, limits: Size): boolean =>
 
 /** Begins the revision of a deletion, which can have no other changes. Returns false if the caller must delete the keys itself. */
 export function* deferRange(store: VersionedStore, range: KeyRange, budget?: SliceBudget): Sliced<boolean> {
-  if (!store.canDefer || range.end === undefined) return false;
+  if (!store.backend.canDefer || range.end === undefined) return false;
   if (!(yield* hasMoreRows(store, range, directLimits(store, budget), budget))) return false;
   yield* defer(store, { range, lease: undefined }, budget);
   return true;
@@ -58,8 +58,8 @@ export function* deleteLeased(
     if (budget) store.beginDraft();
     for (const key of keys.sorted.keys()) {
       if (budget?.isSpent) yield;
-      budget?.spend(store.reader.itemsPerKey, key.length);
-      store.delete(oneKey(key));
+      budget?.spend(store.backend.reader.itemsPerKey, key.length);
+      deleteKey(store, key);
     }
   }
   return keys.hasOthers;
@@ -81,7 +81,7 @@ function* findLeased(
 ): Sliced<LeasedKeys> {
   const found = { keyCount: 0, keyBytes: 0, hasOthers: false, first: '', last: '' };
   let sorted: LeasedKeys['sorted'] = new sortedBTree.default(undefined, compareKeys);
-  let restBytes = store.canDefer ? store.tombstonesLimitBytes : Infinity;
+  let restBytes = store.backend.canDefer ? store.backend.tombstonesLimitBytes : Infinity;
   for (const key of store.leases.keys(lease)) {
     if (budget?.isSpent) yield;
     budget?.spend(1, key.length);
@@ -105,7 +105,7 @@ function* isWorthDeferring(
   keys: LeasedKeys,
   budget: SliceBudget | undefined,
 ): Sliced<boolean> {
-  if (!store.canDefer || !exceeds(keys, directLimits(store, budget))) return false;
+  if (!store.backend.canDefer || !exceeds(keys, directLimits(store, budget))) return false;
   const limits = { keyCount: rowsPerLeasedKey * keys.keyCount, keyBytes: Infinity };
   return store.versionCount <= limits.keyCount || !(yield* hasMoreRows(store, keys.range, limits, budget));
 }
@@ -117,12 +117,12 @@ function* hasMoreRows(
   budget: SliceBudget | undefined,
 ): Sliced<boolean> {
   const size = { keyCount: 0, keyBytes: 0 };
-  for (const [key] of store.reader.newest(range)) {
+  for (const [key] of store.backend.reader.newest(range)) {
     size.keyCount += 1;
     size.keyBytes += key.length;
     if (exceeds(size, limits)) return true;
     if (budget?.isSpent) yield;
-    budget?.spend(store.reader.itemsPerKey, key.length);
+    budget?.spend(store.backend.reader.itemsPerKey, key.length);
   }
   return false;
 }
@@ -130,19 +130,21 @@ function* hasMoreRows(
 function* defer(store: VersionedStore, keys: DeletedKeys, budget: SliceBudget | undefined): Sliced<void> {
   const pages: DeletedPage[] = [];
   const limitRows = Math.min(pageLimitRows, keysPerSlice(budget));
-  let [keyCount, pageRows] = [0, limitRows];
+  let keyCount = 0;
+  let pageRows = limitRows;
+  let revision = 0;
   store.beginDraft();
-  for (const version of store.reader.liveSteps(keys.range, undefined)) {
+  for (const version of store.backend.reader.liveSteps(keys.range, undefined)) {
     if (budget?.isSpent) yield;
-    budget?.spend(store.reader.itemsPerKey, version?.key.length ?? 0);
+    budget?.spend(store.backend.reader.itemsPerKey, version?.key.length ?? 0);
     pageRows += 1;
     if (version === undefined || !isSelected(keys, version)) continue;
     if (pageRows >= limitRows) {
       pages.push({ firstKey: version.key, firstIndex: keyCount });
       pageRows = 0;
     }
-    store.countDeleted(version);
+    revision = store.countDeleted(version).modRevision;
     keyCount += 1;
   }
-  if (keyCount > 0) store.defer(keys, pages);
+  if (keyCount > 0) store.backend.defer({ ...keys, pages, revision, keyCount });
 }

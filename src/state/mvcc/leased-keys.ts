@@ -19,9 +19,10 @@ export function* withLongSteps(keys: Steps<string>): Generator<string | undefine
 
 /** The keys of a lease at this call, in no particular order. One that changes meanwhile can occur twice. The steps throw `ReadExpired`. */
 export function leasedKeys(store: VersionedStore, id: LeaseId): Steps<string> {
-  const { revision, stored } = store;
+  const { revision } = store;
+  const reader = store.backend.frozen();
+  const { stored } = reader;
   const storedRevision = stored?.progress.revision;
-  const reader = store.frozen();
   const recent = [...store.leases.recentCandidates(id)];
   const ifAttached = (key: string): string | undefined =>
     reader.get(key, { revision })?.lease === id ? key : undefined;
@@ -39,7 +40,7 @@ export function leasedKeys(store: VersionedStore, id: LeaseId): Steps<string> {
     hold();
     const lastRevision = store.revision;
     if (lastRevision === revision) return;
-    for (const { change, before } of store.frozen().changes(revision + 1, 0, 0)) {
+    for (const { change, before } of store.backend.frozen().changes(revision + 1, 0, 0)) {
       if (change.modRevision > lastRevision) return;
       hold();
       yield before?.lease === id && before.modRevision <= revision ? before.key : undefined;

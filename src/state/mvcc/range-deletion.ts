@@ -32,12 +32,12 @@ export interface Deletion extends DeletedKeys {
 export const isSelected = ({ lease }: DeletedKeys, version: Version): boolean =>
   lease === undefined || hasLease(version, lease);
 
-/** The store, whose state file keeps the deleted versions as long as a reader can need their tombstones. */
-interface PresentStore {
-  readonly stored:
-    | { readonly floor: number; keyReader(version: Version): RunEnd['readKey'] | undefined }
-    | undefined;
+/** The backend, whose state file keeps the deleted versions as long as a reader can need their tombstones. */
+interface PresentBackend {
   readonly reader: {
+    readonly stored:
+      | { readonly floor: number; keyReader(version: Version): RunEnd['readKey'] | undefined }
+      | undefined;
     liveSteps(range: KeyRange, at: { revision: number; horizon: number }): Steps<Version>;
   };
 }
@@ -69,7 +69,7 @@ export class RangeDeletion {
 
   constructor(
     readonly record: Deletion,
-    private readonly store: PresentStore,
+    private readonly backend: PresentBackend,
   ) {}
 
   /** @param newest of its key, apart from deferred deletions */
@@ -111,7 +111,7 @@ export class RangeDeletion {
   }
 
   #checkKept(): void {
-    if ((this.store.stored?.floor ?? 0) > this.record.revision) throw new ReadExpired();
+    if ((this.backend.reader.stored?.floor ?? 0) > this.record.revision) throw new ReadExpired();
   }
 
   /** Reads the run after the last known end that lies before a tombstone. */
@@ -125,14 +125,14 @@ export class RangeDeletion {
   #recordEnd(page: number, endIndex: number, last: Version): void {
     const ends = this.#runEnds.get(page) ?? [];
     const position = countBefore(ends, (end) => end.endIndex < endIndex);
-    const readKey = this.store.stored?.keyReader(last);
+    const readKey = this.backend.reader.stored?.keyReader(last);
     if (readKey !== undefined && ends[position]?.endIndex !== endIndex)
       this.#runEnds.set(page, ends.toSpliced(position, 0, { endIndex, readKey }));
   }
 
   /** Reads the first run of a page, or the one after `previous`. */
   #read(page: number, previous?: Pick<Run, 'endIndex' | 'lastKey'>): Run {
-    const { record, store } = this;
+    const { record, backend } = this;
     this.#checkKept();
     const { firstKey = '', firstIndex = 0 } =
       previous === undefined
@@ -142,7 +142,7 @@ export class RangeDeletion {
     const before = { revision: record.revision - 1, horizon: record.revision - 1 };
     const versions: Version[] = [];
     let keyBytes = 0;
-    for (const version of store.reader.liveSteps({ key: firstKey, end: record.range.end }, before)) {
+    for (const version of backend.reader.liveSteps({ key: firstKey, end: record.range.end }, before)) {
       if (version === undefined || !isSelected(record, version)) continue;
       const endIndex = firstIndex + versions.push(version);
       keyBytes += version.key.length;

@@ -1,6 +1,6 @@
 import { countBefore } from '../../runtime/binary-search.js';
 import sortedBTree from 'sorted-btree';
-import { ReadExpired } from '../../runtime/table.js';
+import { ReadExpired, type Table } from '../../runtime/table.js';
 import { resultsOf, type Sliced, type Steps } from '../../runtime/time-slices.js';
 import { changesIn, versionBefore, type Chunk, type StoreEvent } from './chunk.js';
 import type { CountedRange, KeyCounts } from './disk/key-counts.js';
@@ -73,6 +73,11 @@ export class VersionReader {
     this.#adoptions = stored?.adoptions;
     this.#counts = recent.hasAdopted === false ? stored?.counts : undefined;
     this.hold();
+  }
+
+  /** The table of the state file. Undefined if all versions are in memory. */
+  get table(): Table | undefined {
+    return this.stored?.table;
   }
 
   /** Whether reads are likely to wait for the disk. It differs between replicas, so no result may depend on it. */
@@ -150,6 +155,15 @@ export class VersionReader {
 
   get(key: string, at: Position): Version | undefined {
     return live(this.#resolve(this.recent.newest.get(key) ?? this.stored?.index.get(key), at));
+  }
+
+  /** Returns the number with which `storedAt` finds a version again, or undefined if the version is in memory. */
+  storedNumberOf(version: Version): number | undefined {
+    return version instanceof StoredVersion ? version.number : undefined;
+  }
+
+  storedAt(modRevision: number, number: number): Version | undefined {
+    return this.stored?.at({ modRevision, number });
   }
 
   /** Whether a version in memory hides the stored one. */

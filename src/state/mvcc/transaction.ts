@@ -93,7 +93,7 @@ export interface Outcome {
 
 /** The history from which a reply is read. */
 export interface ReplySource extends Pick<VersionedStore, 'compactRevision' | 'changes' | 'range' | 'get'> {
-  frozen(): VersionReader;
+  readonly backend: { frozen(): VersionReader };
 }
 
 /** The versions in a range, now or at a position. */

@@ -1,6 +1,7 @@
 import type { Hash64 } from '../../runtime/hash.js';
 import { resultsOf, type Steps } from '../../runtime/time-slices.js';
 import type { Chunk } from './chunk.js';
+import { hashesOutside, type ContentHash } from './content-hash.js';
 import { ReadAhead } from './disk/read-ahead.js';
 import type { HistoryLimits } from './history.js';
 import { withPrefix } from './key-range.js';
@@ -32,6 +33,22 @@ export interface StoreTotals extends Omit<StoreCounters, 'leases'> {
   readonly liveBytes: number;
 }
 
+/** Returns a copy of the counters. */
+export function totalsOf(store: StoreTotals): StoreTotals {
+  const { revision, compactRevision, historyRevision, limits, versionCount, keyCount, liveBytes } = store;
+  const { first, second } = store.sum;
+  return {
+    revision,
+    compactRevision,
+    historyRevision,
+    limits,
+    versionCount,
+    keyCount,
+    liveBytes,
+    sum: { first, second },
+  };
+}
+
 /** An immutable view of everything that is kept. */
 export interface StoreView extends StoreCounters {
   readonly leases: LeasesView;
@@ -45,6 +62,8 @@ export interface StoreView extends StoreCounters {
   superseding(fromRevision: number): Iterable<Version>;
   /** Replicas forget the other versions at different times. */
   isKept(version: Version): boolean;
+  /** Hashes what a read at a revision can see. The result does not depend on compactions, or on how much history is kept. */
+  contentAt(revision: number): ContentHash;
   /** The first revision of each chunk of the history. */
   borders(): number[];
   /** For the caller of `steps`. */
@@ -86,6 +105,7 @@ export function viewOf(
     steps,
     superseding,
     isKept,
+    contentAt: (at) => ({ kept: counters.sum, others: hashesOutside(reader, chunks, at, revision) }),
     borders: () => chunks.map(({ firstRevision }) => firstRevision),
     newest: () => resultsOf(steps('newest')),
     superseded: () => resultsOf(steps('superseded')),

@@ -28,9 +28,9 @@ function spendOnRange(
     if (readsValues) budget.spend(0, readBytes('', store.get(range.key), true));
     return;
   }
-  for (const [key, version] of store.reader.newest(range)) {
+  for (const [key, version] of store.backend.reader.newest(range)) {
     if (budget.isSpent) return;
-    budget.spend(store.reader.itemsPerKey, readBytes(key, version, readsValues));
+    budget.spend(store.backend.reader.itemsPerKey, readBytes(key, version, readsValues));
   }
 }
 
@@ -65,6 +65,6 @@ function spendOnBranch(
 export function spendOnLease(store: VersionedStore, id: LeaseId, budget: SliceBudget): void {
   for (const key of store.leases.keys(id)) {
     if (budget.isSpent) return;
-    budget.spend(store.reader.itemsPerKey, key.length);
+    budget.spend(store.backend.reader.itemsPerKey, key.length);
   }
 }

@@ -123,7 +123,7 @@ export class QuotaCheck implements WriteGuard {
     growth: Growth,
     budget: SliceBudget | undefined,
   ): Sliced<void> {
-    const { reader } = this.store;
+    const { reader } = this.store.backend;
     for (const range of ranges) {
       if (budget?.isSpent) yield;
       budget?.spend(1, range.key.length);

@@ -103,7 +103,7 @@ export class QuotaMeter implements SizeObserver {
   /** Pauses as mvcc/evaluator.ts describes. */
   *countPage({ prefix, end = endless }: CountPrefix, budget: SliceBudget | undefined): Sliced<void> {
     const counter = this.#counters.find((each) => each.prefix === prefix);
-    const reader = this.#store?.reader;
+    const reader = this.#store?.backend.reader;
     if (reader === undefined || counter?.cursor === undefined || end <= counter.cursor) return;
     const prefixEnd = prefixSpan(prefix).end;
     let cursor = end < prefixEnd ? end : undefined;

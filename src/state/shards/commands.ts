@@ -191,7 +191,7 @@ function* applied(
 /** Sets what follows for a store from the state of its group: the lane (S1), and the history that moves need (S8). */
 export function configureStore(store: VersionedStore, sharding: Sharding | undefined): void {
   // A move copies the changes from the compacted revision on.
-  if (sharding !== undefined) store.compactToHistory();
+  if (sharding !== undefined) compactToHistory(store);
   store.lane = mapOf(sharding).hasLanes ? sharding?.group : undefined;
   store.holdHistory(Math.min(...(sharding?.holdings.filter(isLeaving).map(({ base }) => base) ?? [])));
 }
@@ -210,4 +210,11 @@ export function* applyShardCommand(
   if (typeof next === 'string') return { administration: before, result: { ...noResult, problem: next } };
   configureStore(context.store, next.sharding);
   return { administration: next, result };
+}
+
+/** Raises `compactRevision` to the start of the history, if `dropLargeCompactedRevision` has left it below. */
+function compactToHistory(store: VersionedStore): void {
+  if (store.historyRevision <= store.compactRevision) return;
+  store.advance(store.historyRevision);
+  store.compact(store.historyRevision);
 }

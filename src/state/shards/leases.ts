@@ -1,9 +1,8 @@
 import { Phase, type LeaseName, type LeaseStep, type Sharding } from '../../../gen/synod/shard/v1/state.js';
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
-import { oneKey } from '../mvcc/key-range.js';
 import { deleteLeased } from '../mvcc/large-deletions.js';
 import { isTimed, type Lease, type LeaseShare } from '../mvcc/leases.js';
-import type { VersionedStore } from '../mvcc/store.js';
+import { deleteKey, type VersionedStore } from '../mvcc/store.js';
 import type { Admission } from '../mvcc/transaction.js';
 import type { LeaseId } from '../mvcc/version.js';
 import type { StateVersion } from '../versions.js';
@@ -153,7 +152,7 @@ function* end({ store, version, budget }: LeaseContext, lease: Lease, span: Span
 /** As `end`, before state version 15. */
 function endFirstKeys(store: VersionedStore, lease: Lease, span: Span): boolean {
   const keys = [...store.leases.keys(lease.id)].filter((key) => includes(span, key)).sort();
-  for (const key of keys.slice(0, limits.keysPerEnd)) store.delete(oneKey(key));
+  for (const key of keys.slice(0, limits.keysPerEnd)) deleteKey(store, key);
   store.commit();
   if (shareOf(lease).isCopy) setCopy(store, lease, []);
   return keys.length > limits.keysPerEnd;

@@ -11,7 +11,7 @@ import {
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { versionLimitFor } from '../mvcc/erased-keys.js';
 import { deleteLeased } from '../mvcc/large-deletions.js';
-import type { VersionedStore } from '../mvcc/store.js';
+import { movedAway, type VersionedStore } from '../mvcc/store.js';
 import type { Admission } from '../mvcc/transaction.js';
 import { anyLease, type Version } from '../mvcc/version.js';
 import type { StateVersion } from '../versions.js';
@@ -61,7 +61,7 @@ export function deleteSome(store: VersionedStore, { end }: Span, { key: start }:
   for (const version of store.range(keyRangeOf({ start, end })))
     if (versions.push(version) > keysPerDeletion) break;
   const [next] = versions.splice(keysPerDeletion);
-  for (const version of versions) store.hide(version);
+  for (const version of versions) store.delete(version, movedAway);
   store.commit();
   return next === undefined ? undefined : { cursor: cursorAt(next.key) };
 }
@@ -83,9 +83,9 @@ function* freeSome({ store, version, budget }: MoveContext, move: Move, cursor: 
 function* takeOver({ store, version, budget }: MoveContext, move: Move, phase: Phase): Sliced<Change> {
   store.advance(store.revision + revisionMargin);
   // Earlier releases cannot read a deferred deletion for any lease.
-  store.defersDeletions = version.boundsSlots;
+  store.backend.defersDeletions = version.boundsSlots;
   yield* deleteLeased(store, anyLease, keyRangeOf(move), budget);
-  store.defersDeletions = version.defersDeletions;
+  store.backend.defersDeletions = version.defersDeletions;
   store.commit();
   // A watch can start at the oldest revision, and must not receive only these deletions.
   store.advance(store.revision + 1);

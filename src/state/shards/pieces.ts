@@ -9,7 +9,6 @@ import {
 } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf, fromBinaryString } from '../../runtime/bytes.js';
 import { hashText } from '../hashed-text.js';
-import { StoredVersion } from '../mvcc/disk/record.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { hashBytes, live, revisionOf, valueBytesOf, type LeaseId, type Version } from '../mvcc/version.js';
 import { noOwner } from '../owner.js';
@@ -96,10 +95,8 @@ export class PieceReader {
   }
 
   /** Loads the long values of the piece on another thread. A failure is left to the read that follows. */
-  async loadValues({ stored }: VersionedStore): Promise<void> {
-    if (stored?.table.isCold !== true) return;
-    const places = this.#versions.filter((version) => version instanceof StoredVersion);
-    await stored.readAhead(places, Infinity).catch(() => undefined);
+  loadValues({ backend }: VersionedStore): Promise<void> {
+    return backend.loadValues(this.#versions);
   }
 
   #readKeys({ store }: SourceData, base: number): boolean {
@@ -107,11 +104,13 @@ export class PieceReader {
     // A watch can start at the base, so its changes move too.
     const at = { revision: Math.max(0, base - 1) };
     if (cursor.key >= end) return true;
-    for (const [key, newest, isOtherWork] of store.reader.newest(keyRangeOf({ start: cursor.key, end }))) {
+    for (const [key, newest, isOtherWork] of store.backend.reader.newest(
+      keyRangeOf({ start: cursor.key, end }),
+    )) {
       cursor.key = key;
       if (this.isSliceOver()) return false;
       if (isOtherWork) continue;
-      const found = newest ? live(store.reader.visibleAt(at, newest)) : store.get(key, at);
+      const found = newest ? live(store.backend.reader.visibleAt(at, newest)) : store.get(key, at);
       if (!(found ? this.#take(store, found) : this.#fits(cost.item))) return false;
     }
     [cursor.key, cursor.revision] = [end, at.revision + 1];
@@ -120,7 +119,7 @@ export class PieceReader {
 
   #readChanges({ store, sharding: { holdings } }: SourceData, base: number): boolean {
     const [cursor, { move }] = [this.#cursor, this];
-    for (const { change } of store.reader.changes(cursor.revision, cursor.index, Infinity)) {
+    for (const { change } of store.backend.reader.changes(cursor.revision, cursor.index, Infinity)) {
       if (this.isSliceOver()) return false;
       const { key, modRevision, index } = change;
       const isMoved =

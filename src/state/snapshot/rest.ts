@@ -1,6 +1,5 @@
-import { rowsOf, type Table, type TableBatch } from '../../runtime/table.js';
-import { openStore } from '../mvcc/disk/counters.js';
-import { addressOf, after, sections } from '../mvcc/disk/layout.js';
+import type { Table, TableBatch } from '../../runtime/table.js';
+import { hasDigest, openStore, putRestRows, restChunks } from '../mvcc/disk/file.js';
 import { emptyStore } from '../mvcc/store.js';
 import { tallyFor } from '../mvcc/tally.js';
 import type { NewSink, StateBuilder } from './builder.js';
@@ -18,15 +17,7 @@ export function* putRest(batch: TableBatch, table: Table, { view, digest }: View
     ...view,
     store: { counters, chunks: (limit) => storeChunks(counters, limit) },
   });
-  batch.put(sections.rest, digest);
-  let count = 0;
-  for (const chunk of rest.chunks()) {
-    batch.put(sections.rest + addressOf(count), chunk);
-    count += 1;
-    yield chunk.length;
-  }
-  for (const [name] of rowsOf({ table }, sections.rest + addressOf(count), after(sections.rest)))
-    batch.delete(name);
+  yield* putRestRows(batch, table, digest, rest.chunks());
 }
 
 /** Returns a finished builder whose store reads from the table. @throws TableDamage, InvalidSnapshot */
@@ -34,11 +25,9 @@ export function readState(table: Table, newBuilder: (newSink: NewSink) => StateB
   const builder = newBuilder((revisions, leases) =>
     tallyFor(revisions, leases, () => openStore(table, leases)),
   );
-  for (const [, chunk] of rowsOf({ table }, sections.rest + addressOf(0), after(sections.rest)))
-    builder.take(chunk);
+  for (const chunk of restChunks(table)) builder.take(chunk);
   builder.finish();
   const { digest } = builder.snapshot();
-  if (table.get(sections.rest)?.equals(digest) !== true)
-    throw table.damaged('its parts are of different commits');
+  if (!hasDigest(table, digest)) throw table.damaged('its parts are of different commits');
   return builder;
 }

@@ -229,10 +229,7 @@ function* encodeStored(view: StateView, versions: StoreView, digest: Uint8Array)
   for (const content of contentChunks({ ...view, store }, view.chunkLimitFragments))
     yield content && encode(content);
   if (!sameHash(sum, versions.sum))
-    throw (
-      versions.reader.stored?.table.damaged('its records do not match the digest') ??
-      new Error('no state file')
-    );
+    throw versions.reader.table?.damaged('its records do not match the digest') ?? new Error('no state file');
   yield encodeChunk({ kind: 'footer', checksum: snapshotChecksum(digest, hash) });
 }
 
@@ -246,7 +243,7 @@ export interface ViewSnapshot extends StateSnapshot {
 export function createSnapshot(view: StateView): ViewSnapshot {
   const digest = digestOf({ ...view, store: view.store.counters });
   const { versions } = view.store;
-  const isOnDisk = versions?.reader.stored !== undefined;
+  const isOnDisk = versions?.reader.table !== undefined;
   const steps = (): Steps<Uint8Array> =>
     isOnDisk
       ? versions.reader.runningRead().sending(encodeStored(view, versions, digest))

@@ -79,7 +79,7 @@ describe('a long list of a state file', () => {
       pair.run(transaction(putting(keyOf(3999 - parts.length), 'new')));
       pair.run({ kind: 'compact', revision: pair.store.revision });
       await pair.keeper.commit();
-      if (part.length > 0) pair.store.stored!.expireHolds();
+      if (part.length > 0) pair.store.backend.expireHolds();
     }
     expect(RangeResponse.decode(Buffer.concat(parts))).to.deep.equal(RangeResponse.decode(expected));
   });

@@ -69,7 +69,8 @@ export class WatchedStore {
   }
 
   delete(key: string, end?: string): number {
-    this.versions.delete({ key, end });
+    const deleted = [...this.versions.range({ key, end })];
+    for (const version of deleted) this.versions.delete(version);
     return this.#commit();
   }
 

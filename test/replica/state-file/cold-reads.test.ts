@@ -26,7 +26,7 @@ async function coldState() {
   pair.run(transaction(...puts, putting('long', 'x'.repeat(5000))));
   await pair.keeper.commit();
   await pair.restart();
-  const { table } = pair.store.stored!;
+  const { table } = pair.store.backend.reader.stored!;
   const get = table.get.bind(table);
   const cached = new Set<string>();
   const cold = { pair, cached, faults: 0, sectionsRead: '', hasColdIndex: false };
@@ -167,7 +167,7 @@ describe('a state file outside the page cache', () => {
       for (let number = 0; number < keyCount; number += 1)
         pair.run(transaction(putting(`key ${number}`, letter.repeat(2000))));
     await pair.keeper.commit();
-    pair.store.stored!.table.readAhead = async (keys) => {
+    pair.store.backend.table!.readAhead = async (keys) => {
       await new Promise(setImmediate);
       for (const key of keys) cached.add(key);
     };

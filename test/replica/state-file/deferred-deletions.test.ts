@@ -15,7 +15,7 @@ const keyCount = 2600;
 const keyOf = (number: number) => `key ${10_000 + number}`;
 const range = { key: keyOf(100), end: keyOf(2500) };
 const rowCount = (pair: PairedStates, section: string) =>
-  [...rowsOf(pair.store.stored!, section, after(section))].length;
+  [...rowsOf(pair.store.backend.reader.stored!, section, after(section))].length;
 
 /** All keys but each tenth have a lease. A commit writes about 500 deferred tombstones. */
 async function filled(stateVersion?: number) {
@@ -38,7 +38,7 @@ function expectSameReads(pair: PairedStates, revision: number) {
       [0, 99, 100, 1235, 2499, 2500].map((at) => textOf(store.get(keyOf(at)))),
       [first, store.revision].map((at) => [
         Array.from(store.range(everything, { revision: at }), textOf).join(),
-        atOnce(store.frozen().countKeys(everything, at)),
+        atOnce(store.backend.frozen().countKeys(everything, at)),
       ]),
       [0, 1, 1000].map((skipped) =>
         revision < store.historyRevision
@@ -63,13 +63,16 @@ describe('a deletion of many stored keys', () => {
     it(`keeps nothing in memory for the keys of ${name}, and reads the same after each commit and restart`, async () => {
       const pair = await filled();
       pair.run(transaction(putting(keyOf(777), 'not stored yet', '7')));
-      const bytesBefore = pair.store.unstored!.bytes;
+      const bytesBefore = pair.store.backend.unstored!.bytes;
       pair.run(deletion);
       const { revision } = pair.store;
-      expect([pair.store.deletions.length, pair.store.unstored!.bytes]).to.deep.equal([1, bytesBefore]);
+      expect([pair.store.backend.deletions.length, pair.store.backend.unstored!.bytes]).to.deep.equal([
+        1,
+        bytesBefore,
+      ]);
       pair.run({ kind: 'grant-lease', id: '7', ttlSeconds: 5 });
       let commits = 0;
-      for (; pair.store.deletions.length > 0; commits += 1) {
+      for (; pair.store.backend.deletions.length > 0; commits += 1) {
         // One key has its tombstone in the file by now, and one has not.
         pair.run(
           transaction(putting(keyOf(101 + commits), 'again'), putting(keyOf(2499 - commits), '', '7')),
@@ -92,7 +95,7 @@ describe('a deletion of many stored keys', () => {
     const [snapshot, expected] = [pair.state.snapshot(), bytesOf(pair.memory.snapshot())];
     pair.run(transaction(putting(keyOf(2000), 'again')));
     pair.run({ kind: 'compact', revision: revision + 1 });
-    while (pair.store.deletions.length > 0) await pair.keeper.commit();
+    while (pair.store.backend.deletions.length > 0) await pair.keeper.commit();
     await pair.keeper.commit();
     expect(bytesOf({ chunks: () => [...snapshot.steps!()].filter((step) => step !== undefined) })).to.equal(
       expected,
@@ -108,7 +111,7 @@ describe('a deletion of many stored keys', () => {
     pair.run({ kind: 'compact', revision: revision + 1 });
     await pair.keeper.commit();
     await pair.restart();
-    expect(pair.store.deletions).to.have.lengthOf(1);
+    expect(pair.store.backend.deletions).to.have.lengthOf(1);
     expectSameReads(pair, revision);
     await pair.expectNoLeak();
   });
@@ -144,16 +147,16 @@ describe('a deletion of many stored keys', () => {
     const pair = await filled();
     const committed = pair.keeper.commit();
     const trace = (event: string) => {
-      if (event !== 'state-commit-begun' || pair.store.deletions.length > 0) return;
+      if (event !== 'state-commit-begun' || pair.store.backend.deletions.length > 0) return;
       pair.run(deletions['a range']);
       pair.run(transaction(putting('in the next chunk', '')));
     };
     Object.assign(pair.files, { trace });
     await committed;
-    expect(pair.store.deletions).to.have.lengthOf(1);
+    expect(pair.store.backend.deletions).to.have.lengthOf(1);
     await pair.keeper.commit();
     await pair.restart();
-    pair.expectSame(({ versions }) => [versions!.historyBytes, versions!.history.firstRevision]);
+    pair.expectSame(({ versions }) => [versions!.historyBytes, versions!.backend.history.firstRevision]);
   });
 
   it('is completed and freed by a defragmentation', async () => {
@@ -182,7 +185,7 @@ describe('a deletion of many stored keys', () => {
     const pair = await filled(12);
     pair.run(deletions['a range']);
     await pair.keeper.commit();
-    expect([pair.store.deletions.length, rowCount(pair, 'p')]).to.deep.equal([0, 0]);
+    expect([pair.store.backend.deletions.length, rowCount(pair, 'p')]).to.deep.equal([0, 0]);
     pair.expectSame();
   });
 });

@@ -116,7 +116,7 @@ describe('a state in a state file', () => {
 
   it('keeps dropped changes as long as a watcher needs them', async () => {
     const pair = await filled();
-    const history = new WatchHistory(pair.store.history, instantClock);
+    const history = new WatchHistory(pair.store.backend.history, instantClock);
     const first = pair.store.revision + 1;
     for (const value of ['a', 'b', 'c']) {
       putAll(pair, value);
@@ -199,7 +199,7 @@ describe('a state in a state file', () => {
       for (let count = 0; count < 3; count += 1) put('key 1000');
       pair.run({ kind: 'compact', revision: pair.store.revision });
       await pair.sweep();
-      unswept.push(pair.store.historyRevision - pair.store.stored!.progress.swept.modRevision);
+      unswept.push(pair.store.historyRevision - pair.store.backend.reader.stored!.progress.swept.modRevision);
     };
     const outcome = await scrub(pair.state, { ...instantClock, sleep }, new AbortController().signal).catch(
       String,

@@ -70,7 +70,7 @@ describe('a short command that changes more than a commit holds', () => {
       );
     await pair.keeper.commit();
     expect(pair.run({ kind: 'revoke-lease', id: '1' })).to.nested.include({ 'outcome.changes': 100 });
-    expect(pair.store.unstored?.bytes).to.equal(0);
+    expect(pair.store.backend.unstored?.bytes).to.equal(0);
     pair.expectSame();
     await pair.expectNoLeak();
   });
@@ -80,7 +80,7 @@ describe('a short command that changes more than a commit holds', () => {
     for (const key of keys) pair.run(transaction(putting(key.padEnd(45_000))));
     await pair.keeper.commit();
     pair.run(transaction({ kind: 'delete', range: { key: 'key/', end: 'key0' } }));
-    expect(pair.store.unstored?.bytes).to.equal(0);
+    expect(pair.store.backend.unstored?.bytes).to.equal(0);
     const sizes = recordCommits(pair);
     await pair.keeper.commit();
     expect(Math.max(...sizes)).to.be.below(2 * memoryBytes);

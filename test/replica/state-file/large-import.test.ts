@@ -6,6 +6,7 @@ import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { ImportAction } from '../../../src/state/import-steps.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import type { ImportedChange } from '../../../src/state/mvcc/import.js';
+import { totalsOf } from '../../../src/state/mvcc/view.js';
 import { isExhaustive } from '../../support/run-settings.js';
 import { bytesOf, everything, PairedStates, textOf } from './paired-states.js';
 
@@ -54,10 +55,10 @@ function contentOf({ versions }: KeyValueStateMachine) {
   const eventsFrom = (revision: number, skipped: number) =>
     Array.from(store.changes(revision, skipped), ({ change, before }) => [change, before].map(textOf));
   return JSON.stringify([
-    store.totals(),
+    totalsOf(store),
     store.view().borders(),
     [...store.leases.keys('7')].sort(),
-    atOnce(store.frozen().countKeys(everything, store.revision)),
+    atOnce(store.backend.frozen().countKeys(everything, store.revision)),
     eventsFrom(store.historyRevision, 0),
     eventsFrom(Math.max(store.revision, store.historyRevision), 5),
   ]);

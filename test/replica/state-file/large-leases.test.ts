@@ -167,7 +167,7 @@ describe('a group that has released a range', () => {
     const pair = await leasing([...keys.slice(0, 900), 'other']);
     pair.run(transaction(putting('shop/1200')));
     await released(pair)(Step.TAKE_OVER);
-    expect([pair.store.keyCount, pair.store.deletions.length]).to.deep.equal([2, 1]);
+    expect([pair.store.keyCount, pair.store.backend.deletions.length]).to.deep.equal([2, 1]);
     await pair.keeper.commit();
     await pair.restart();
     pair.expectSame();

@@ -41,7 +41,7 @@ describe('long keys with a common start', () => {
   });
 
   it('are not read for the range of their start, whose scan would continue at another key after a pause', () => {
-    expect([...pair.store.reader.newest(oneKey('k'.repeat(1900)))].length).to.equal(0);
+    expect([...pair.store.backend.reader.newest(oneKey('k'.repeat(1900)))].length).to.equal(0);
   });
 
   it('are moved once each if a piece begins at one of them', () => {
@@ -57,7 +57,7 @@ describe('long keys with a common start', () => {
   });
 
   it('are sorted in short steps, and not again after a commit', async () => {
-    expect(rows.mostPerStep(pair.store.reader.newest(everything))).to.be.below(60);
+    expect(rows.mostPerStep(pair.store.backend.reader.newest(everything))).to.be.below(60);
     pair.run(transaction(putting(keys[8]!, 'new')));
     await pair.keeper.commit();
     rows.take();
@@ -66,15 +66,17 @@ describe('long keys with a common start', () => {
   });
 
   it('are not read ahead', () => {
-    Object.defineProperty(pair.store.stored!.table, 'isCold', { value: true });
-    const steps = pair.store.reader.steps(everything, undefined, new ReadAhead(true));
+    Object.defineProperty(pair.store.backend.table, 'isCold', { value: true });
+    const steps = pair.store.backend.reader.steps(everything, undefined, new ReadAhead(true));
     expect(rows.mostPerStep(steps)).to.be.below(60);
   });
 
   it('are not kept as the starts of spans, or as marks', async () => {
     const { marks } = await new ReadView(pair.state, instantClock).sizeOf(everything);
     expect(marks.map(({ key }) => key).join('').length).to.be.below(40_000);
-    expect(pair.store.stored!.counts!.spans.map(({ start }) => start).join('').length).to.be.below(40_000);
+    expect(
+      pair.store.backend.reader.stored!.counts!.spans.map(({ start }) => start).join('').length,
+    ).to.be.below(40_000);
   });
 
   it('are listed in less memory than they take', async () => {
@@ -89,7 +91,7 @@ describe('long keys with a common start', () => {
   it('are read a few at a time after a deferred deletion', async () => {
     const own = await storing(keys);
     own.run(transaction({ kind: 'delete', range: { key: 'k', end: 'm' } }));
-    const deletion = own.store.deletions[0]!;
+    const deletion = own.store.backend.deletions[0]!;
     expect([200, 30, 31, 299].map((at) => deletion.indexOf(keys[at]!))).to.deep.equal([200, 30, 31, 299]);
     expect(countRows(own, 'kk').mostPerStep(deletion.tombstones(0))).to.be.below(20);
     expect(Array.from(deletion.tombstones(150), ({ key }) => key.slice(-4))).to.deep.equal(
@@ -100,7 +102,7 @@ describe('long keys with a common start', () => {
   it('are not read from the start of their page again when readers of a deferred deletion take turns', async () => {
     const own = await storing(keys);
     own.run(transaction({ kind: 'delete', range: { key: 'k', end: 'm' } }));
-    const deletion = own.store.deletions[0]!;
+    const deletion = own.store.backend.deletions[0]!;
     expect([...deletion.tombstones(0)]).to.have.length(keys.length);
     const counted = countRows(own, 'kk');
     for (const at of [250, 13, 14, 249, 120, 126, 125]) {
@@ -120,7 +122,7 @@ describe('long keys with a common start', () => {
     const addReader = () => {
       const keyRange = random.below(2) === 0 ? everything : { key: anyKey(), end: anyKey() };
       const expected = Array.from(own.memory.versions!.range(keyRange), ({ first }) => first);
-      const steps = own.store.frozen().liveSteps(keyRange, { revision: own.store.revision });
+      const steps = own.store.backend.frozen().liveSteps(keyRange, { revision: own.store.revision });
       readers.push(() => {
         const step = steps.next();
         if (step.done === true) expect(expected).to.deep.equal([]);
@@ -132,7 +134,7 @@ describe('long keys with a common start', () => {
       addReader();
       for (const step of readers) for (let count = random.below(9); count > 0; count -= 1) step();
     };
-    const { table } = own.store.stored!;
+    const { table } = own.store.backend.reader.stored!;
     const commit = table.commit.bind(table);
     const failure = new Error('the disk is full');
     table.commit = async (batch) => {
@@ -149,7 +151,7 @@ describe('long keys with a common start', () => {
       await own.keeper.commit().catch((error: unknown) => expect(error).to.equal(failure));
       if (round % 6 > 0) continue;
       for (const step of readers.splice(0)) while (step());
-      for (let period = 0; period < 2; period += 1) own.store.stored!.expireHolds();
+      for (let period = 0; period < 2; period += 1) own.store.backend.expireHolds();
     }
     table.commit = commit;
     await own.expectNoLeak();

@@ -143,8 +143,8 @@ export class PairedStates {
   /** Commits until everything that is compacted is deleted, and the file is converted. */
   async sweep() {
     for (let round = 0; round < 1000; round += 1) {
-      this.store.stored?.expireHolds();
-      this.store.stored?.expireHolds();
+      this.store.backend.expireHolds();
+      this.store.backend.expireHolds();
       if (round > 1 && !this.keeper.needsUpkeep) return;
       await this.keeper.commit();
     }
@@ -153,22 +153,23 @@ export class PairedStates {
 
   /** Checks that the file has exactly the rows that the state needs. */
   async expectNoLeak() {
-    this.store.purge(Infinity);
+    this.store.backend.purge(Infinity);
     await this.sweep();
-    const count = (section: string) => [...rowsOf(this.store.stored!, section, after(section))].length;
+    const count = (section: string) =>
+      [...rowsOf(this.store.backend.reader.stored!, section, after(section))].length;
     const view = this.memory.versions!.view();
     const newest = [...view.newest()];
     const long = [...newest, ...view.superseded()].filter(({ value }) => value.length > shortValueBytes);
     expect(['c', 'k', 'l', 'p', 'r', 't', 'v', 'x'].map(count)).to.deep.equal([
       ...[
-        this.memory.versions!.history.chunks().length,
+        this.memory.versions!.backend.history.chunks().length,
         newest.length,
         newest.filter(({ lease }) => lease !== undefined).length,
       ],
       ...[0, view.versionCount, 0, long.length, 0],
     ]);
-    expect(this.store.unstored?.bytes).to.equal(0);
-    const { counts, index } = this.store.stored!;
+    expect(this.store.backend.unstored?.bytes).to.equal(0);
+    const { counts, index } = this.store.backend.reader.stored!;
     expect(count('s')).to.equal(counts?.spans.length ?? 0);
     const keys = newest.filter(({ version }) => version > 0).map(({ key }) => key);
     for (const [at, { start, keyCount }] of counts?.spans.entries() ?? []) {
@@ -197,7 +198,7 @@ export class PairedStates {
 
 /** Counts the rows with a prefix that are read from the state file. */
 export function countRows({ store }: PairedStates, prefix: string) {
-  const { table } = store.stored!;
+  const { table } = store.backend.reader.stored!;
   const get = table.get.bind(table);
   const scan = table.scan.bind(table);
   let count = 0;

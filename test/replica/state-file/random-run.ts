@@ -99,7 +99,7 @@ export class RandomRun {
       this.#checkLeases();
       if (this.#hasMoves && this.random.below(8) === 0) await this.#moveAwayAndBack();
       if (this.random.below(4) === 0)
-        this.#oneOf([this.pair.store, this.pair.memory.versions!]).purge(Infinity);
+        this.#oneOf([this.pair.store, this.pair.memory.versions!]).backend.purge(Infinity);
       if (this.random.below(2) > 0) this.pair.run(this.#operation());
       else await this.pair.runInSlices(this.#operation(), () => this.#pause());
     }
@@ -165,7 +165,7 @@ export class RandomRun {
     const leasedLater = leasedKeys(this.pair.store, lease);
     for (let commit = 0; commit < 3; commit += 1) {
       await this.#during(this.pair.keeper.commit());
-      this.pair.store.stored?.expireHolds();
+      this.pair.store.backend.expireHolds();
       snapshot.hold?.();
     }
     expect(bytesOf(snapshot)).to.equal(expected);
@@ -199,10 +199,10 @@ export class RandomRun {
         [store.get(range.key), store.get(range.key, { revision }), ...store.range(range, { revision })].map(
           textOf,
         ),
-        [...store.reader.existingKeys(range, revision)].filter(Boolean),
-        [range, everything].map((counted) => atOnce(store.frozen().countKeys(counted, revision))),
+        [...store.backend.reader.existingKeys(range, revision)].filter(Boolean),
+        [range, everything].map((counted) => atOnce(store.backend.frozen().countKeys(counted, revision))),
         [...store.changes(revision)]
-          .filter(({ change }) => !store.reader.isErased(change))
+          .filter(({ change }) => !store.backend.reader.isErased(change))
           .map(({ change, before }) => [change.first, before?.first].join())
           .join(),
         [[...store.leases.keys(lease)].sort(), [...store.leases.allKeys()].sort()],

@@ -13,10 +13,10 @@ import { everything, instantClock, PairedStates } from './paired-states.js';
 const newDisk = (seed = 1) => new SimulatedDisk(seededRandom(seed));
 const keyOf = (number: number) => `key ${100_000 + number}`;
 const rowsIn = (pair: PairedStates, section: string) => [
-  ...rowsOf(pair.store.stored!, section, after(section)),
+  ...rowsOf(pair.store.backend.reader.stored!, section, after(section)),
 ];
 const countOf = (pair: PairedStates, range = everything, revision = pair.store.revision) =>
-  atOnce(pair.store.frozen().countKeys(range, revision));
+  atOnce(pair.store.backend.frozen().countKeys(range, revision));
 
 function putKeys(pair: PairedStates, from: number, to: number, value = 'value') {
   pair.run(transaction(...Array.from({ length: to - from }, (_, at) => putting(keyOf(from + at), value))));
@@ -31,7 +31,7 @@ async function filled(keyCount: number, pair = new PairedStates(newDisk(), 100_0
 
 /** Returns the rows that some work reads, by section. */
 async function rowsReadBy(pair: PairedStates, work: () => unknown) {
-  const { table } = pair.store.stored!;
+  const { table } = pair.store.backend.reader.stored!;
   const [get, scan] = [table.get.bind(table), table.scan.bind(table)];
   const rows: Record<string, number> = {};
   const count = (key: string) => (rows[key[0]!] = (rows[key[0]!] ?? 0) + 1);
@@ -105,7 +105,7 @@ describe('the index of a state file', () => {
 
   it('is damaged if its counts do not add up', async () => {
     const pair = await filled(1000);
-    const { table, counts } = pair.store.stored!;
+    const { table, counts } = pair.store.backend.reader.stored!;
     const batch = new TableBatch();
     putSpan(batch, { ...counts!.spans[3]!, keyCount: 0 });
     await table.commit(batch);
@@ -116,7 +116,7 @@ describe('the index of a state file', () => {
     const pair = await filled(1000);
     const batch = new TableBatch();
     batch.delete(`r${addressOf(pair.store.revision, 7)}`);
-    await pair.store.stored!.table.commit(batch);
+    await pair.store.backend.table!.commit(batch);
     expect(() => pair.store.get(keyOf(7))!.value).to.throw(TableDamage);
   });
 });

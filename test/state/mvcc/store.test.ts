@@ -94,7 +94,7 @@ const applyToStore = (store: VersionedStore, step: Step): readonly [VersionedSto
     case 'restore':
       return [restored(store), undefined];
     case 'sweep':
-      store.sweep();
+      store.backend.sweep();
       return [store, undefined];
     default:
       return [store, run(store, step)];
@@ -205,14 +205,14 @@ describe('VersionedStore', () => {
       store.commit();
     };
     for (let version = 0; version < 3000; version += 1) put(`k${version % 7}`, `${version}`);
-    store.delete({ key: 'k1', end: undefined });
+    store.delete(store.get('k1')!);
     store.commit();
     const view = store.view();
     const contentOf = () => [...view.newest(), ...view.superseded()].map(plain);
     const before = contentOf();
     put('k1', 'again');
     store.compact(store.revision);
-    store.sweep();
+    store.backend.sweep();
     for (let version = 0; version < 3000; version += 1) put('k2', 'x');
     expect(contentOf()).to.deep.equal(before);
     expect(before).to.have.lengthOf(3001);

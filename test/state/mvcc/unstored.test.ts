@@ -10,10 +10,10 @@ describe('the changes that a state file lacks', () => {
         store.put(hashBytes(key), hashBytes('value'));
         store.commit();
       }
-      return store.unstored?.changeCount;
+      return store.backend.unstored?.changeCount;
     };
     countAfter('ab');
-    store.trackUnstored(true);
+    store.backend.trackUnstored(true);
     expect([countAfter('abc'), countAfter('aaaabbcc')]).to.deep.equal([3, 6]);
   });
 });

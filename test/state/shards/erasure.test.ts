@@ -68,7 +68,7 @@ describe('the keys that a move leaves behind', () => {
       pair.expectSame();
       expect([historyOfRest(), pair.store.compactRevision]).to.deep.equal([before, compactRevision]);
     }
-    pair.memory.versions!.purge(Infinity);
+    pair.memory.versions!.backend.purge(Infinity);
     expect([...pair.memory.versions!.changes(1)]).to.have.lengthOf(42);
     pair.run({ kind: 'compact', revision: 30 });
     pair.expectSame();
@@ -93,14 +93,14 @@ describe('the keys that a move leaves behind', () => {
       () => expect([...later.pages(moved, false)].flat()).to.have.lengthOf(keyCount),
     ];
     drop();
-    pair.store.purge(Infinity);
+    pair.store.backend.purge(Infinity);
     for (const read of readers)
       for (let commit = 0; commit < 3; commit += 1) {
         await pair.keeper.commit();
         read();
-        pair.store.stored!.expireHolds();
+        pair.store.backend.expireHolds();
         // Only this reader holds the keys now, but the other one has not expired.
-        expect(pair.store.purgeable).to.deep.equal([]);
+        expect(pair.store.backend.purgeable).to.deep.equal([]);
       }
     await pair.expectNoLeak();
     for (const read of readers) expect(read).to.throw(ReadExpired);
@@ -110,7 +110,7 @@ describe('the keys that a move leaves behind', () => {
     const { pair, drop } = await released(14, (before) =>
       before.run(transaction({ kind: 'delete', range: { key: keyOf(10), end: 'z' } })),
     );
-    expect(pair.store.deletions).to.have.lengthOf(1);
+    expect(pair.store.backend.deletions).to.have.lengthOf(1);
     drop();
     await pair.expectNoLeak();
     pair.expectSame();
@@ -133,9 +133,9 @@ describe('the keys that a move leaves behind', () => {
 
   it('shrink the file at a defragmentation', async () => {
     const { pair, drop } = await released();
-    const { fileBytes } = pair.store.stored!.table;
+    const { fileBytes } = pair.store.backend.table!;
     drop();
     await pair.keeper.defragment();
-    expect(pair.store.stored!.table.fileBytes).to.be.below(fileBytes / 10);
+    expect(pair.store.backend.table!.fileBytes).to.be.below(fileBytes / 10);
   });
 });

@@ -173,7 +173,7 @@ describe('a move between two groups', () => {
     const step = { move: first, step: Step.DROP, piece: undefined };
     one.apply({ kind: 'shard', command: { kind: { $case: 'step', value: step } } });
     expect(viewOf(one).replyOf(transaction, outcome)!.operations[0]!.versions).to.have.lengthOf(1);
-    one.store.purge(one.store.revision);
+    one.store.backend.purge(one.store.revision);
     expect(viewOf(one).replyOf(transaction, outcome)).to.equal(undefined);
   });
 

@@ -92,7 +92,7 @@ describe('the space by prefix', () => {
       for (let start = 0; start < 600; start += 3)
         pair.run(transaction(...[0, 1, 2].map((index) => putting(`${index}/${start}`, 'x'.repeat(2000)))));
     await pair.keeper.commit();
-    pair.store.stored!.longRow = () => expect.fail('a value was read');
+    pair.store.backend.reader.stored!.longRow = () => expect.fail('a value was read');
     let nowMs = 0;
     const measure = async (clock: typeof instantClock) => {
       const sums = spaceSums();

@@ -4,7 +4,8 @@ import type { Leases } from '../leases.js';
 import type { StoreRevisions, StoreView, VersionedStore } from '../store.js';
 import { follows, StoreTally, type VersionSink } from '../tally.js';
 import { isTombstone, liveBytesOf, type Version } from '../version.js';
-import { putCounters, storeOver } from './counters.js';
+import { putCounters } from './counters.js';
+import { storeOver } from './file.js';
 import { SpanBuilder } from './key-counts.js';
 import {
   addressOf,

@@ -3,7 +3,6 @@ import { TextMap } from '../../../runtime/text-map.js';
 import { shortValueBytes, type Chunk } from '../chunk.js';
 import type { Erasure } from '../erasure.js';
 import { DeferredTombstone, type RangeDeletion } from '../range-deletion.js';
-import type { VersionedStore } from '../store.js';
 import { endsVersion, isTombstone, live, liveBytesOf, valueBytesOf, type Version } from '../version.js';
 import type { StoreTotals } from '../view.js';
 import { putCounters } from './counters.js';
@@ -37,18 +36,24 @@ export const commitBytesPerChange = 1024;
 /** A tombstone has its key in its record and in the index, and the commit keeps a third copy. */
 const upkeepOf = (key: string): number => 1 + Math.floor((3 * key.length) / commitBytesPerChange);
 
-/** Brings a state file up to the present revision of its store. The store can change while the batch is encoded and written. */
+/** What a commit writes. It is fixed at the start, so the store can change while the batch is encoded and written. */
+interface CommitContent {
+  readonly totals: StoreTotals;
+  /** The chunks with the new changes. */
+  readonly chunks: readonly Chunk[];
+  /** The chunks whose counters an erasure has changed. */
+  readonly recounted: readonly Chunk[];
+  readonly adopted: readonly Version[];
+  readonly deletions: readonly RangeDeletion[];
+  readonly erasures: readonly Erasure[];
+  readonly purgeable: readonly Erasure[];
+}
+
+/** Encodes the rows that bring a state file up to a revision of its store. */
 export class StoreCommit {
   readonly batch: TableBatch;
-  readonly #totals: StoreTotals;
-  readonly #chunks: readonly Chunk[];
-  readonly #recounted: readonly Chunk[];
-  readonly #erasures: readonly Erasure[];
-  readonly #purgeable: readonly Erasure[];
   readonly #purge: Purge;
-  readonly #adopted: readonly Version[];
   readonly #heads = new TextMap<Head>();
-  readonly #deletions: readonly RangeDeletion[];
   /** By revision. */
   readonly #pending = new Map<number, PendingDeletion>();
   readonly #spans: SpanUpdate | undefined;
@@ -62,60 +67,44 @@ export class StoreCommit {
    * @param isSummarized see `StateVersion.hasSummarizedKeys`
    */
   constructor(
-    private readonly store: VersionedStore,
+    private readonly content: CommitContent,
     private readonly stored: StoredVersions,
     private readonly upkeepLimit: number,
     private readonly isSummarized: boolean,
   ) {
     this.batch = new TableBatch(stored.table);
-    this.#totals = store.totals();
-    this.#spans = isSummarized ? new SpanUpdate(stored, this.batch, this.#totals.keyCount) : undefined;
-    // The last chunk goes on growing.
-    this.#chunks = store.history
-      .chunks()
-      .map((chunk, position, { length }) => (position === length - 1 ? chunk.after(0) : chunk));
-    this.#recounted = [...(store.unstored?.recounted ?? [])]
-      .filter((revision) => revision >= store.historyRevision)
-      .map((revision) => store.history.chunkAt(revision));
-    this.#erasures = store.erasures;
-    this.#purgeable = store.purgeable;
+    this.#spans = isSummarized ? new SpanUpdate(stored, this.batch, content.totals.keyCount) : undefined;
     this.#purge = new Purge(stored, this.batch, upkeepLimit);
-    stored.beginPurge(this.#purgeable);
-    this.#adopted = [...(store.unstored?.adopted ?? [])];
-    this.#deletions = store.deletions;
-    for (const { record } of this.#deletions)
+    for (const { record } of content.deletions)
       this.#pending.set(record.revision, { record, nextIndex: 0, indexedKeys: record.keyCount });
     for (const pending of stored.deletions) this.#pending.set(pending.record.revision, pending);
-    store.unstored?.beginCommit();
     this.#swept = stored.progress.swept;
     this.#nextNumber = stored.progress.nextNumber;
-    stored.floor = stored.unneededBelow;
-    if (store.unstored?.changesPast === true) stored.adoptions += 1;
   }
 
   /** Fills the batch, and yields the bytes of each step. */
   *encode(): Generator<number> {
-    const { batch } = this;
-    const upkeepLimit = this.#chunks.reduce((sum, { changes }) => sum + changes.length, this.upkeepLimit);
+    const { batch, content } = this;
+    const upkeepLimit = content.chunks.reduce((sum, { changes }) => sum + changes.length, this.upkeepLimit);
     yield* this.#spans?.split(upkeepLimit) ?? [];
     yield* this.#sweep(upkeepLimit);
-    for (const erasure of this.#purgeable) yield* this.#purge.run(erasure);
-    putErasures(batch, this.stored.table, this.#unpurged(this.#erasures));
+    for (const erasure of content.purgeable) yield* this.#purge.run(erasure);
+    putErasures(batch, this.stored.table, this.unpurged(content.erasures));
     // The last chunk has grown meanwhile, but the loop below writes it again.
-    for (const chunk of this.#recounted) {
+    for (const chunk of content.recounted) {
       putChunk(batch, chunk);
       yield 0;
     }
-    for (const version of this.#adopted) yield this.#adopt(version);
-    for (const chunk of this.#chunks) {
-      if (chunk.firstRevision >= this.#totals.historyRevision) putChunk(batch, chunk);
+    for (const version of content.adopted) yield this.#adopt(version);
+    for (const chunk of content.chunks) {
+      if (chunk.firstRevision >= content.totals.historyRevision) putChunk(batch, chunk);
       for (const [position, change] of chunk.changes.entries())
         yield this.#change(change, this.#written(chunk.superseded[position]));
     }
     yield* this.#writeDeletions(upkeepLimit);
     for (const head of this.#heads.values()) yield this.#index(head);
-    this.#counts = this.#spans?.finish(this.#totals.keyCount + indexedKeysOf(this.#pending.values()));
-    putCounters(batch, this.#totals, this.#progress);
+    this.#counts = this.#spans?.finish(content.totals.keyCount + indexedKeysOf(this.#pending.values()));
+    putCounters(batch, content.totals, this.#progress);
   }
 
   /**
@@ -138,21 +127,21 @@ export class StoreCommit {
     putVersion(this.batch, address, version, this.isSummarized, links, values);
   }
 
-  /** To be called when the batch is committed, and not during a draft. */
-  complete(): void {
+  /** Returns the stored versions, which now include those of the batch. It must be committed. */
+  complete(): StoredVersions {
     this.stored.advance(this.#progress, this.#counts, [...this.#pending.values()]);
-    this.store.setErasures(this.#unpurged(this.store.erasures));
-    this.store.evict(this.stored);
+    return this.stored;
   }
 
-  #unpurged(erasures: readonly Erasure[]): Erasure[] {
+  /** Returns what is left of some erasures after this commit. */
+  unpurged(erasures: readonly Erasure[]): Erasure[] {
     return erasures.flatMap((erasure) => this.#purge.rests.get(erasure) ?? erasure);
   }
 
   get #progress(): FileProgress {
     return {
       ...this.stored.progress,
-      revision: this.#totals.revision,
+      revision: this.content.totals.revision,
       nextNumber: this.#nextNumber,
       swept: this.#swept,
     };
@@ -164,7 +153,7 @@ export class StoreCommit {
     for (const [name] of rowsOf(
       stored,
       sections.chunks,
-      sections.chunks + addressOf(this.#totals.historyRevision),
+      sections.chunks + addressOf(this.content.totals.historyRevision),
     )) {
       batch.delete(name);
       yield 0;
@@ -190,7 +179,7 @@ export class StoreCommit {
   *#writeDeletions(limitKeys: number): Generator<number> {
     const { batch, stored } = this;
     let restKeys = limitKeys;
-    for (const deletion of this.#deletions) {
+    for (const deletion of this.content.deletions) {
       const { record } = deletion;
       let nextIndex = this.#pending.get(record.revision)?.nextIndex ?? 0;
       for (const tombstone of restKeys > 0 ? deletion.tombstones(nextIndex) : []) {

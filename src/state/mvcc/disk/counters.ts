@@ -1,14 +1,7 @@
-import { rowsOf, type Table, type TableBatch } from '../../../runtime/table.js';
-import type { Chunk } from '../chunk.js';
-import { History } from '../history.js';
-import type { Leases } from '../leases.js';
-import { emptyTree, VersionedStore, type RestoredStore } from '../store.js';
+import type { Table, TableBatch } from '../../../runtime/table.js';
 import type { StoreTotals } from '../view.js';
-import { KeyCounts } from './key-counts.js';
-import { addressOf, after, numbersIn, putNumbers, readChunk, sections } from './layout.js';
-import { indexedKeysOf, readDeletions } from './pending-deletions.js';
-import { readErasures } from './purge.js';
-import { StoredVersions, type FileProgress } from './stored-versions.js';
+import { numbersIn, putNumbers, sections } from './layout.js';
+import type { FileProgress } from './stored-versions.js';
 
 export function putCounters(batch: TableBatch, store: StoreTotals, file: FileProgress): void {
   putNumbers(batch, sections.counters, [
@@ -24,21 +17,11 @@ export function putCounters(batch: TableBatch, store: StoreTotals, file: FilePro
   ]);
 }
 
-/** Returns a store whose versions are all in a state file. */
-export function storeOver(
-  stored: StoredVersions,
-  totals: StoreTotals & Pick<RestoredStore, 'erasures'>,
-  chunks: Chunk[],
-  leases: Leases,
-): VersionedStore {
-  const history = new History(totals.historyRevision, totals.limits, chunks);
-  const store = new VersionedStore({ ...totals, leases, history, newest: emptyTree() });
-  store.evict(stored);
-  return store;
-}
-
-/** Reads the counters, the chunks, the spans, the deferred deletions and the erasures, but no key. @throws TableDamage */
-export function openStore(table: Table, leases: Leases): VersionedStore {
+/** @throws TableDamage */
+export function readCounters(table: Table): {
+  readonly totals: StoreTotals;
+  readonly progress: FileProgress;
+} {
   const bytes = table.get(sections.counters);
   if (bytes === undefined) throw table.damaged('it has no counters');
   const next = numbersIn(bytes);
@@ -51,19 +34,11 @@ export function openStore(table: Table, leases: Leases): VersionedStore {
     },
     ...{ versionCount: next(), sum: { first: next(), second: next() }, keyCount: next(), liveBytes: next() },
   };
-  const { revision, historyRevision } = totals;
   const progress = {
-    revision,
+    revision: totals.revision,
     baseRevision: next(),
     nextNumber: next(),
     swept: { modRevision: next(), number: next() },
   };
-  const rows = rowsOf({ table }, sections.chunks + addressOf(historyRevision), after(sections.chunks));
-  const chunks = Array.from(rows, ([, value]) => readChunk(value));
-  if (chunks[0]?.firstRevision !== historyRevision)
-    throw table.damaged('the start of its history is missing');
-  const deletions = readDeletions(table);
-  const counts = KeyCounts.read(table, totals.keyCount + indexedKeysOf(deletions));
-  const stored = new StoredVersions(table, progress, historyRevision, counts, deletions);
-  return storeOver(stored, { ...totals, erasures: readErasures(table) }, chunks, leases);
+  return { totals, progress };
 }

@@ -115,6 +115,11 @@ export class StoredVersions implements VersionSource {
     return Math.max(this.floor, Math.min(this.neededRevision(), this.#held, this.#heldBefore));
   }
 
+  /** Whether a commit would delete compacted records. */
+  get hasGarbage(): boolean {
+    return this.progress.swept.modRevision < Math.min(this.unneededBelow, this.progress.revision + 1);
+  }
+
   /** Approximately what a defragmentation would free. Compacted records count at once, although later commits delete them. */
   get reclaimableBytes(): number {
     let bytes = this.table.unusedBytes ?? 0;
@@ -270,6 +275,14 @@ export class StoredVersions implements VersionSource {
       restBytes -= bytes;
     }
     if (values.length > 0) await this.table.readAhead(values);
+  }
+
+  /** As `readAhead`, for those of some versions that are stored, and only while the file is outside the page cache. */
+  async loadValues(versions: readonly Version[], limitBytes: number): Promise<void> {
+    if (!this.table.isCold) return;
+    const places = versions.filter((version) => version instanceof StoredVersion);
+    // The read that follows reports any failure.
+    if (places.length > 0) await this.readAhead(places, limitBytes).catch(() => undefined);
   }
 
   #longValueBytes(place: Place): number {

@@ -1,10 +1,10 @@
-import { memoryBytesOf } from './chunk.js';
-import { emptyTree, type Position, type Tree } from './reader.js';
-import type { Version } from './version.js';
+import { memoryBytesOf } from '../chunk.js';
+import { emptyTree, type Position, type Tree } from '../reader.js';
+import type { Version } from '../version.js';
 
 const repeatedChange = 0.375;
 
-/** What the state file lacks. */
+/** Tracks the changes that are in memory but not yet committed to the state file. */
 export class Unstored {
   /** See `VersionedStore.adopt`. */
   readonly adopted: Version[] = [];

@@ -3,14 +3,13 @@
  * long, so this one reads each page from the present store, at a fixed position. Only the state file holds what it still needs.
  */
 
-import { ReadExpired } from '../../runtime/table.js';
-import { memoryBytesOf } from './chunk.js';
-import { batchValueBytes } from './disk/read-ahead.js';
-import { StoredVersion } from './disk/record.js';
-import type { StoredVersions } from './disk/stored-versions.js';
-import type { KeyRange } from './key-range.js';
-import type { VersionedStore } from './store.js';
-import type { Version } from './version.js';
+import { ReadExpired } from '../../../runtime/table.js';
+import { memoryBytesOf } from '../chunk.js';
+import { batchValueBytes } from './read-ahead.js';
+import type { StoredVersions } from './stored-versions.js';
+import type { KeyRange } from '../key-range.js';
+import type { VersionReader } from '../reader.js';
+import type { Version } from '../version.js';
 
 /** The rows of the first four scans of `pagesOf`, without the one at which the next page begins. */
 const pageLimitRows = 4 + 16 + 64 + 256 - 1;
@@ -21,11 +20,12 @@ export class LaterReader {
   readonly #adoptions: number;
 
   constructor(
-    private readonly store: VersionedStore,
+    private readonly backend: { readonly reader: VersionReader },
     private readonly stored: StoredVersions,
     private readonly revision: number,
+    horizon: number,
   ) {
-    this.#horizon = store.revision;
+    this.#horizon = horizon;
     this.#adoptions = stored.adoptions;
   }
 
@@ -35,13 +35,9 @@ export class LaterReader {
    * @throws ReadExpired
    */
   *pages(range: KeyRange, needsValues: boolean): Generator<readonly Version[]> {
-    const { stored } = this;
     let ready: readonly Version[] = [];
     for (const page of this.#read(range)) {
-      const places =
-        needsValues && stored.table.isCold ? page.filter((version) => version instanceof StoredVersion) : [];
-      // The read that follows reports any failure.
-      if (places.length > 0) stored.readAhead(places, batchValueBytes).catch(() => undefined);
+      if (needsValues) void this.stored.loadValues(page, batchValueBytes);
       yield ready;
       ready = page;
     }
@@ -49,7 +45,7 @@ export class LaterReader {
   }
 
   *#read(range: KeyRange): Generator<readonly Version[]> {
-    const { store, stored, revision } = this;
+    const { backend, stored, revision } = this;
     const at = { revision, horizon: this.#horizon };
     for (let next: string | undefined = range.key; next !== undefined;) {
       if (stored.adoptions !== this.#adoptions || !stored.hold(revision + 1, this.#horizon))
@@ -58,7 +54,7 @@ export class LaterReader {
       const page: Version[] = [];
       let [rowCount, bytes] = [0, 0];
       next = undefined;
-      for (const [key, version] of store.reader.newest(rest, at)) {
+      for (const [key, version] of backend.reader.newest(rest, at)) {
         if (rowCount >= pageLimitRows || bytes >= pageLimitBytes) {
           next = key;
           break;
