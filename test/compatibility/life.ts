@@ -76,6 +76,19 @@ export async function createCluster(cluster: MixedCluster, software: Software): 
   const stateVersion = await cluster.stateVersion();
   await withClerk(cluster, software, (clerk) => writeTexts(clerk, contents));
   if (stateVersionOf(stateVersion).hasVersionedStore) await writeVersions(cluster.endpointOf(1), contents);
+  // The digests cover the counters, so a release that counted differently could not open the files.
+  if (stateVersionOf(stateVersion).hasQuotas)
+    await software.run(
+      'quota',
+      'set',
+      'key/',
+      '--bytes',
+      '1GiB',
+      '--timeout',
+      '2m',
+      '--endpoints',
+      cluster.endpointOf(1),
+    );
   if (stateVersionOf(stateVersion).hasMembership) {
     await cluster.start(software, [4]);
     await software.run('member', 'replace', '3', '--timeout', '2m', '--endpoints', cluster.endpointOf(1));
