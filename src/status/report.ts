@@ -69,7 +69,7 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     nextClientId: sessions?.nextClientId ?? 0,
     queuedCommands: queue?.commands ?? 0,
     queuedBytes: queue?.bytes ?? 0,
-    keys: message.keyCount,
+    keys: message.keyCountHidden === true ? null : message.keyCount,
     stateVersion: message.stateVersion,
     peers: message.peers.map(peerReport),
     refusals: message.refusals ?? Refusals.decode(new Uint8Array()),

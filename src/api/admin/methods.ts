@@ -62,5 +62,5 @@ export function adminMethods(
 export const statusMethod = (status: (request: GetStatusRequest) => GetStatusResponse): Method =>
   unary(inspection.getStatus, { permission: 'user' }, (request, call) => {
     const readsAll = rightsOf(call)?.user().read.covers(everyKey) ?? true;
-    return readsAll ? status(request) : { ...status(request), keyCount: 0 };
+    return readsAll ? status(request) : { ...status(request), keyCount: 0, keyCountHidden: true };
   });

@@ -61,7 +61,7 @@ function stateCells(report: ReachableStatus | undefined): string[] {
   if (report === undefined) return ['unreachable', none, none, none];
   const { applied, keys, storage } = report;
   const size = storage === null ? 'memory' : formatSize(storage.logBytes + storage.snapshotBytes);
-  return [stateOf(report), String(applied ?? none), String(keys), size];
+  return [stateOf(report), String(applied ?? none), String(keys ?? none), size];
 }
 
 function stateOf(report: ReachableStatus): string {

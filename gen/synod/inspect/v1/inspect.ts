@@ -43,11 +43,10 @@ export interface GetStatusResponse {
   serving: boolean;
   slots: Slots | undefined;
   sessions: Sessions | undefined;
-  queue:
-    | Queue
-    | undefined;
-  /** 0 for a user who may not read all keys. */
+  queue: Queue | undefined;
   keyCount: number;
+  /** True for a user who may not read all keys. key_count is 0 then. */
+  keyCountHidden?: boolean | undefined;
   stateVersion: number;
   peers: Peer[];
   /** Undecided instances, lowest slots first, at most 64. */
@@ -363,6 +362,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     sessions: undefined,
     queue: undefined,
     keyCount: 0,
+    keyCountHidden: undefined,
     stateVersion: 0,
     peers: [],
     instances: [],
@@ -417,6 +417,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.keyCount !== 0) {
       writer.uint32(88).uint64(message.keyCount);
+    }
+    if (message.keyCountHidden !== undefined) {
+      writer.uint32(256).bool(message.keyCountHidden);
     }
     if (message.stateVersion !== 0) {
       writer.uint32(96).uint64(message.stateVersion);
@@ -571,6 +574,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.keyCount = longToNumber(reader.uint64());
+            continue;
+          }
+          case 32: {
+            if (tag !== 256) {
+              break;
+            }
+
+            message.keyCountHidden = reader.bool();
             continue;
           }
           case 12: {
