@@ -7,10 +7,13 @@ import { KVServiceService } from '../../gen/synod/kv/v1/kv.js';
 import { QuotaServiceService as quotas } from '../../gen/synod/quota/v1/quota.js';
 import { UsageServiceService as usage } from '../../gen/synod/usage/v1/usage.js';
 import { LockService } from '../../gen/v3lockpb/v3lock.js';
+import { Router } from '../../src/api/shards/router.js';
+import { responseLost } from '../../src/api/shards/long-response.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { MapCopies } from '../../src/replica/shards/map-copies.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { latestVersion } from '../../src/state/versions.js';
+import { reachableStatus } from '../../src/status/report.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { eventually } from '../api/shards/three-groups.js';
 import { archivedThrough, restore } from '../server/archive/archived-cluster.js';
@@ -117,6 +120,7 @@ describe('synod quota', () => {
         expect((await shop(usage.space, all)).quotas).to.deep.equal([]);
         expect((await root(InspectServiceService.getStatus, {})).keyCount).to.be.above(0);
         expect((await shop(InspectServiceService.getStatus, {})).keyCount).to.equal(0);
+        expect(reachableStatus(address, await shop(InspectServiceService.getStatus, {})).keys).to.equal(null);
       }
     }));
 
@@ -131,6 +135,18 @@ describe('synod quota', () => {
       const lost = mock.method(MapCopies.prototype, 'send', () => Promise.reject(new Error('lost'))).mock;
       const partial = await run(address, 'quota set s --keys 1').finally(() => lost.restore());
       expect(refused.stderr + partial.stderr).to.match(/--hold-state-version\n.*group 2 .* not upgraded/s);
+    }));
+
+  it('reports a removal whose first response was lost', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const address = groups.endpoints(1)[0]!;
+      await synod(address, 'quota set a/ --keys 1');
+      const publish = mock.method(Router.prototype, 'publish').mock;
+      publish.mockImplementationOnce(() => Promise.reject(responseLost('lost')));
+      const endpoints = `${address},${address.replace('127.0.0.1', 'localhost')}`;
+      const printed = await synod(endpoints, 'quota remove a/').finally(() => publish.restore());
+      expect(printed).to.equal('removed the quota of "a/"\n');
+      expect(publish.callCount()).to.equal(2);
     }));
 
   it('is restored from the archive as it was at a revision', () => {

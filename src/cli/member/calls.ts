@@ -45,12 +45,17 @@ export async function callAnyReplica<Request, Reply>(
   request: Request,
   flags: ClientFlags,
   { interrupted }: Terminal,
+  requestId?: string,
 ): Promise<Reply | CallError | undefined> {
   const credentials = await clientCredentials(flags);
   for (const endpoint of flags.endpoints) {
     const channel = openClientChannel(parseAddress(endpoint), credentials);
     try {
-      return await unaryCall(channel, method)(request, { timeoutMs: flags.timeout, signal: interrupted });
+      return await unaryCall(channel, method)(request, {
+        timeoutMs: flags.timeout,
+        signal: interrupted,
+        ...(requestId !== undefined && { requestId }),
+      });
     } catch (error) {
       if (interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
       if (!(error instanceof CallError)) throw error;

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { QuotaServiceService as service, type ListResponse } from '../../../gen/synod/quota/v1/quota.js';
 import { realClock } from '../../nodejs/clock.js';
 import type { ClientFlags } from '../client.js';
@@ -49,6 +50,6 @@ export async function setCommand(text: string, flags: SetFlags, terminal: Termin
 
 export async function removeCommand(text: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   const prefix = Buffer.from(text);
-  await call(service.remove, { prefix }, flags, terminal);
+  await call(service.remove, { prefix }, flags, terminal, randomUUID());
   return printResult(terminal, flags, { removed: text }, `removed the quota of ${keyText(prefix)}\n`);
 }
