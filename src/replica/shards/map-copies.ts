@@ -2,7 +2,6 @@ import type { Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { initialAdministration } from '../../state/administration.js';
 import { encodeAdministration } from '../../state/codec/administration-wire.js';
-import { revisionOfQuotas } from '../../state/quotas/table.js';
 import { copyStamp } from '../../state/shards/commands.js';
 import { emptyMap, rootGroup } from '../../state/shards/map.js';
 import { differenceOf } from '../../state/shards/map-differences.js';
@@ -13,11 +12,15 @@ interface Confirmed {
   readonly stamp: number;
   readonly map: ShardMap;
   readonly atMs: number;
+  /** The group is not upgraded, and has ignored the quotas. */
+  readonly lacksQuotas: boolean;
 }
 
 /** With more groups than this, each learns of the moves of others only now and then. An old map costs one more hop. */
 const eagerGroups = 32;
 const lazyMsPerGroup = 30;
+/** Each copy is an entry in the log of its group, whose state version can be held for days. */
+const quotasRetryMs = 10_000;
 
 /** Brings the map, the users and the quotas from group 1 to the others. */
 export class MapCopies {
@@ -58,7 +61,8 @@ export class MapCopies {
       const confirmed = this.#confirmed.get(group.clusterId);
       if (
         group.number === rootGroup ||
-        (confirmed && (confirmed.stamp >= stamp || canWait(confirmed, group)))
+        !this.#isDue(group.clusterId, stamp) ||
+        (confirmed && canWait(confirmed, group))
       )
         continue;
       tasks.start(`copy the map to group ${group.number}`, async () => {
@@ -66,6 +70,12 @@ export class MapCopies {
         while (this.#isBehind(group));
       });
     }
+  }
+
+  #isDue(clusterId: string, stamp: number): boolean {
+    const confirmed = this.#confirmed.get(clusterId);
+    if (confirmed?.stamp !== stamp) return (confirmed?.stamp ?? 0) < stamp;
+    return confirmed.lacksQuotas && this.local.clock.now() - confirmed.atMs >= quotasRetryMs;
   }
 
   #isBehind({ number, clusterId }: Group): boolean {
@@ -80,8 +90,7 @@ export class MapCopies {
     const { revision, clock, options } = this.local;
     const { auth, fence, quotas, sharding } = options.state.administration;
     const [stamp, map] = [copyStamp(options.state.administration), mapOf(sharding)];
-    const isNews = (): boolean => (this.#confirmed.get(clusterId)?.stamp ?? 0) < stamp;
-    if (!isNews()) return;
+    if (!this.#isDue(clusterId, stamp)) return;
     const administration = bufferOf(encodeAdministration({ ...initialAdministration, auth, fence, quotas }));
     const whole = { group, map, administration, revision };
     // After a restart of this replica, most groups are up to date.
@@ -89,9 +98,8 @@ export class MapCopies {
     const value = { ...whole, map: differenceOf(basis, map), basis: basis.version };
     let result = await this.applyIn(group, { kind: { $case: 'copy', value } });
     if (result.hasMore) result = await this.applyIn(group, { kind: { $case: 'copy', value: whole } });
-    // A group that is not upgraded ignores the quotas, so they stay due.
-    const takenStamp = result.hasQuotas === true ? stamp : stamp - revisionOfQuotas(quotas);
-    if (takenStamp > (this.#confirmed.get(clusterId)?.stamp ?? 0))
-      this.#confirmed.set(clusterId, { stamp: takenStamp, map, atMs: clock.now() });
+    const lacksQuotas = quotas !== undefined && result.hasQuotas !== true;
+    if (this.#isDue(clusterId, stamp))
+      this.#confirmed.set(clusterId, { stamp, map, atMs: clock.now(), lacksQuotas });
   }
 }
