@@ -75,9 +75,9 @@ export class ClusterBinding {
     options: CallOptions,
   ): Promise<Received> {
     const cluster = this.#cluster;
-    const { timeoutMs, signal, onLeader, requestId } = options;
+    const { timeoutMs, signal, onLeader, onHeld, requestId } = options;
     const restricted: CallOptions = {
-      ...{ timeoutMs, signal, onLeader, clusterId: cluster.id },
+      ...{ timeoutMs, signal, onLeader, onHeld, clusterId: cluster.id },
       ...(requestId !== undefined && { requestId }),
     };
     return call(request, restricted).catch((error: unknown) => {

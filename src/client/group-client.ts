@@ -5,13 +5,14 @@ import { ClientSession, sessionFor, type OpenedSession } from '../state/client-s
 import type { ClientId, Operation, Request, Result, WriteOperation } from '../state/operation.js';
 import type { EndpointSelector, Locate, Location } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';
+import { PrefixSessions, sessionReplaced } from './prefix-sessions.js';
 import { RetryLoop, sessionExpired, type Attempt } from './retry-loop.js';
 
 export interface GroupClientOptions {
   readonly selector: EndpointSelector;
   /** Timeout of one attempt at one replica. */
   readonly attemptTimeoutMs: number;
-  /** Maximum number of concurrent writes. */
+  /** Maximum number of concurrent writes in a session. */
   readonly sequenceWindow: number;
   readonly clock: Clock;
 }
@@ -19,17 +20,23 @@ export interface GroupClientOptions {
 /** Longest wait of `close` for the end of the session. */
 const closeTimeoutMs = 500;
 
-/** Executes operations in one group of replicas, with one session. */
+/** Executes operations in one group of replicas. */
 export class GroupClient {
   readonly retryLoop: RetryLoop;
   readonly #options: GroupClientOptions;
-  readonly #session: ClientSession;
+  readonly #sessions: PrefixSessions;
   readonly #closing = new Cancellation();
 
   constructor(options: GroupClientOptions) {
     this.#options = options;
-    this.retryLoop = new RetryLoop({ ...options, closing: this.#closing });
-    this.#session = new ClientSession(() => this.#openSession(), options.sequenceWindow);
+    this.retryLoop = new RetryLoop({
+      ...options,
+      closing: this.#closing,
+      onHeld: (prefix) => this.#sessions.separate(prefix),
+    });
+    this.#sessions = new PrefixSessions(
+      () => new ClientSession(() => this.#openSession(), options.sequenceWindow),
+    );
   }
 
   /** @throws ClerkError */
@@ -59,17 +66,18 @@ export class GroupClient {
     }
   }
 
-  /** Ends the session and all running calls. Later calls fail. */
+  /** Ends the sessions and all running calls. Later calls fail. */
   async close(): Promise<void> {
-    const opened = this.#session.opened;
-    if (opened !== undefined && !this.#closing.aborted) await this.#closeSession(opened);
+    const { opened } = this.#sessions;
+    if (opened.length > 0 && !this.#closing.aborted)
+      await Promise.all(opened.map((session) => this.#closeSession(session)));
     this.#closing.abort();
     this.#options.selector.close();
   }
 
   /** Usually needs to wait neither for the session nor for a sequence, and then avoids the cost of an async function. */
   #execute(operation: WriteOperation, deadlineMs: number, signal: CancelSignal | undefined): Promise<Result> {
-    const session = this.#session.opened;
+    const session = this.#sessions.of(operation.key).opened;
     const sequence = session?.window.take();
     return session === undefined || sequence === undefined
       ? this.#executeLater(operation, deadlineMs, signal)
@@ -81,8 +89,16 @@ export class GroupClient {
     deadlineMs: number,
     signal: CancelSignal | undefined,
   ): Promise<Result> {
-    const session = this.#session.opened ?? (await this.#currentSession(deadlineMs, signal));
-    const sequence = session.window.take() ?? (await this.#nextSequence(session, deadlineMs, signal));
+    const chosen = this.#sessions.of(operation.key);
+    const session = chosen.opened ?? (await this.#withDeadline(chosen.current(), deadlineMs, signal));
+    if (chosen !== this.#sessions.of(operation.key)) return this.#execute(operation, deadlineMs, signal);
+    let sequence = session.window.take();
+    try {
+      sequence ??= await this.#nextSequence(session, deadlineMs, signal);
+    } catch (error) {
+      if (error !== sessionReplaced) throw error;
+      return this.#execute(operation, deadlineMs, signal);
+    }
     return this.#executeAs(session, sequence, operation, deadlineMs, signal);
   }
 
@@ -101,12 +117,12 @@ export class GroupClient {
       (result) => {
         session.window.settle(sequence);
         if (result !== sessionExpired) return result;
-        this.#session.invalidate(session);
+        this.#sessions.invalidate(session);
         return this.#execute(operation, deadlineMs, signal);
       },
       (error: unknown) => {
         session.window.settle(sequence);
-        if (error instanceof ClerkError && error.kind === 'session-ended') this.#session.invalidate(session);
+        if (error instanceof ClerkError && error.kind === 'session-ended') this.#sessions.invalidate(session);
         throw error;
       },
     );
@@ -134,10 +150,6 @@ export class GroupClient {
       );
       throw error;
     }
-  }
-
-  #currentSession(deadlineMs: number, signal: CancelSignal | undefined): Promise<OpenedSession> {
-    return this.#withDeadline(this.#session.current(), deadlineMs, signal);
   }
 
   /** Waits before the first attempt of a call, so the call has not executed if the wait fails. */

@@ -9,16 +9,18 @@ import type { OperationFrame, ResultFrame } from '../state/pipeline-frame.js';
 import { encodeOperationFrame, readResultFrame } from '../state/codec/pipeline-wire.js';
 import { operationResultFromWire } from '../state/codec/wire.js';
 import { fromRpcStatus } from '../rpc/status.js';
+import { toBinaryString } from '../runtime/bytes.js';
 
 const outcomeFromWire = (result: OperationResult['result']): Result | Error =>
   result?.$case === 'error'
     ? fromRpcStatus(result.value)
     : (operationResultFromWire(result) ?? new Error('the response has an unknown result type'));
 
-const fromWire = ({ results, leader, members }: PipelineResponse): ResultFrame => ({
+const fromWire = ({ results, leader, members, heldPrefix }: PipelineResponse): ResultFrame => ({
   results: results.map(({ tag, result }) => ({ tag, outcome: outcomeFromWire(result) })),
   leader: leader === '' ? undefined : leader,
   members,
+  ...(heldPrefix && { heldPrefix: toBinaryString(heldPrefix) }),
 });
 
 const notServed = (): never => {

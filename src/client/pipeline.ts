@@ -99,7 +99,7 @@ class OperationStream {
 
   constructor(
     open: OpenDuplex<OperationFrame, ResultFrame>,
-    { clusterId, signal }: CallOptions,
+    { clusterId, signal, onHeld }: CallOptions,
     clock: Clock,
     private readonly onMembers: (hash: number) => void,
   ) {
@@ -107,7 +107,10 @@ class OperationStream {
     this.#signal = signal;
     this.#clock = clock;
     this.#stream = open({
-      onMessage: (frame) => this.#receive(frame),
+      onMessage: (frame) => {
+        if (frame.heldPrefix !== undefined) onHeld?.(frame.heldPrefix);
+        this.#receive(frame);
+      },
       onEnd: (error) => this.#fail(error),
     });
     signal?.addEventListener('abort', this.#cancelAll);

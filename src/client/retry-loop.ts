@@ -16,7 +16,7 @@ export interface CallLimits {
 /** Result of a call whose session expired before any attempt executed. The caller retries under a new session. */
 export const sessionExpired = Symbol('session expired');
 
-export interface RetryLoopOptions {
+export interface RetryLoopOptions extends Pick<CallOptions, 'onHeld'> {
   readonly selector: EndpointSelector;
   readonly attemptTimeoutMs: number;
   readonly clock: Clock;
@@ -74,6 +74,7 @@ class Call<Reply> implements CallOptions {
     readonly deadlineMs: number,
     readonly signal: CancelSignal,
     readonly cursor: EndpointCursor,
+    readonly onHeld: CallOptions['onHeld'],
   ) {}
 }
 
@@ -100,11 +101,11 @@ export class RetryLoop {
     signal: CancelSignal | undefined,
     closing = this.#options.closing,
   ): Promise<Outcome<Reply>> {
-    const { selector } = this.#options;
+    const { selector, onHeld } = this.#options;
     if (signal === undefined)
-      return this.#begin(new Call(attempt, deadlineMs, closing, selector.startCall()));
+      return this.#begin(new Call(attempt, deadlineMs, closing, selector.startCall(), onHeld));
     const either = anySignal(signal, closing);
-    const call = new Call(attempt, deadlineMs, either.signal, selector.startCall());
+    const call = new Call(attempt, deadlineMs, either.signal, selector.startCall(), onHeld);
     return this.#begin(call).finally(either.release);
   }
 

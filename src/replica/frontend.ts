@@ -28,7 +28,7 @@ import { LeaseRenewals } from './lease-renewals.js';
 import type { Origin } from './origin.js';
 import { costOfWrite, keyCost, type CostedState } from './queue/cost.js';
 import type { Lane, Place } from './queue/lane.js';
-import { noCharges, type Charge } from './queue/write-rates.js';
+import { noCharges, waitForRate, type Charge } from './queue/write-rates.js';
 import type { ReadPath } from './replica-options.js';
 import { RequestQueue, waitingLimitBytes, type RequestQueueOptions } from './request-queue.js';
 import { ServerSession } from './server-session.js';
@@ -209,9 +209,7 @@ export class KeyValueFrontend implements Frontend {
       let failure: unknown;
       try {
         for (const rate of charges)
-          charged.push(
-            rate.lane.tryStart(origin, rate.cost) ?? (await rate.lane.wait(origin, rate.cost, bytes)),
-          );
+          charged.push(rate.lane.tryStart(origin, rate.cost) ?? (await waitForRate(rate, origin, bytes)));
         place = lane.tryStart(origin, cost) ?? (await lane.wait(origin, cost, bytes));
         while (response === undefined) response = respond(await run());
         return response;

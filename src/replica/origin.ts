@@ -16,6 +16,8 @@ export interface Origin {
   /** The connections of a user take turns. Default: the signal. */
   readonly client?: object;
   readonly inflow?: Inflow | undefined;
+  /** Called when a write has to wait for the rate of a prefix. */
+  readonly onHeld?: (prefix: string) => void;
   readonly deadline?: { readonly timeoutMs: number | undefined; readonly remainingMs: number } | undefined;
   /** Whether a request waits up to 7 s for a leader. Default: it is rejected as not executed. */
   readonly waitsForLeader?: boolean;

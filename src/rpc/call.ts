@@ -6,6 +6,8 @@ export interface CallOptions {
   readonly signal?: CancelSignal | undefined;
   /** Called before the call resolves, if another replica than the called one leads: later calls are faster there. */
   readonly onLeader?: ((address: string) => void) | undefined;
+  /** Called with a prefix, as a binary string, whose write rate holds back this call or another one on its stream. */
+  readonly onHeld?: ((prefix: string) => void) | undefined;
   /** Refuses the call at replicas of other clusters. If empty, every replica refuses it and names its cluster. Default: any. */
   readonly clusterId?: string;
   /** Names a write, so that copies of the call do not run. */

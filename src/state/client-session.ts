@@ -4,6 +4,7 @@ import type { ClientId, Session } from './operation.js';
 interface Waiting {
   isCancelled: boolean;
   readonly start: (sequence: number) => void;
+  readonly fail: (error: Error) => void;
 }
 
 /**
@@ -54,15 +55,21 @@ export class SequenceWindow {
           signal?.removeEventListener('abort', cancel);
           resolve(sequence);
         },
+        fail: (error) => {
+          signal?.removeEventListener('abort', cancel);
+          waiting.isCancelled = true;
+          reject(error);
+        },
       };
-      const cancel = () => {
-        waiting.isCancelled = true;
-        reject(failure());
-      };
+      const cancel = (): void => waiting.fail(failure());
       this.#waiting.push(waiting);
       signal?.addEventListener('abort', cancel);
       this.#wake();
     });
+  }
+
+  rejectWaiting(error: Error): void {
+    for (const waiting of this.#waiting.splice(this.#firstWaiting)) waiting.fail(error);
   }
 
   /** Marks a sequence as answered or permanently abandoned. */

@@ -29,6 +29,8 @@ export interface ResultFrame {
   readonly leader: string | undefined;
   /** Hash of the addresses of all members for clients; 0 if the server has none. */
   readonly members: number;
+  /** A prefix whose write rate holds back writes of this stream, as a binary string. */
+  readonly heldPrefix?: string;
 }
 
 export interface TaggedResult {

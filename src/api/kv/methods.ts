@@ -113,7 +113,8 @@ export function keyValueMethods(
       { ...pipelineMethod, readKnown: readOperationFrame, responseSerialize: encodeFrame },
       traits,
       (send, call) => {
-        const paced = { ...call, inflow: call.flow };
+        const onHeld = (prefix: string): void => stream.reportHeld(prefix);
+        const paced = { ...call, inflow: call.flow, onHeld };
         const stream = new PipelineServer({
           ...{ send, observer },
           execute: (request) => execute(tasks, request, paced),

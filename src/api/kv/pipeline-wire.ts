@@ -7,6 +7,7 @@ import { resultTags, responseTags } from '../../state/codec/pipeline-wire.js';
 import { operationFromWire, writeGetResponse } from '../../state/codec/wire.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { toRpcStatus } from '../../rpc/status.js';
+import { fromBinaryString } from '../../runtime/bytes.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 
 const putHashTags = tagsOf('synod.kv.v1.PutHashResponse', { previousValue: 1 });
@@ -39,6 +40,8 @@ const encodeOutcomes = Writer.encoder((writer, frame: ResultFrame, outcomes: rea
     writeOutcome(writer, outcome).end();
   }
   writer.text(responseTags.leader, frame.leader ?? '').number(responseTags.members, frame.members);
+  if (frame.heldPrefix !== undefined)
+    writer.bytes(responseTags.heldPrefix, fromBinaryString(frame.heldPrefix));
 });
 
 /** Encodes a PipelineResponse. */

@@ -8,6 +8,7 @@ import type {
   TaggedResult,
 } from '../../state/pipeline-frame.js';
 import type { KeyValueRequest } from '../../state/codec/wire.js';
+import { quotaCountLimit } from '../../state/quotas/table.js';
 import { CallError, toCallError } from '../../rpc/call-error.js';
 import { invalidArgument } from '../../replica/call-errors.js';
 
@@ -82,6 +83,7 @@ export class PipelineServer {
   readonly #options: PipelineServerOptions;
   /** Tags of the operations in flight. */
   readonly #inFlight = new Set<number>();
+  readonly #heldPrefixes: string[] = [];
   #ready: TaggedResult[] = [];
   #readyUnits = 0;
   #onIdle: () => void = () => undefined;
@@ -94,6 +96,15 @@ export class PipelineServer {
   receive(frame: ReceivedFrame): void {
     checkFrame(frame);
     for (const operation of frame.operations) this.#begin(frame, operation);
+  }
+
+  /** Tells the client at once, because it may be unable to send other writes until it knows. */
+  reportHeld(heldPrefix: string): void {
+    if (this.#heldPrefixes.includes(heldPrefix)) return;
+    if (this.#heldPrefixes.length === quotaCountLimit) this.#heldPrefixes.shift();
+    this.#heldPrefixes.push(heldPrefix);
+    const { leader, members, send } = this.#options;
+    send({ results: [], leader: leader(), members: members(), heldPrefix });
   }
 
   /** Resolves when all results are sent. */

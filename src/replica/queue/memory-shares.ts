@@ -12,7 +12,11 @@ export class MemoryShares {
   readonly #byUser = new Map<string | undefined, number>();
   #usedBytes = 0;
 
-  constructor(private readonly limitBytes: number) {}
+  constructor(protected limitBytes: number) {}
+
+  protected get usedBytes(): number {
+    return this.#usedBytes;
+  }
 
   tryTake(holder: Holder, bytes: number): boolean {
     const connectionBytes = (this.#byConnection.get(holder.connection) ?? 0) + bytes;

@@ -8,16 +8,15 @@ import { keyOf, type EncodedStoreOperation, type EncodedWrite } from '../../stat
 import type { Transaction, TransactionOperation } from '../../state/mvcc/transaction.js';
 import type { SessionOperation } from '../../state/operation.js';
 import { itemOfKey, type QuotaTable } from '../../state/quotas/table.js';
-import { Lane, type Capacity } from './lane.js';
-import { MemoryShares } from './memory-shares.js';
+import type { Origin } from '../origin.js';
+import { Lane, type Capacity, type Place } from './lane.js';
+import { PrefixMemory } from './prefix-memory.js';
 import { rateExceeded } from './rejections.js';
 
 /** A prefix that was idle may write for this long at once. */
 const burstSeconds = 1;
 /** For clients that do not retry by themselves. */
 const patientWaitMs = 3000;
-/** Of all prefixes. It leaves room for other writes among the long requests of a connection, and among the operations of a stream. */
-const waitingLimitBytes = 4 * 2 ** 20;
 
 export interface RateSource {
   readonly table: () => QuotaTable | undefined;
@@ -80,17 +79,23 @@ interface RatedPrefix {
 
 /** What a write takes of the rate of one prefix. */
 export interface Charge {
+  readonly prefix: string;
   readonly lane: Lane;
   readonly cost: number;
 }
 
 export const noCharges: readonly Charge[] = [];
 
+export function waitForRate({ prefix, lane, cost }: Charge, origin: Origin, bytes: number): Promise<Place> {
+  origin.onHeld?.(prefix);
+  return lane.wait(origin, cost, bytes);
+}
+
 const isText = (write: EncodedWrite | EncodedStoreOperation): write is EncodedWrite =>
   write.kind === 'put' || write.kind === 'append' || write.kind === 'put-hash';
 
 export class WriteRates {
-  readonly #memory = new MemoryShares(waitingLimitBytes);
+  readonly #memory = { usedBytes: 0 };
   #table: QuotaTable | undefined;
   #prefixes: readonly RatedPrefix[] = [];
 
@@ -129,12 +134,12 @@ export class WriteRates {
       const rated = itemOfKey(prefixes, key);
       if (rated === undefined) return noCharges;
       const keptBytes = write.kind === 'append' ? this.#valueBytes(key) : 0;
-      return [{ lane: rated.lane, cost: write.fields.length + keptBytes }];
+      return [{ prefix: rated.prefix, lane: rated.lane, cost: write.fields.length + keptBytes }];
     }
     if (operation?.kind !== 'transaction') return noCharges;
     return [...this.#bytesOf(operation.transaction)]
       .toSorted(([one], [other]) => (one.prefix < other.prefix ? -1 : 1))
-      .map(([{ lane }, cost]) => ({ lane, cost }));
+      .map(([{ prefix, lane }, cost]) => ({ prefix, lane, cost }));
   }
 
   /** The branch that will run is not known yet, so the larger one counts. */
@@ -171,7 +176,7 @@ export class WriteRates {
     const lane = new Lane({
       clock,
       capacity: allowance,
-      memory: this.#memory,
+      memory: new PrefixMemory(this.#memory),
       rejection,
       expire: ({ waitsForOutcome }, waitedMs) => {
         // The rate may have been removed, and no later write may come to notice that.

@@ -25,7 +25,12 @@ const operationTags = tagsOf('synod.kv.v1.Operation', {
   append: 5,
   'put-hash': 6,
 });
-export const responseTags = tagsOf('synod.kv.v1.PipelineResponse', { results: 1, leader: 2, members: 3 });
+export const responseTags = tagsOf('synod.kv.v1.PipelineResponse', {
+  results: 1,
+  leader: 2,
+  members: 3,
+  heldPrefix: 4,
+});
 export const resultTags = tagsOf('synod.kv.v1.OperationResult', {
   tag: 1,
   get: 2,

@@ -71,8 +71,8 @@ describe('A quiet client with links of 8 MB/s', () => {
 });
 
 describe('The write rate of a prefix', () => {
-  const setRate = (cluster: FloodedCluster, rateBytesPerSecond: number) => {
-    const change = { prefix: '/flood/', isRemoval: false, rateBytesPerSecond };
+  const setRate = (cluster: FloodedCluster, rateBytesPerSecond: number, prefix = '/flood/') => {
+    const change = { prefix, isRemoval: false, rateBytesPerSecond };
     const task = changeTask({ kind: 'change-quota', change }, unchanged);
     return cluster.run(taskRunner(cluster.replica(1)).run(task, internalCall()));
   };
@@ -93,6 +93,44 @@ describe('The write rate of a prefix', () => {
       .call(KVService.deleteRange, remove('/flood/1'), { ...contextOf(), connection });
     expect(await timeOf(cluster, deletion)).to.be.below(50);
     expect(cluster.replica(1).queue.heldBack()[0]).to.include({ prefix: '/flood/', connection });
+  });
+
+  for (const heldWrites of [1, 1500])
+    it(`delays no other prefix of a clerk, with ${heldWrites} of its writes held back`, async () => {
+      const cluster = await FloodedCluster.of('omnipaxos', 1, 1e9);
+      const prefix = Buffer.from('/flöd/').toString('latin1');
+      const clerk = cluster.clerk();
+      const appends = (key: string, length: number) =>
+        Promise.all(Array.from({ length }, (_, index) => clerk.append(`${key}${index % 50}`, 'v')));
+      await setRate(cluster, 1, prefix);
+      await setRate(cluster, 1e6, '/fast/');
+      await cluster.run(clerk.put('/flöd/large', 'v'.repeat(100_000)));
+      await cluster.pass(100);
+      const held = appends('/flöd/', heldWrites);
+      let isDone = false;
+      void Promise.all([appends('/other/', 1100), appends('/fast/', 50)]).then(() => (isDone = true));
+      await cluster.until(() => isDone, 500);
+
+      await setRate(cluster, 0, prefix);
+      await cluster.run(held);
+      expect(await cluster.run(clerk.get('/flöd/0'))).to.have.lengthOf(Math.ceil(heldWrites / 50));
+      expect(await cluster.run(clerk.get('/other/0'))).to.have.lengthOf(22);
+      const openSessions = () => cluster.replica(cluster.proposer).status().openSessions;
+      await cluster.run(clerk.close());
+      expect(openSessions(), 'only that of replica 1').to.equal(1);
+    });
+
+  it('leaves room for the writes that wait for another prefix', async () => {
+    const cluster = await FloodedCluster.of('omnipaxos', 1, 1e9);
+    await setRate(cluster, 1000);
+    await setRate(cluster, 500_000, '/other/');
+    const connection = {};
+    cluster.floodWithPuts(1, connection, 200, 50_000);
+    await cluster.pass(200);
+    const value = Buffer.alloc(50_000);
+    await cluster.run(
+      Promise.all(Array.from({ length: 20 }, () => cluster.put(1, '/other/a', value, connection))),
+    );
   });
 
   const copyingWrites: Record<string, (cluster: FloodedCluster) => Promise<unknown>> = {

@@ -153,6 +153,12 @@ export interface PipelineResponse {
    * change or move; etcdserverpb.Cluster/MemberList returns the current addresses.
    */
   members: number;
+  /**
+   * A prefix whose write rate holds back writes of this stream. Give its later writes a
+   * session of their own, so that they do not fill the sequence window of the others.
+   * Each prefix is reported once, in a response without results.
+   */
+  heldPrefix?: Buffer | undefined;
 }
 
 export interface OperationResult {
@@ -1208,7 +1214,7 @@ export const PutHashOperation: MessageFns<PutHashOperation> = {
 };
 
 function createBasePipelineResponse(): PipelineResponse {
-  return { results: [], leader: "", members: 0 };
+  return { results: [], leader: "", members: 0, heldPrefix: undefined };
 }
 
 export const PipelineResponse: MessageFns<PipelineResponse> = {
@@ -1221,6 +1227,9 @@ export const PipelineResponse: MessageFns<PipelineResponse> = {
     }
     if (message.members !== 0) {
       writer.uint32(24).uint32(message.members);
+    }
+    if (message.heldPrefix !== undefined) {
+      writer.uint32(34).bytes(message.heldPrefix);
     }
     return writer;
   },
@@ -1260,6 +1269,14 @@ export const PipelineResponse: MessageFns<PipelineResponse> = {
             }
 
             message.members = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.heldPrefix = Buffer.from(reader.bytes());
             continue;
           }
         }
