@@ -73,7 +73,7 @@ export class GapFiller {
   async #fetchPages(peer: ReplicaId, through: Slot): Promise<void> {
     const { peer: localPeer } = this.#options;
     let next = this.#firstMissing();
-    while (next <= through && !this.#isClosed()) {
+    while (next <= through && !this.#isClosed() && !this.#isInTransit(next)) {
       // Below the peer's floor, requests a single slot: the reply has no value but triggers `onPeerCompacted` again.
       const last = next < localPeer.floorOf(peer) ? next : Math.min(through, next + slotsPerLearn - 1);
       const lastFetched = await localPeer.learnFrom(peer, next, last);
@@ -87,6 +87,13 @@ export class GapFiller {
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
+  }
+
+  /** Whether the decision of a slot is probably on its way, so that a fetch would send a large value once more. */
+  #isInTransit(slot: Slot): boolean {
+    const { peer } = this.#options;
+    const ageTicks = slot === this.#gap ? this.#ageTicks : 0;
+    return peer.isOpen(slot) && Math.max(ticksBeforeNoOp, ageTicks) * tickMs < peer.transit.ms;
   }
 
   #firstMissing(): Slot {
@@ -123,7 +130,8 @@ export class GapFiller {
       this.#recentNoOps = 0;
     const source = this.#peerWithDecision(gap);
     if (source !== undefined) void this.fetchFrom(source.peer, source.through);
-    if (this.#ageTicks >= this.#patienceTicks) this.#proposeNoOps(gap);
+    const transitTicks = this.#options.peer.transit.ms / tickMs;
+    if (this.#ageTicks >= Math.max(this.#patienceTicks, transitTicks)) this.#proposeNoOps(gap);
     this.#watch();
   }
 

@@ -32,6 +32,7 @@ import { PeerClient } from './peer-client.js';
 import { DurableRound, propose, type ProposerContext } from './proposer.js';
 import { recordsOf } from './records.js';
 import type { RecoveredPaxos } from './recovery.js';
+import { TransitTime } from './transit-time.js';
 import { LogTruncation } from './truncation.js';
 
 /** The state of one instance. */
@@ -81,6 +82,7 @@ export class PaxosPeer {
   readonly registry: PeerRegistry;
   /** Whether the peer started from recovered state. */
   readonly isRecovered: boolean;
+  readonly transit: TransitTime;
   readonly #instances = new Instances();
   readonly #acceptor: LocalAcceptor;
   readonly #journal: Journal<PaxosRecord>;
@@ -119,6 +121,7 @@ export class PaxosPeer {
     const roundTimeoutMs = options.roundTimeoutMs ?? 1000;
     this.registry = registry;
     this.isRecovered = recovered !== undefined;
+    this.transit = new TransitTime(options.clock);
     this.#journal = journal;
     this.#voteGuard = voteGuard;
     this.#hasRoomFor = options.hasRoomFor ?? (() => true);
@@ -185,6 +188,7 @@ export class PaxosPeer {
     if (epoch === undefined) return;
     const instance = this.#instances.getOrCreate(slot);
     if (instance.acceptor.phase === 'decided' || instance.proposing !== undefined) return;
+    this.transit.valueBytes.add(value.length);
     const proposing = new Cancellation();
     instance.proposing = proposing;
     // Earlier proposers of this slot may have used rounds that the local acceptor never promised (R4).
@@ -272,6 +276,11 @@ export class PaxosPeer {
 
   get heldInstances(): number {
     return this.#instances.size;
+  }
+
+  /** Whether the instance is undecided here, and this peer has taken part in it. */
+  isOpen(slot: Slot): boolean {
+    return this.#instances.find(slot)?.acceptor.phase === 'open';
   }
 
   /** The undecided instances, in ascending order. */
@@ -394,6 +403,7 @@ export class PaxosPeer {
     const { prepare, chosen = [] } = body;
     const proposals = [body, ...(prepare === undefined ? [] : [prepare]), ...chosen];
     this.#accept(header, { proposals, values: [body.value] });
+    this.transit.valueBytes.add(body.value.length);
     for (const decision of chosen) this.#decisions.storeChosen(decision);
     const reply = this.#acceptor.acceptAndPrepare(body);
     const instance = this.#instances.find(body.slot);
@@ -462,6 +472,7 @@ export class PaxosPeer {
       clock: options.clock,
       random: options.random,
       roundTimeoutMs,
+      transit: this.transit,
       recordRound: (slot, round) => this.#recordRound(slot, round),
       localPrepare: (request) => this.#acceptor.prepare(request),
       localAccept: (request) => this.#acceptor.acceptAndPrepare(request),

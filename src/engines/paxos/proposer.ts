@@ -25,6 +25,7 @@ import type {
   PrepareReply,
 } from './messages.js';
 import { beginRound, onAcceptReply, onPrepareReply, type Round } from './round.js';
+import type { TransitTime } from './transit-time.js';
 
 /** Dependencies of a proposer. The local acceptor is called in process, not over RPC. */
 export interface ProposerContext {
@@ -35,6 +36,7 @@ export interface ProposerContext {
   readonly checks: MessageChecks;
   /** Timeout of a call to a peer. */
   readonly roundTimeoutMs: number;
+  readonly transit: TransitTime;
   /** A proposer waits until the guard permits voting. */
   readonly voteGuard: VoteGuard;
   /**
@@ -168,9 +170,11 @@ export async function propose(
         highestRound = ballot.round;
     }
     early = undefined;
+    // The decision of the other proposer ends this wait.
+    const yieldMs = outcome.phase === 'lost' ? context.transit.ms : 0;
     const limitMs = outcome.phase === 'lost' ? (collisionLimitMsPerMebibyte * attempts.bytes) / mebibyte : 0;
     await context.clock.sleep(
-      backoffMs(attempt, context.random, collidedForMs, Math.max(backoffLimitMs, limitMs)),
+      yieldMs + backoffMs(attempt, context.random, collidedForMs, Math.max(backoffLimitMs, limitMs)),
       signal,
     );
   }
@@ -318,6 +322,7 @@ function broadcast<Request extends Prepare, Reply extends PrepareReply | AcceptR
       plan.early.forwardTo(answered);
       return;
     }
+    const sentMs = context.clock.now();
     for (const [replica, link] of links) {
       plan
         .call(link)(registry.envelope(replica, plan.request), {
@@ -325,6 +330,7 @@ function broadcast<Request extends Prepare, Reply extends PrepareReply | AcceptR
         })
         .then(({ header, body }) => {
           context.checks.accept(header, claimsOfReply(body));
+          context.transit.responseMs.add(context.clock.now() - sentMs);
           return body;
         })
         .then(

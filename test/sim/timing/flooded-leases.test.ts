@@ -29,13 +29,9 @@ const floods: Record<string, (cluster: FloodedCluster, follower: number, connect
 
 describe('Leases of 5 s with links of 8 MB/s', () => {
   const all = Object.entries(floods);
-  const variants = [
-    ...all.map(([name, flood]) => ({ engine: 'omnipaxos' as const, name, flood })),
-    // Proposers of `paxos` that compete over full links stall the log for seconds, which counts as an outage.
-    ...all
-      .filter(([name]) => !name.includes('all replicas'))
-      .map(([name, flood]) => ({ engine: 'paxos' as const, name, flood })),
-  ];
+  const variants = (['omnipaxos', 'paxos'] as const).flatMap((engine) =>
+    all.map(([name, flood]) => ({ engine, name, flood })),
+  );
   for (const [index, seed] of seedsOfRun(1, variants.length).entries()) {
     const { engine, name, flood } = variants[index % variants.length]!;
 
@@ -77,23 +73,11 @@ describe('Leases of 5 s with links of 8 MB/s', () => {
     });
   }
 
-  // Stalls extend all leases here, so only the one with renewals has a promise.
-  const competing = all.filter(([name]) => name.includes('all replicas'));
-  for (const [index, seed] of seedsOfRun(0, competing.length).entries()) {
-    const [name, flood] = competing[index % competing.length]!;
-
-    it(`last while they are renewed, beside ${name} (paxos, seed ${seed})`, async function () {
-      this.timeout(120_000);
-      const cluster = await FloodedCluster.of('paxos', seed, linkBytesPerSecond);
-      const [follower = 0] = cluster.followers;
-      await cluster.grant(renewed, ttlMs / 1000);
-      flood(cluster, follower, {});
-      const { renew, responses, errors } = cluster.keepAlive(follower, renewed);
-      cluster.every(ttlMs / 3, renew);
-      await cluster.pass(3 * ttlMs);
-      for (const id of cluster.ids) expect(cluster.hasLease(id, renewed), `replica ${id}`).to.equal(true);
-      expect(errors).to.deep.equal([]);
-      expect(responses).to.have.length.at.least(2);
-    });
-  }
+  it('expire soon while proposers of paxos compete with puts of 1.5 MB', async () => {
+    const cluster = await FloodedCluster.of('paxos', 2, linkBytesPerSecond);
+    await cluster.grant(abandoned, ttlMs / 1000);
+    for (const id of cluster.ids) cluster.floodWithPuts(id, {}, 8, 1_500_000);
+    await cluster.until(() => !cluster.hasLease(cluster.proposer, abandoned), ttlMs + 3000);
+    expect(cluster.completedRequests).to.be.above(20);
+  });
 });
