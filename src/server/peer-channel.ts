@@ -36,7 +36,13 @@ export function groupConnector(
       channel.close();
       channels.delete(channel);
     };
-    return { send: (frame) => stream.send(frame), pendingBytes: 0, end };
+    return {
+      send: (frame) => stream.send(frame),
+      get pendingBytes() {
+        return stream.pendingBytes;
+      },
+      end,
+    };
   };
 }
 

@@ -1,4 +1,5 @@
 import type { ExchangeRequest, ExchangeResponse, GroupCall } from '../../../gen/synod/group/v1/group.js';
+import { FairOrder, type Ordered } from '../../replica/queue/fair-order.js';
 import { MemoryShares, type Holder } from '../../replica/queue/memory-shares.js';
 import type { Duplex, OpenDuplex } from '../../rpc/call.js';
 import { CallError } from '../../rpc/call-error.js';
@@ -29,12 +30,20 @@ interface Pending {
   readonly reject: (error: CallError) => void;
 }
 
+interface Unsent extends Ordered {
+  readonly call: GroupCall;
+}
+
 /** Time is counted in ticks, so that a stall of this process is not held against the other one. */
 const tickMs = 500;
 const limitTicks = { connecting: 2, silent: 5, call: 20, range: 120, idle: 20 } as const;
+/** A call is not sent with less time left, because it would probably end with an unknown outcome. */
+const responseTicks = 4;
 /** One client can take 64 MiB of it. */
 const pendingLimitBytes = 74 * 1024 * 1024;
 const callOverheadBytes = 1024;
+/** How often a full transport is checked. */
+const drainPollMs = 1;
 
 export const notSent = (message: string): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${message}` });
@@ -66,7 +75,10 @@ export class GroupStream {
   readonly #pending = new Map<number, Pending>();
   /** The calls whose responses the other replica holds. */
   readonly #held = new Set<number>();
-  #unsent: GroupCall[] = [];
+  /** Calls wait here and take turns, because in the transport a renewal would wait for all writes of a flood. */
+  readonly #unsent = new FairOrder<Unsent>();
+  /** Sent since the transport was last seen empty. */
+  #bufferedBytes = 0;
   readonly #pulledTags: number[] = [];
   readonly #droppedTags: number[] = [];
   #isFlushDue = false;
@@ -100,7 +112,8 @@ export class GroupStream {
       const [tag, bytes] = [(this.#lastTag += 1), request.length + callOverheadBytes];
       const holder = { user, connection: remoteClient(this, client) };
       if (!this.#memory.tryTake(holder, bytes)) throw tooManyCalls();
-      this.#unsent.push({ tag, path, request, requestId, isAnonymous, hold, user, client });
+      const call = { tag, path, request, requestId, isAnonymous, hold, user, client };
+      this.#unsent.add({ user, connection: holder.connection, cost: bytes, call });
       // The part of a range can wait for memory that a stalled client holds for 30 s.
       const isPartOfRange = path === '' && hold !== undefined;
       const endTick = this.#tick + (isPartOfRange ? limitTicks.range : limitTicks.call);
@@ -114,7 +127,8 @@ export class GroupStream {
     this.#timer = undefined;
     this.isOpen = false;
     const message = `${this.options.address}: ${problem}`;
-    for (const { tag } of this.#unsent.splice(0)) this.#take(tag)?.reject(notSent(message));
+    for (let next = this.#unsent.take(); next !== undefined; next = this.#unsent.take())
+      this.#take(next.call.tag)?.reject(notSent(message));
     const unknown = responseLost(message);
     this.#held.clear();
     for (const tag of this.#pending.keys()) this.#take(tag)?.reject(unknown);
@@ -178,6 +192,12 @@ export class GroupStream {
 
   /** A call can be late because it waits for memory, so the other calls of the stream continue. */
   #dropLateCalls(): void {
+    this.#unsent.forEachLine((line) => {
+      for (const { call } of line.items)
+        if (this.#tick >= (this.#pending.get(call.tag)?.endTick ?? 0) - responseTicks)
+          this.#take(call.tag)?.reject(tooManyCalls());
+      line.items = line.items.filter(({ call }) => this.#pending.has(call.tag));
+    });
     for (const [tag, { endTick }] of this.#pending) {
       if (this.#tick < endTick) continue;
       this.options.onFailure();
@@ -185,29 +205,42 @@ export class GroupStream {
     }
   }
 
-  #flushSoon(): void {
+  #flushSoon(delayMs = 0): void {
     if (this.#isFlushDue || !this.#isConnected) return;
     this.#isFlushDue = true;
-    this.options.clock.timer(0, () => this.#flush());
+    this.options.clock.timer(delayMs, () => this.#flush());
   }
 
   #flush(): void {
     this.#isFlushDue = false;
     if (this.#timer === undefined) return;
-    while (this.#unsent.length > 0) {
-      let bytes = 0;
-      const count = this.#unsent.findIndex(
-        ({ request }) => (bytes += request.length + callOverheadBytes) > frameBytes,
-      );
-      this.#send(this.#unsent.splice(0, count < 0 ? Infinity : Math.max(1, count)));
-    }
+    for (let calls = this.#takeFrame(); calls.length > 0; calls = this.#takeFrame()) this.#send(calls);
+    if (this.#bufferedBytes >= frameBytes) this.#flushSoon(drainPollMs);
     if (this.#pulledTags.length + this.#droppedTags.length > 0) this.#send([]);
+  }
+
+  /** Returns the next calls for which the transport has room. */
+  #takeFrame(): GroupCall[] {
+    if (this.#stream.pendingBytes === 0) this.#bufferedBytes = 0;
+    const calls: GroupCall[] = [];
+    let bytes = 0;
+    while (this.#bufferedBytes < frameBytes) {
+      const next = this.#unsent.peek();
+      if (next === undefined || (bytes > 0 && bytes + next.cost > frameBytes)) break;
+      this.#unsent.take();
+      calls.push(next.call);
+      bytes += next.cost;
+      this.#bufferedBytes += next.cost;
+    }
+    return calls;
   }
 
   #receive({ results, leader }: ExchangeResponse): void {
     this.#silentTicks = 0;
-    if (!this.#isConnected) this.#flush();
-    this.#isConnected = true;
+    if (!this.#isConnected) {
+      this.#isConnected = true;
+      this.#flush();
+    }
     for (const result of results) {
       const { tag, response, hasMore = false, length } = result;
       if (length !== undefined) {

@@ -92,6 +92,10 @@ export class FairOrder<Item extends Ordered> {
     line.items.push(item);
   }
 
+  peek(): Item | undefined {
+    return this.#users.peek();
+  }
+
   take(): Item | undefined {
     return this.#users.take();
   }
