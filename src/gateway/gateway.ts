@@ -11,6 +11,7 @@ import { CallError, toCallError } from '../rpc/call-error.js';
 import { receiveLimitBytes } from '../rpc/channel.js';
 import type { Clock } from '../runtime/clock.js';
 import { errorMessage } from '../runtime/errors.js';
+import { BodyTurns } from './body-turns.js';
 import { GatewayCall } from './call.js';
 import { endWithError } from './errors.js';
 import { HeldBytes } from './held-bytes.js';
@@ -28,6 +29,8 @@ export interface GatewayOptions {
 
 /** A longer request is parsed only for a client with valid credentials. */
 const anonymousLimitBytes = 16 * 1024;
+/** Renewals and most reads are shorter, and never wait for other requests to be read. */
+const shortRequestBytes = 2048;
 const catchUpLimitMs = 5000;
 /** Base64 and field names make JSON longer than protobuf. */
 const jsonGrowth = 2;
@@ -62,10 +65,13 @@ export class Gateway implements HttpApi {
   readonly prefixes = prefixes;
   readonly #incompleteRequests = new HeldBytes(heldLimitBytes);
   readonly #unreadResponses = new HeldBytes(heldLimitBytes);
+  readonly #turns: BodyTurns;
   /** Built at the first request, because most replicas never get one. */
   #routes: ReadonlyMap<string, DescMethod> | undefined;
 
-  constructor(private readonly options: GatewayOptions) {}
+  constructor(private readonly options: GatewayOptions) {
+    this.#turns = new BodyTurns(options.clock);
+  }
 
   serve(exchange: HttpExchange): void {
     const { descriptors, handlerOf, clock, onFailure } = this.options;
@@ -114,6 +120,7 @@ export class Gateway implements HttpApi {
     limitBytes: number,
   ): AsyncGenerator<Buffer> {
     const splitter = new ObjectSplitter();
+    let sinceMs: number | undefined;
     const checkJson = async (bytes: number): Promise<void> => {
       if (bytes > anonymousLimitBytes) await this.#identify(call);
       checkSize(bytes, jsonGrowth * limitBytes);
@@ -124,13 +131,19 @@ export class Gateway implements HttpApi {
         part !== undefined && !call.isEnded();
         part = await exchange.read()
       ) {
-        this.#incompleteRequests.set(exchange, splitter.heldBytes + part.length);
+        const heldBytes = splitter.heldBytes + part.length;
+        this.#incompleteRequests.set(exchange, heldBytes);
+        sinceMs ??= this.options.clock.now();
+        if (heldBytes > shortRequestBytes) await this.#turns.wait(sinceMs, part.length, () => call.isEnded());
+        if (call.isEnded()) return;
         for (const json of splitter.push(part)) {
           await checkJson(json.length);
           const request = requestFromJson(input, json);
           checkSize(request.length, limitBytes);
           yield request;
         }
+        // The next request of a stream goes to the end of the line.
+        if (splitter.heldBytes < heldBytes) sinceMs = undefined;
         await checkJson(splitter.heldBytes);
         this.#incompleteRequests.set(exchange, splitter.heldBytes);
       }

@@ -1,9 +1,10 @@
 /** A program that keeps requests open until it is killed or loses its parent. It reports the number of responses to its parent. */
+import { request as httpRequest } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EtcdClient, put, range } from '../api/etcd/etcd-client.js';
 
 export interface Flood {
-  readonly kind: 'put' | 'get' | 'list';
+  readonly kind: 'put' | 'json-put' | 'get' | 'list';
   readonly openRequests: number;
   readonly valueBytes?: number;
 }
@@ -14,7 +15,22 @@ const clients = addresses.map((address) => new EtcdClient(address));
 const value = Buffer.alloc(valueBytes, 'v');
 let responses = 0;
 
+const jsonPut = Buffer.from(JSON.stringify({ key: btoa('/flood/json'), value: value.toString('base64') }));
+
+/** Each open request has a connection of its own. */
+const post = (address: string): Promise<void> =>
+  new Promise((resolve, reject) => {
+    httpRequest(`http://${address}/v3/kv/put`, { method: 'POST' }, (response) => {
+      response.resume();
+      if (response.statusCode === 200) resolve();
+      else reject(new Error(`status ${response.statusCode}`));
+    })
+      .on('error', reject)
+      .end(jsonPut);
+  });
+
 function request(client: EtcdClient, index: number): Promise<unknown> {
+  if (kind === 'json-put') return post(addresses[index % addresses.length]!);
   if (kind === 'put') return client.put({ ...put(`/flood/${index}`, ''), value });
   return client.range(kind === 'get' ? range(`/keys/${index}`) : range('/keys/', '/keys0'));
 }

@@ -29,6 +29,12 @@ const floods: Record<string, Flood & { readonly isAtFollower?: boolean }> = {
     valueBytes: 50_000,
     isAtFollower: true,
   },
+  'puts of 50 kB through the gateway of that follower': {
+    kind: 'json-put',
+    openRequests: 1000,
+    valueBytes: 50_000,
+    isAtFollower: true,
+  },
 };
 
 const addressOf = (port: number): string => `127.0.0.1:${port}`;

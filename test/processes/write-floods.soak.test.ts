@@ -1,9 +1,12 @@
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { Clerk } from '../../src/index.js';
 import { EtcdClient, put } from '../api/etcd/etcd-client.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { flaggedCluster, type FlaggedCluster } from './flagged-cluster.js';
+import type { Flood } from './flood.js';
 
 describe('floods of writes at a replica with a heap of 256 MiB', function () {
   this.timeout(5 * hangLimitMs);
@@ -54,9 +57,29 @@ describe('floods of writes at a replica with a heap of 256 MiB', function () {
   it('from many connections leave room for a quiet client', async () => {
     const flooded = flood(32, 400, 1_000_000);
     for (let count = 0; count < 30; count += 1) await cluster.client(1).put(put('quiet', 'v'.repeat(4096)));
-    for (const error of await flooded)
-      expect(error).to.match(/too many requests|too much incomplete|DEADLINE_EXCEEDED/);
+    for (const error of await flooded) expect(error).to.match(/too many requests|too much incomplete/);
   });
+
+  for (const [openRequests, valueBytes] of [
+    [1000, 50_000],
+    [400, 1_000_000],
+  ] as const)
+    it(`of ${valueBytes} bytes through the gateway leave room for a quiet client`, async () => {
+      const description: Flood = { kind: 'json-put', openRequests, valueBytes };
+      const child = fork(new URL('flood.js', import.meta.url), [
+        JSON.stringify(description),
+        cluster.addresses[0]!,
+      ]);
+      const exited = once(child, 'exit');
+      const written = { bytes: 0 };
+      child.on('message', (responses: number) => (written.bytes = responses * valueBytes));
+      try {
+        while (written.bytes < 100e6) await cluster.client(1).put(put('quiet', 'v'.repeat(4096)));
+      } finally {
+        child.kill('SIGKILL');
+        await exited;
+      }
+    });
 
   it('fail within that memory without a leader', async () => {
     await cluster.kill([2, 3]);
