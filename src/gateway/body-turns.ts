@@ -15,7 +15,7 @@ interface Part {
  * converted before the queue can reject it, so a flood would otherwise leave no time for the admitted ones.
  */
 export class BodyTurns {
-  /** The oldest request is first, so that few are incomplete at a time. A stalled one has no part here, and delays nobody. */
+  /** The oldest request is first, so that few are incomplete at a time. A stalled one has no part here, and delays no other. */
   #waiting: Part[] = [];
 
   constructor(private readonly clock: Clock) {}

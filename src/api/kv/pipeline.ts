@@ -98,7 +98,7 @@ export class PipelineServer {
     for (const operation of frame.operations) this.#begin(frame, operation);
   }
 
-  /** Tells the client at once, because it may be unable to send other writes until it knows. */
+  /** Notifies the client at once, because it may be unable to send other writes until it knows. */
   reportHeld(heldPrefix: string): void {
     if (this.#heldPrefixes.includes(heldPrefix)) return;
     if (this.#heldPrefixes.length === quotaCountLimit) this.#heldPrefixes.shift();

@@ -38,7 +38,7 @@ export class LinkedGroups implements OtherGroups {
     range: (_refusal, { call }) => this.#gather(call),
     text: (refusal, { tasks, task, call }) => {
       if (task.kind !== 'text') throw refusal;
-      // The other group has the same rates, but cannot tell the client that they hold a write back.
+      // The other group has the same rates, but cannot notify the client that they hold a write back.
       if (task.request.kind === 'write')
         for (const { prefix } of tasks.replica.queue.rates.chargesOf(task.request.write, undefined))
           call.onHeld?.(prefix);
