@@ -59,6 +59,8 @@ const graceLimitMs = 10_000;
 const proposalLimit = 256;
 /** Of the deadlines that are reordered in one turn. */
 const sliceLimit = 4096;
+/** Writing or adopting a report visits every lease. This pace keeps either near 1 % of the time, however many there are. */
+const visitedLeasesPerMs = 32;
 /** A peer's clock may be this much faster before its ages count as impossible. */
 const driftLimit = 1.001;
 
@@ -86,6 +88,7 @@ export class LeaseExpiry {
   #selected: { readonly atMs: number; readonly times: readonly RenewalTime[] } | undefined;
   /** Remaining times that are read together refer to one moment, so leases of the same age compare as equal. */
   #readMs: number | undefined;
+  #nextAdoptionMs = -Infinity;
   #proposals = 0;
   #isQuerying = false;
   #isClosed = false;
@@ -128,7 +131,8 @@ export class LeaseExpiry {
   report(): LeaseReport | undefined {
     if (this.#deadlines.size === 0) return undefined;
     const { clock, random } = this.#options;
-    if (this.#selected === undefined || clock.now() - this.#selected.atMs >= agePrecisionMs)
+    const reuseMs = Math.max(agePrecisionMs, this.#visitPauseMs);
+    if (this.#selected === undefined || clock.now() - this.#selected.atMs >= reuseMs)
       this.#selected = { atMs: clock.now(), times: selectRenewals(this.#deadlines.values(), random) };
     const nowMs = this.#leaseClock.now();
     const ages = this.#selected.times.map(({ lease, renewedMs }) => ({
@@ -149,12 +153,19 @@ export class LeaseExpiry {
     if (uptime !== undefined && askedMs !== undefined) this.#leaseClock.adopt(uptime, askedMs);
   }
 
+  get #visitPauseMs(): number {
+    return Math.floor(this.#deadlines.size / visitedLeasesPerMs);
+  }
+
   /** Adopts each report once this replica has applied the renewals that it names. */
   #adoptAges(): void {
+    const nowMs = this.#options.clock.now();
+    if (nowMs < this.#nextAdoptionMs) return;
     for (const received of this.#received.values()) {
       const lastRenewal = received.ages.at(-1)?.renewal ?? 0;
       if (received.isAdopted || lastRenewal > (this.#leases?.lastRenewal ?? 0)) continue;
       received.isAdopted = true;
+      this.#nextAdoptionMs = nowMs + this.#visitPauseMs;
       this.#adopt(received);
     }
   }
@@ -207,6 +218,7 @@ export class LeaseExpiry {
       else this.#begin(lease);
     }
     for (const received of this.#received.values()) received.isAdopted = false;
+    this.#nextAdoptionMs = -Infinity;
     leases?.changed.add((lease, change) => {
       if (leases !== this.#leases) return;
       if (change === 'renewed') this.#begin(lease);

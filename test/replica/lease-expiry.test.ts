@@ -356,3 +356,25 @@ describe('LeaseExpiry', () => {
     expect(log.length - before).to.be.within(1, 300);
   });
 });
+
+describe('a replica with many leases', () => {
+  it('does not visit them all for each report', async () => {
+    const replica = new Replica([]);
+    for (let id = 1; id <= 32_000; id += 1) replica.versions.leases.renew(String(id), 3600);
+    replica.expiry.start();
+    let adoptedReports = 0;
+    for (let count = 0; count < 20; count += 1) {
+      const age = {
+        renewal: 1,
+        get ageMs() {
+          adoptedReports += 1;
+          return 0;
+        },
+      };
+      replica.receive({ ages: [age], uptime: undefined });
+      replica.expiry.remainingMs('1');
+      await replica.wait(100);
+    }
+    expect(adoptedReports).to.be.within(2, 3);
+  });
+});
