@@ -3,7 +3,6 @@
 import sortedBTree from 'sorted-btree';
 import { LeaseLeasesResponse } from '../../../gen/etcdserverpb/rpc.js';
 import type { Sliced } from '../../runtime/time-slices.js';
-import { compareKeys } from '../../state/mvcc/key-range.js';
 import type { Lease } from '../../state/mvcc/leases.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { EncodedReply } from './range-encoding.js';
@@ -13,32 +12,25 @@ export const listedLeaseBytes = 13;
 
 const leasesPerPart = 2048;
 
-interface Listed {
-  readonly lease: Lease;
-  remainingMs: number;
-}
-
-const compareExpiry = (one: Listed, other: Listed): number =>
-  one.remainingMs - other.remainingMs ||
-  one.lease.renewal - other.lease.renewal ||
-  compareKeys(one.lease.id, other.lease.id);
-
 /** The list begins with the lease that expires first, as in etcd. */
 export function* encodeLeaseList(
   header: LeaseLeasesResponse['header'],
   leases: Iterable<Lease>,
   remainingMsOf: (id: LeaseId) => number,
 ): Sliced<EncodedReply> {
-  const listed: Listed[] = [];
+  const listed: Lease[] = [];
   for (const lease of leases) {
-    listed.push({ lease, remainingMs: 0 });
+    listed.push(lease);
     yield;
   }
   // The times are comparable only if they are read in one turn.
-  for (const entry of listed) entry.remainingMs = remainingMsOf(entry.lease.id);
-  const sorted = new sortedBTree.default<Listed, undefined>(undefined, compareExpiry);
-  for (const entry of listed) {
-    sorted.set(entry, undefined);
+  const timesMs = Float64Array.from(listed, ({ id }) => remainingMsOf(id));
+  const renewalAt = (index: number): number => listed[index]?.renewal ?? 0;
+  const compareExpiry = (one: number, other: number): number =>
+    (timesMs[one] ?? 0) - (timesMs[other] ?? 0) || renewalAt(one) - renewalAt(other) || one - other;
+  const sorted = new sortedBTree.default<number, LeaseId>(undefined, compareExpiry);
+  for (const [index, { id }] of listed.entries()) {
+    sorted.set(index, id);
     yield;
   }
   const parts = [LeaseLeasesResponse.encode({ header, leases: [] }).finish()];
@@ -46,8 +38,8 @@ export function* encodeLeaseList(
   const endPart = (): void => {
     parts.push(LeaseLeasesResponse.encode({ header: undefined, leases: part.splice(0) }).finish());
   };
-  for (const { lease } of sorted.keys()) {
-    part.push({ ID: BigInt(lease.id) });
+  for (const id of sorted.values()) {
+    part.push({ ID: BigInt(id) });
     if (part.length === leasesPerPart) endPart();
     yield;
   }
