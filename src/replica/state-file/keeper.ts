@@ -197,7 +197,13 @@ export class StateKeeper {
     try {
       this.#writer.copies.add(copy);
       while (!copy.isComplete) {
-        await this.exclusively(() => this.#defragmentPart(backend, copy, file));
+        const queuedMs = clock.now();
+        await this.exclusively(async () => {
+          // Commits for upkeep can follow each other for minutes, so the copy takes as long a turn as they had.
+          const endMs = clock.now() + (clock.now() - queuedMs);
+          do await this.#defragmentPart(backend, copy, file);
+          while (!copy.isComplete && !this.isDue && clock.now() < endMs);
+        });
         await clock.sleep(0);
       }
     } finally {

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { WatchHistory } from '../../../src/api/etcd/watch-history.js';
+import { StateKeeper } from '../../../src/replica/state-file/keeper.js';
 import { scrub } from '../../../src/replica/state-file/scrub.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { ReadExpired, TableBatch } from '../../../src/runtime/table.js';
@@ -9,6 +10,7 @@ import { addressOf } from '../../../src/state/mvcc/disk/layout.js';
 import { ReadView } from '../../../src/state/read-view.js';
 import { MemoryBudget } from '../../../src/state/request-memory.js';
 import { putting, transaction } from '../../state/driven-state.js';
+import { turns } from '../../support/fake-clock.js';
 import { bytesOf, everything, instantClock, PairedStates } from './paired-states.js';
 
 const newDisk = (seed = 1) => new SimulatedDisk(seededRandom(seed));
@@ -220,5 +222,25 @@ describe('a state in a state file', () => {
       })!().catch(String);
     expect(await check()).to.include('covers more than 6 keys');
     expect(await check({ key: 'key 2', end: 'key 5' })).to.equal(undefined);
+  });
+});
+
+describe('a defragmentation between long commits', () => {
+  it('copies many parts after each', async () => {
+    const pair = new PairedStates(newDisk());
+    putAll(pair, 'v'.repeat(300), 100);
+    await pair.keeper.commit();
+    let nowMs = 0;
+    const keeper = new StateKeeper({
+      ...pair.keeper.options,
+      clock: { ...instantClock, now: () => (nowMs += 1) },
+    });
+    const { table } = pair.store.backend;
+    const defragmented = keeper.defragment();
+    let commits = 0;
+    for (; commits < 200 && pair.store.backend.table === table; commits += 1)
+      await keeper.exclusively(() => turns().then(() => (nowMs += 1000)));
+    await defragmented;
+    expect(commits).to.be.below(20);
   });
 });
