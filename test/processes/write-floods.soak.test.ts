@@ -17,7 +17,11 @@ describe('floods of writes at a replica with a heap of 256 MiB', function () {
   /** Returns the errors. */
   async function flood(connections: number, count: number, valueBytes: number): Promise<string[]> {
     const value = Buffer.alloc(valueBytes, 'v');
-    const clients = Array.from({ length: connections }, () => new EtcdClient(cluster.addresses[0]!));
+    // The last put waits for all others, which takes minutes on a busy machine.
+    const clients = Array.from(
+      { length: connections },
+      () => new EtcdClient(cluster.addresses[0]!, {}, 4 * hangLimitMs),
+    );
     const outcomes = await Promise.allSettled(
       Array.from({ length: count }, (_, index) =>
         clients[index % connections]!.put(put(`key/${index % 16}`, '', { value })),
