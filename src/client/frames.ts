@@ -1,5 +1,5 @@
 import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../state/limits.js';
-import type { Operation, Session } from '../state/operation.js';
+import type { ClientId, Operation, Session } from '../state/operation.js';
 import type { OperationFrame, TaggedOperation } from '../state/pipeline-frame.js';
 
 export interface UnsentOperation {
@@ -13,6 +13,20 @@ const bytesPerUnit = 3;
 
 const maximumBytes = (operation: Operation): number =>
   bytesPerUnit * (operation.key.length + (operation.kind === 'get' ? 0 : operation.value.length));
+
+/** Keeps the order within each session. A frame has one session, so writes that alternate would otherwise need a frame each. */
+export function groupBySession(unsent: readonly UnsentOperation[]): UnsentOperation[][] {
+  const groups = new Map<ClientId | undefined, UnsentOperation[]>();
+  let clientId = unsent.find(({ session }) => session !== undefined)?.session?.clientId;
+  for (const operation of unsent) {
+    // A read fits in any frame.
+    clientId = operation.session?.clientId ?? clientId;
+    const group = groups.get(clientId);
+    if (group === undefined) groups.set(clientId, [operation]);
+    else group.push(operation);
+  }
+  return [...groups.values()];
+}
 
 /**
  * Distributes operations over frames within the limits of the Pipeline RPC, in order. The writes of a frame have the same session.

@@ -4,7 +4,7 @@ import type { CallOptions, Duplex, OpenDuplex } from '../rpc/call.js';
 import { CallError, type CallCode } from '../rpc/call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock, Timer } from '../runtime/clock.js';
-import { framesOf } from './frames.js';
+import { framesOf, groupBySession } from './frames.js';
 
 /** Opens Pipeline streams to one replica. The operations of a stream are for one cluster; see `CallOptions.clusterId`. */
 export type OpenPipeline = (clusterId: string | undefined) => OpenDuplex<OperationFrame, ResultFrame>;
@@ -167,7 +167,8 @@ class OperationStream {
     const unsent = this.#unsent;
     this.#unsent = [];
     for (const operation of unsent) if (operation.isAbandoned) this.#release(operation);
-    for (const frame of framesOf(unsent.filter(({ isAbandoned }) => !isAbandoned))) this.#stream.send(frame);
+    const groups = groupBySession(unsent.filter(({ isAbandoned }) => !isAbandoned));
+    for (const frame of groups.flatMap(framesOf)) this.#stream.send(frame);
   }
 
   readonly #cancelAll = (): void =>

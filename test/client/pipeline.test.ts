@@ -96,6 +96,16 @@ describe('the pipeline of a clerk', () => {
     expect(calls[3]!.outcome).to.equal('pending');
   });
 
+  it('sends one frame for each session if their writes alternate', async () => {
+    for (const sequence of [1, 2, 3]) for (const id of [1, 2]) execute(put, session(sequence, 0, id));
+    await turn();
+    const sent = streams[0]!.frames.map((frame) => [frame.clientId, frame.operations.map(({ tag }) => tag)]);
+    expect(sent).to.deep.equal([
+      [1, [1, 3, 5]],
+      [2, [2, 4, 6]],
+    ]);
+  });
+
   it("passes on the hash of the members' addresses", async () => {
     const call = execute(get('a'));
     await turn();
