@@ -1,5 +1,6 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
+import { ReadExpired } from '../runtime/table.js';
 import { TimeSlices, type Sliced, type Steps } from '../runtime/time-slices.js';
 import type { KeySet } from './auth/key-set.js';
 import { LeaseCoverage } from './lease-coverage.js';
@@ -58,6 +59,7 @@ export class LeaseReads {
     signal: CancelSignal | undefined,
   ): Promise<Result> {
     await earlier;
+    if (signal?.aborted === true) throw new ReadExpired('the read was cancelled');
     await this.clock.sleep(0);
     return this.runningRead().through(new TimeSlices(this.clock, signal).complete(begin()));
   }
