@@ -61,10 +61,26 @@ export class TimeSlices {
   async pause(): Promise<void> {
     const clock = this.#clock;
     pausedCounts.set(clock, pausedAt(clock) + 1);
+    const pausedMs = clock.now();
     await clock.sleep(0);
     pausedCounts.set(clock, pausedAt(clock) - 1);
     if (this.#signal?.aborted === true) throw new ReadExpired('the read was cancelled');
-    this.#endMs = endOfSlice(clock);
+    this.#endMs = this.endOfNextSlice(clock, pausedMs);
+  }
+
+  protected endOfNextSlice(clock: Clock, _pausedMs: number): number {
+    return endOfSlice(clock);
+  }
+}
+
+const reservedMsPerPauseMs = 1 / 3;
+const longestReservedMs = 50;
+
+/** For work on which all clients depend, such as a commit. It keeps a quarter of the time, however many requests run beside it. */
+export class ReservedSlices extends TimeSlices {
+  protected override endOfNextSlice(clock: Clock, pausedMs: number): number {
+    const nowMs = clock.now();
+    return nowMs + Math.min(longestReservedMs, Math.max(sliceMs, reservedMsPerPauseMs * (nowMs - pausedMs)));
   }
 }
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Clock } from '../../src/runtime/clock.js';
-import { TimeSlices } from '../../src/runtime/time-slices.js';
+import { ReservedSlices, TimeSlices } from '../../src/runtime/time-slices.js';
 
 describe('TimeSlices', () => {
   it('keeps a turn short, however many tasks continue in it', async () => {
@@ -20,5 +20,14 @@ describe('TimeSlices', () => {
     }
     expect(sleepers).to.have.length(200);
     expect(nowMs - startMs).to.be.within(20, 25);
+  });
+});
+
+describe('ReservedSlices', () => {
+  it('keep a quarter of the time while other work makes the turns long', async () => {
+    let nowMs = 0;
+    const clock = { now: () => nowMs, sleep: () => Promise.resolve((nowMs += 90)) } as unknown as Clock;
+    await new ReservedSlices(clock).forEach(Array.from({ length: 100_000 }), () => (nowMs += 0.01));
+    expect(nowMs).to.be.within(3800, 4200);
   });
 });

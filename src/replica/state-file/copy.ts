@@ -5,7 +5,7 @@
 
 import type { Clock } from '../../runtime/clock.js';
 import { rowsOf, TableBatch, type Table } from '../../runtime/table.js';
-import { TimeSlices } from '../../runtime/time-slices.js';
+import { ReservedSlices } from '../../runtime/time-slices.js';
 
 /** Takes the parts and the commits in their order. The memory of a batch is reused when its promise has settled. */
 export type CopyTarget = Pick<Table, 'commit'>;
@@ -28,7 +28,7 @@ export class RowCopy {
     if (this.#failure instanceof Error) throw this.#failure;
     if (this.#nextKey === undefined) return;
     const batch = new TableBatch();
-    const slices = new TimeSlices(this.clock);
+    const slices = new ReservedSlices(this.clock);
     let nextKey: string | undefined;
     for (const [key, value] of rowsOf({ table }, this.#nextKey, '\xff')) {
       if (batch.bytes >= limitBytes) {

@@ -1,7 +1,7 @@
 /** Writes the state to its file, at the times that keeper.ts chooses. Applying goes on meanwhile. */
 
 import { ReadExpired, TableBatch } from '../../runtime/table.js';
-import { TimeSlices } from '../../runtime/time-slices.js';
+import { ReservedSlices } from '../../runtime/time-slices.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Backend, StoredVersions } from '../../state/mvcc/disk/backend.js';
 import { TableBuilder } from '../../state/mvcc/disk/builder.js';
@@ -37,7 +37,7 @@ export class StateWriter {
     const commit = backend.beginCommit(upkeepLimit, state.version.hasSummarizedKeys);
     const snapshot = backend.withoutHolds(() => state.snapshot());
     this.restBytes = await addRest(commit.batch, file, snapshot, clock);
-    const slices = new TimeSlices(clock);
+    const slices = new ReservedSlices(clock);
     for (const bytes of commit.encode()) {
       const values = commit.takeEarlyValues(false);
       if (values !== undefined) await this.#commitValues(file, values);
@@ -84,7 +84,7 @@ export class StateWriter {
     if (view === undefined) throw new Error('the state has no versioned store');
     const { hasSummarizedKeys } = snapshot.view.version;
     const builder = new TableBuilder(view, new Leases(), file.table, memoryBytes / 2, hasSummarizedKeys);
-    const slices = new TimeSlices(clock);
+    const slices = new ReservedSlices(clock);
     for (const bytes of builder.copy(view)) {
       if (this.isClosed) throw new ReadExpired();
       if (builder.isFull) await builder.flush();
