@@ -82,7 +82,6 @@ export class Connection implements StreamHost {
   private areSettingsSent = false;
   private areSettingsReceived = false;
   private receiveWindow = connectionWindow;
-  private readonly share = { usedMs: 0 };
   private lastStreamId = 0;
   /** The last stream that is served, once the client was informed of it. */
   private lastServedId = maxStreamId;
@@ -172,7 +171,7 @@ export class Connection implements StreamHost {
     } catch (error) {
       this.fail(error);
     }
-    if (!this.turn.mustPause(this.share, startMs, performance.now())) return;
+    if (!this.turn.isOverAfter(startMs)) return;
     this.socket.pause();
     setImmediate(() => this.socket.resume());
   }

@@ -7,26 +7,14 @@ const unmeasuredLimitMs = 1;
 /** Stands for the work that follows a chunk in microtasks. */
 const chunkOverheadMs = 0.05;
 
-/**
- * A connection may read for this long between two pauses. The chunks of long requests take little time, and with one in each turn, a
- * renewal would wait for seconds behind them.
- */
-const leastShareMs = 2;
-
 /** One pass of the event loop, in which the connections of a server read requests for a limited time. */
 export class ReadTurn {
   private startMs: number | undefined;
   private unmeasuredMs = 0;
 
-  /** Must be called after each chunk, with the share of its connection and the time at which its reading began. */
-  mustPause(share: { usedMs: number }, chunkStartMs: number, nowMs: number): boolean {
-    share.usedMs += chunkOverheadMs + nowMs - chunkStartMs;
-    if (!this.isOver(chunkStartMs, nowMs) || share.usedMs < leastShareMs) return false;
-    share.usedMs = 0;
-    return true;
-  }
-
-  private isOver(chunkStartMs: number, nowMs: number): boolean {
+  /** Must be called after each chunk, with the time at which its reading began. */
+  isOverAfter(chunkStartMs: number): boolean {
+    const nowMs = performance.now();
     if (this.startMs === undefined) {
       this.unmeasuredMs += chunkOverheadMs + nowMs - chunkStartMs;
       if (this.unmeasuredMs < unmeasuredLimitMs) return false;
