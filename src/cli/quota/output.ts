@@ -1,9 +1,9 @@
 import type { GroupUse, QuotaStatus } from '../../../gen/synod/quota/v1/quota.js';
-import { rootGroup } from '../../state/shards/map.js';
 import { formatSize } from '../format.js';
 import { keyText } from '../shards/calls.js';
 import { prefixField, table } from '../usage/output.js';
 
+const rootGroup = 1;
 const noUse: GroupUse = { group: rootGroup, keys: 0, bytes: 0, isCounting: false };
 
 const ofLimit = (used: number, limit: number, format: (amount: number) => string): string =>
