@@ -12,7 +12,7 @@ async function keptFor(peer: { done: number; decidedThrough: number }) {
   const backlog = new Backlog({
     files,
     registry: { peers: [2], peer: () => peer, watermarks: { throughOf: () => peer.done } },
-    state: { version: latestVersion, versions: { stored: {}, liveBytes: 1e6 } },
+    state: { version: latestVersion, versions: { backend: { table: {} }, liveBytes: 1e6 } },
     log: { appliedValue: (slot: number) => Buffer.from([slot]), status: () => ({ floor: 10 }) },
     activeTransferSlots: () => [],
     logger: silentLogger,
