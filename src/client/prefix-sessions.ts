@@ -4,7 +4,7 @@
  */
 import { toBinaryString } from '../runtime/bytes.js';
 import type { ClientSession, OpenedSession } from '../state/client-session.js';
-import { quotaCountLimit } from '../state/quotas/table.js';
+import { quotaCountLimit } from '../state/limits.js';
 
 /** Ends the wait for a sequence. The write was not sent, and must choose its session again. */
 export const sessionReplaced = new Error('the session was replaced');

@@ -5,6 +5,9 @@
 export const keyLimitBytes = 4 * 1024;
 export const valueLimitBytes = 1024 * 1024;
 
+/** The number of prefixes that can have a quota. Part of the state version. */
+export const quotaCountLimit = 256;
+
 /** Limits of a request of the etcd API. The replica that receives a request checks them, so they never affect how a command is applied. */
 export interface RequestLimits {
   /** Limit of an encoded operation on the versioned store, and so of its keys and values. */

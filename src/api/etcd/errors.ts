@@ -4,7 +4,7 @@ import { errorMessage } from '../../runtime/errors.js';
 import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import type { StoreRefusal } from '../../state/mvcc/transaction.js';
 import { isPrefixQuotaMessage } from '../../state/quotas/check.js';
-import { quotaCountLimit } from '../../state/quotas/table.js';
+import { quotaCountLimit } from '../../state/limits.js';
 import { StoreRefused } from '../../state/read-view.js';
 import { TooManyKeys } from '../../state/request-memory.js';
 import { NoSpaceError } from '../../storage/disk.js';

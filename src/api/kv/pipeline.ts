@@ -1,4 +1,8 @@
-import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../../state/limits.js';
+import {
+  pipelineFrameLimitBytes,
+  pipelineFrameLimitOperations,
+  quotaCountLimit,
+} from '../../state/limits.js';
 import { valueLengthOf, type Operation, type Result, type Session } from '../../state/operation.js';
 import type {
   ReceivedFrame,
@@ -8,7 +12,6 @@ import type {
   TaggedResult,
 } from '../../state/pipeline-frame.js';
 import type { KeyValueRequest } from '../../state/codec/wire.js';
-import { quotaCountLimit } from '../../state/quotas/table.js';
 import { CallError, toCallError } from '../../rpc/call-error.js';
 import { invalidArgument } from '../../replica/call-errors.js';
 

@@ -1,11 +1,11 @@
 /** The quotas of prefixes, from state version 15 on. Prefixes do not nest, so a key has at most one quota, which a binary search finds. */
 
 import { countBefore } from '../../runtime/binary-search.js';
+import { quotaCountLimit } from '../limits.js';
 import type { StoreRefusal } from '../mvcc/transaction.js';
 import { quotedKey } from '../shards/spans.js';
 
-/** Both limits are part of the state version. */
-export const quotaCountLimit = 256;
+/** Part of the state version. */
 export const prefixLimitBytes = 256;
 
 /** A limit of 0 means none. */
