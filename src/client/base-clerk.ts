@@ -1,8 +1,9 @@
 import { shareable } from '../runtime/abort.js';
 import type { Operation, Result } from '../state/operation.js';
 import { operationProblem } from '../state/validate.js';
+import * as check from './arguments.js';
+import { invalid } from './checks.js';
 import type { EndpointSelector, GroupAddresses } from './endpoint-selector.js';
-import { ClerkError } from './errors.js';
 import { GroupClient, unexpected, type GroupClientOptions } from './group-client.js';
 import type { CallLimits, RetryLoop } from './retry-loop.js';
 import { isNotHere, ShardRoutes } from './shard-routes.js';
@@ -35,7 +36,7 @@ export class BaseClerk {
   }
 
   /** Returns the value of a key, or "" if the key is missing. @throws ClerkError */
-  async get(key: string, limits: CallLimits = {}): Promise<string> {
+  async get(key: string, limits?: CallLimits): Promise<string> {
     const result = await this.#execute({ kind: 'get', key }, limits);
     return result.kind === 'get' ? result.value : unexpected(result);
   }
@@ -48,19 +49,19 @@ export class BaseClerk {
    * const color = (await clerk.find('color', { timeoutMs: 2000 })) ?? 'blue';
    * ```
    */
-  async find(key: string, limits: CallLimits = {}): Promise<string | undefined> {
+  async find(key: string, limits?: CallLimits): Promise<string | undefined> {
     const result = await this.#execute({ kind: 'get', key }, limits);
     if (result.kind !== 'get') return unexpected(result);
     return result.found ? result.value : undefined;
   }
 
   /** Replaces the value of a key. @throws ClerkError */
-  async put(key: string, value: string, limits: CallLimits = {}): Promise<void> {
+  async put(key: string, value: string, limits?: CallLimits): Promise<void> {
     await this.#execute({ kind: 'put', key, value }, limits);
   }
 
   /** Appends to the value of a key. Creates a missing key. @throws ClerkError */
-  async append(key: string, value: string, limits: CallLimits = {}): Promise<void> {
+  async append(key: string, value: string, limits?: CallLimits): Promise<void> {
     await this.#execute({ kind: 'append', key, value }, limits);
   }
 
@@ -68,7 +69,7 @@ export class BaseClerk {
    * Stores the 32-bit FNV-1a hash of the previous value followed by `value`, as decimal text. Returns the previous value.
    * @throws ClerkError
    */
-  async putHash(key: string, value: string, limits: CallLimits = {}): Promise<string> {
+  async putHash(key: string, value: string, limits?: CallLimits): Promise<string> {
     const result = await this.#execute({ kind: 'put-hash', key, value }, limits);
     return result.kind === 'put-hash' ? result.previousValue : unexpected(result);
   }
@@ -79,8 +80,14 @@ export class BaseClerk {
     await this.#routes?.close();
   }
 
-  #execute(operation: Operation, limits: CallLimits): Promise<Result> {
-    this.#check(operation);
+  #execute(operation: Operation, limits: CallLimits | undefined): Promise<Result> {
+    check.limits(limits, 'limits');
+    return this.execute(operation, limits);
+  }
+
+  /** The caller must have checked `limits`. */
+  protected execute(operation: Operation, limits: CallLimits = {}): Promise<Result> {
+    checkOperation(operation);
     const [deadlineMs, signal] = [this.#deadline(limits), limits.signal && shareable(limits.signal)];
     if (this.#routes !== undefined) return this.#routes.execute(operation, deadlineMs, signal);
     return this.#home.execute(operation, deadlineMs, signal).catch((error: unknown) => {
@@ -98,12 +105,12 @@ export class BaseClerk {
   #deadline({ timeoutMs = this.#options.timeoutMs ?? Infinity }: CallLimits): number {
     return this.#options.clock.now() + timeoutMs;
   }
+}
 
-  #check(operation: Operation): void {
-    const problem = argumentProblem(operation) ?? operationProblem(operation);
-    if (problem === undefined) return;
-    throw new ClerkError({ kind: 'invalid', message: problem, outcome: 'not-executed', failures: [] });
-  }
+/** @throws ClerkError of the kind `invalid` */
+export function checkOperation(operation: Operation): void {
+  const problem = argumentProblem(operation) ?? operationProblem(operation);
+  if (problem !== undefined) throw invalid(problem);
 }
 
 /** Describes an argument that is no text. Callers without TypeScript can pass anything. */

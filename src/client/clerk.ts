@@ -1,76 +1,29 @@
-import { KVServiceService as definition } from '../../gen/synod/kv/v1/kv.js';
-import { ViewServiceService as viewDefinition } from '../../gen/synod/view/v1/view.js';
-import { defaultSessionParameters } from '../state/limits.js';
-import { clientId, type Request, type Result } from '../state/operation.js';
-import { backgroundClock, realClock } from '../nodejs/clock.js';
+import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
-import { formatAddress, parseAddress } from '../rpc/address.js';
-import type { CallOptions } from '../rpc/call.js';
-import { openQuietChannel, streamTo, unaryCall } from '../rpc/channel.js';
-import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
-import { Listeners } from '../runtime/events.js';
-import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
-import { parseTraceparent, sendTraceparent } from '../rpc/traceparent.js';
-import { BaseClerk } from './base-clerk.js';
-import { ClusterBinding } from './cluster-binding.js';
-import type {
-  EndpointSelector,
-  GroupAddresses,
-  ReplicaConnection,
-  ViewServiceConnection,
-} from './endpoint-selector.js';
-import { Pipeline } from './pipeline.js';
-import { pipelineMethod } from './pipeline-service.js';
+import { checkClientTls } from '../rpc/client-channel.js';
+import { Cancellation } from '../runtime/cancellation.js';
+import * as check from './arguments.js';
+import { checkClerkOptions, type ClerkOptions } from './clerk-options.js';
+import { selectorFor } from './connection-service.js';
+import type { EndpointSelector, GroupAddresses } from './endpoint-selector.js';
+import { defaultSessionParameters } from '../state/limits.js';
+import { BaseClerk, checkOperation } from './base-clerk.js';
 import type { Lease } from './lease.js';
 import { acquireLock, holderOf, type Lock, type LockOptions } from './lock.js';
-import { MemberFollower } from './member-follower.js';
-import { PrimarySelector } from './primary-selector.js';
 import type { CallLimits } from './retry-loop.js';
-import { RoundRobinSelector } from './round-robin-selector.js';
-import { locateOver } from './shard-service.js';
 import { StoreClient, type ListOptions, type WatchOptions } from './store-client.js';
-import { memberListCall, storeConnection } from './store-service.js';
 import type { Bytes, Change, Entry, Keys, Transaction, TransactionResult } from './store.js';
-import { WatchChannel } from './watch-service.js';
 
-/** Addresses of the cluster: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. */
-export type ClerkTarget =
-  | {
-      /**
-       * Addresses of replicas of one cluster. The clerk starts with the first and tries the others in turn. It finds the other members by
-       * itself, so one replica that runs is enough.
-       */
-      readonly endpoints: readonly string[];
-      readonly viewService?: never;
-    }
-  | {
-      /** Address of the view service, for the engine `primary-backup`. */
-      readonly viewService: string;
-      readonly endpoints?: never;
-    };
+export type { ClerkOptions, ClerkTarget } from './clerk-options.js';
 
-export type ClerkOptions = ClerkTarget &
-  ClientCredentials & {
-    /** Timeout of one attempt at one replica, in milliseconds. Default: 1,000. */
-    readonly attemptTimeoutMs?: number;
-    /** Timeout of a call that has none of its own, in milliseconds. Default: 60,000. Infinity: no limit. */
-    readonly timeoutMs?: number;
-    /**
-     * Returns the W3C `traceparent` of the present span, so that replicas add their spans to its trace. Called for each attempt, in the
-     * asynchronous context of the caller. Must not throw.
-     */
-    readonly traceparent?: () => string | undefined;
-  };
-
-type ConnectionOptions = ClientCredentials &
-  Pick<ClerkOptions, 'traceparent'> & {
-    /** The replicas pass operations on to other groups, instead of rejecting them. */
-    readonly isIndirect?: boolean;
-  };
+export interface PutOptions extends CallLimits {
+  /** The key is deleted when this lease ends. Default: the key has no lease. */
+  readonly leaseId?: string;
+}
 
 /**
  * A client of the key/value store that fails over between replicas. Connects on the first call.
- * @throws RangeError if an address or the credentials are invalid, or unless the options contain either endpoints or a view service
+ * @throws RangeError if an option is invalid, a file in `tls` is unusable, or unless the options contain either endpoints or a view service
  * @example
  * ```ts
  * const clerk = new Clerk({ endpoints: ['127.0.0.1:7101', '127.0.0.1:7102', '127.0.0.1:7103'] });
@@ -85,6 +38,8 @@ export class Clerk extends BaseClerk {
   readonly #closing: Cancellation;
 
   constructor(options: ClerkOptions) {
+    checkClerkOptions(options);
+    if (options.tls !== undefined) checkClientTls(options.tls);
     const { attemptTimeoutMs = 1000, timeoutMs = 60_000 } = options;
     const closing = new Cancellation();
     const selector = selectorFor(options, attemptTimeoutMs, closing);
@@ -105,6 +60,23 @@ export class Clerk extends BaseClerk {
     this.#store = new StoreClient({ ...common, retryLoop: this.retryLoop, random: realRandom, closing });
   }
 
+  /** Replaces the value of a key with text or bytes. @throws ClerkError */
+  override async put(key: string, value: Bytes, options?: PutOptions): Promise<void> {
+    check.bytes(value, 'value');
+    check.putOptions(options, 'options');
+    const leaseId = options?.leaseId;
+    if (typeof value === 'string' && leaseId === undefined) {
+      await this.execute({ kind: 'put', key, value }, options);
+      return;
+    }
+    // KVService has neither bytes nor leases.
+    checkOperation({ kind: 'put', key, value: typeof value === 'string' ? value : '' });
+    await this.#store.transact(
+      { then: [{ put: key, value, ...(leaseId !== undefined && { leaseId }) }] },
+      options,
+    );
+  }
+
   /**
    * Deletes keys. Returns how many there were.
    * @throws ClerkError
@@ -114,6 +86,8 @@ export class Clerk extends BaseClerk {
    * ```
    */
   async delete(keys: Keys, limits?: CallLimits): Promise<number> {
+    check.keys(keys, 'keys');
+    check.limits(limits, 'limits');
     const { results } = await this.#store.transact({ then: [{ delete: keys }] }, limits);
     return Number(results[0]);
   }
@@ -127,6 +101,8 @@ export class Clerk extends BaseClerk {
    * ```
    */
   list(keys: Keys = { prefix: '' }, options?: ListOptions): AsyncGenerator<Entry> {
+    check.keys(keys, 'keys');
+    check.listOptions(options, 'options');
     return this.#store.list(keys, options);
   }
 
@@ -142,7 +118,9 @@ export class Clerk extends BaseClerk {
    * }
    * ```
    */
-  watch(keys: Keys, options?: WatchOptions): Promise<AsyncGenerator<Change>> {
+  async watch(keys: Keys, options?: WatchOptions): Promise<AsyncGenerator<Change>> {
+    check.keys(keys, 'keys');
+    check.watchOptions(options, 'options');
     return this.#store.watch(keys, options);
   }
 
@@ -157,7 +135,9 @@ export class Clerk extends BaseClerk {
    * });
    * ```
    */
-  transaction(transaction: Transaction, limits?: CallLimits): Promise<TransactionResult> {
+  async transaction(transaction: Transaction, limits?: CallLimits): Promise<TransactionResult> {
+    check.transaction(transaction, 'transaction');
+    check.limits(limits, 'limits');
     return this.#store.transact(transaction, limits);
   }
 
@@ -169,12 +149,16 @@ export class Clerk extends BaseClerk {
    * const isFirst = await clerk.compareAndSet('owner', undefined, 'worker-1');
    * ```
    */
-  compareAndSet(
+  async compareAndSet(
     key: string,
     expected: Bytes | undefined,
     value: Bytes | undefined,
     limits?: CallLimits,
   ): Promise<boolean> {
+    check.bytes(key, 'key');
+    check.optionalBytes(expected, 'expected');
+    check.optionalBytes(value, 'value');
+    check.limits(limits, 'limits');
     return this.#store.compareAndSet(key, expected, value, limits);
   }
 
@@ -188,13 +172,22 @@ export class Clerk extends BaseClerk {
    * await lease.end(); // deletes the key
    * ```
    */
-  lease(ttlSeconds: number, limits?: CallLimits): Promise<Lease> {
+  async lease(ttlSeconds: number, limits?: CallLimits): Promise<Lease> {
+    check.integer(ttlSeconds, 'ttlSeconds');
+    check.limits(limits, 'limits');
     return this.#store.lease(ttlSeconds, limits);
   }
 
   /** Leases by their ids, in decimal, which outlive this clerk. Nothing renews them by itself. */
   get leases(): StoreClient['leases'] {
-    return this.#store.leases;
+    const { grant, revoke, renew, find, list } = this.#store.leases;
+    return {
+      grant: check.before(grant, check.integer, 'ttlSeconds'),
+      revoke: check.before(revoke, check.leaseId, 'id'),
+      renew: check.before(renew, check.leaseId, 'id'),
+      find: check.before(find, check.leaseId, 'id'),
+      list: check.before(list, check.unused, 'the first argument of leases.list'),
+    };
   }
 
   /**
@@ -210,7 +203,9 @@ export class Clerk extends BaseClerk {
    * }
    * ```
    */
-  lock(name: string, options?: LockOptions): Promise<Lock> {
+  async lock(name: string, options?: LockOptions): Promise<Lock> {
+    check.text(name, 'name');
+    check.lockOptions(options, 'options');
     return acquireLock(this.#store, realClock, name, options);
   }
 
@@ -224,12 +219,17 @@ export class Clerk extends BaseClerk {
    * await leadership.release();
    * ```
    */
-  elect(name: string, value: Bytes, options?: Omit<LockOptions, 'value'>): Promise<Lock> {
+  async elect(name: string, value: Bytes, options?: Omit<LockOptions, 'value'>): Promise<Lock> {
+    check.text(name, 'name');
+    check.bytes(value, 'value');
+    check.electOptions(options, 'options');
     return acquireLock(this.#store, realClock, name, { ...options, value });
   }
 
   /** Returns the entry of the process that has a lock or leads; undefined if there is none. @throws ClerkError */
-  holder(name: string, limits?: CallLimits): Promise<Entry | undefined> {
+  async holder(name: string, limits?: CallLimits): Promise<Entry | undefined> {
+    check.text(name, 'name');
+    check.limits(limits, 'limits');
     return holderOf(this.#store, name, limits);
   }
 
@@ -237,110 +237,4 @@ export class Clerk extends BaseClerk {
     this.#closing.abort();
     await super.close();
   }
-}
-
-/** Also checks the options for callers without TypeScript. */
-function selectorFor(
-  {
-    endpoints,
-    viewService,
-    ...credentials
-  }: ConnectionOptions & { readonly endpoints?: readonly string[]; readonly viewService?: string },
-  timeoutMs: number,
-  closing: CancelSignal,
-  clusterId?: string,
-): EndpointSelector {
-  const membersHash = new Listeners<[number]>();
-  const connect = (endpoint: string) =>
-    connectToReplica(endpoint, credentials, (hash) => membersHash.emit(hash));
-  if (endpoints !== undefined && viewService !== undefined) {
-    throw new RangeError('specify either endpoints or viewService, not both');
-  }
-  if (viewService !== undefined) {
-    return new PrimarySelector({
-      viewService: connectToViewService(viewService, credentials),
-      connect,
-      timeoutMs,
-      clock: realClock,
-      random: realRandom,
-    });
-  }
-  if (endpoints === undefined) throw new RangeError('either endpoints or viewService is required');
-  if (endpoints.length === 0) throw new RangeError('at least one endpoint is required');
-  const binding = new ClusterBinding(endpoints.map(connect), realClock, clusterId);
-  const selector = new RoundRobinSelector(binding.endpoints, realRandom);
-  const follower = new MemberFollower({
-    ...{ selector, binding, connect, timeoutMs, closing },
-    clock: backgroundClock,
-  });
-  membersHash.add((hash) => follower.onHash(hash));
-  return selector;
-}
-
-/** The view service has no access control, and gets no token. */
-function connectToViewService(endpoint: string, { tls }: ClientCredentials): ViewServiceConnection {
-  const address = parseAddress(endpoint);
-  const channel = openClientChannel(address, tls === undefined ? {} : { tls });
-  const getView = unaryCall(channel, viewDefinition.getView);
-  return {
-    address: formatAddress(address),
-    getView: async (_request, options) => {
-      const { view, trouble } = await getView({}, options);
-      const { viewNumber = 0, primary = '' } = view ?? {};
-      return {
-        number: viewNumber,
-        primary: primary === '' ? undefined : primary,
-        unavailableReason: trouble,
-      };
-    },
-    close: () => channel.close(),
-  };
-}
-
-function connectToReplica(
-  endpoint: string,
-  { traceparent, isIndirect = false, ...credentials }: ConnectionOptions,
-  onMembers: (hash: number) => void,
-): ReplicaConnection {
-  const address = parseAddress(endpoint);
-  const interceptors = traceparent && [sendTraceparent(traceparent)];
-  const channel = openClientChannel(address, credentials, interceptors);
-  const forWatches = new WatchChannel(channel, () =>
-    openClientChannel(address, credentials, interceptors, openQuietChannel),
-  );
-  const openSession = unaryCall(channel, definition.openSession);
-  const closeSession = unaryCall(channel, definition.closeSession);
-  const newPipeline = () =>
-    new Pipeline(
-      (clusterId) => streamTo(channel, pipelineMethod, clusterId, !isIndirect),
-      realClock,
-      onMembers,
-    );
-  const shared = newPipeline();
-  // A stream has one traceparent, so a sampled operation gets a stream of its own.
-  const pipeline = () => (parseTraceparent(traceparent?.())?.isSampled ? newPipeline() : shared);
-  const execute = (request: Request, options: CallOptions): Promise<Result> => {
-    switch (request.kind) {
-      case 'operation':
-        return pipeline().execute(request.operation, request.session, options);
-      case 'open-session':
-        return openSession({}, options).then((opened) => ({
-          kind: 'session-opened',
-          clientId: clientId(opened.clientId),
-        }));
-      case 'close-session':
-        return closeSession({ clientId: request.clientId }, options).then(() => ({ kind: 'session-closed' }));
-    }
-  };
-  return {
-    address: formatAddress(address),
-    execute,
-    store: storeConnection(channel, forWatches),
-    locate: locateOver({ unary: (method) => unaryCall(channel, method) }),
-    listMembers: memberListCall(channel),
-    close: () => {
-      forWatches.close();
-      channel.close();
-    },
-  };
 }

@@ -1,6 +1,6 @@
 /** `synod/client`: the client of a cluster. Loads no code of a server. */
 
-export { Clerk, type ClerkOptions } from './clerk.js';
+export { Clerk, type ClerkOptions, type PutOptions } from './clerk.js';
 export type { ClientCredentials, ClientTls } from '../rpc/client-channel.js';
 export { ClerkError, type ClerkErrorCode, type ClerkErrorKind, type EndpointFailure } from './errors.js';
 export type { CallLimits } from './retry-loop.js';

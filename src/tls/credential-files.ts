@@ -1,5 +1,11 @@
 import { errorMessage } from '../runtime/errors.js';
-import { checkCredentials, readPem, type CredentialPaths, type Credentials } from './credentials.js';
+import {
+  checkCredentials,
+  readPem,
+  type CredentialPaths,
+  type Credentials,
+  type Pem,
+} from './credentials.js';
 
 /**
  * Credentials that follow their files. The files are replaced one after the other, so the former content counts until all files
@@ -13,6 +19,8 @@ export class CredentialFiles {
   constructor(
     private readonly paths: CredentialPaths,
     private readonly onUnusable: (problem: string) => void = () => undefined,
+    /** Content that has no file. Its path is only a name for messages. */
+    private readonly given?: Pem,
   ) {}
 
   /** The result of the last `refresh`. */
@@ -26,7 +34,7 @@ export class CredentialFiles {
    */
   async refresh(): Promise<Credentials> {
     try {
-      const pem = await readPem(this.paths);
+      const pem = await readPem(this.paths, this.given);
       const isSame =
         pem.cert === this.current?.pem.cert &&
         pem.key === this.current?.pem.key &&

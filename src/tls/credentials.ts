@@ -42,12 +42,14 @@ export class CredentialsError extends Error {
 /** A certificate will become valid without any change to its file. */
 export class NotYetValid extends CredentialsError {}
 
-/** @throws CredentialsError */
-export async function readPem({ identity, ca }: CredentialPaths): Promise<Pem> {
+/** Reads the files whose content is not `given`. @throws CredentialsError */
+export async function readPem({ identity, ca }: CredentialPaths, given?: Pem): Promise<Pem> {
   return {
-    cert: identity && (await readText(identity.cert, nameOfFile(identity.cert, 'the certificate'))),
-    key: identity && (await readText(identity.key, `the private key for ${identity.cert}`)),
-    ca: ca === undefined ? undefined : await readText(ca, nameOfFile(ca, 'the CA')),
+    cert:
+      identity &&
+      (given?.cert ?? (await readText(identity.cert, nameOfFile(identity.cert, 'the certificate')))),
+    key: identity && (given?.key ?? (await readText(identity.key, `the private key for ${identity.cert}`))),
+    ca: ca === undefined ? undefined : (given?.ca ?? (await readText(ca, nameOfFile(ca, 'the CA')))),
   };
 }
 

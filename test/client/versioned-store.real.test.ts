@@ -189,7 +189,10 @@ describe('a clerk', () => {
 
   it('reports wrong arguments, and the lack of a versioned store', async () => {
     const { kind, message } = await rejection(newClerk().put('k', 7 as unknown as string), ClerkError);
-    expect([kind, message]).to.deep.equal(['invalid', 'the value must be a string, not number']);
+    expect([kind, message]).to.deep.equal([
+      'invalid',
+      'value must be a string or a Uint8Array (received number)',
+    ]);
     const views = await startViewService({ address: '127.0.0.1:0', pingIntervalMs: 20 });
     const server = await startPrimaryBackup({
       address: '127.0.0.1:0',

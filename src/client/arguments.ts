@@ -1,0 +1,106 @@
+/** The forms of the arguments that the methods of a clerk accept. */
+import {
+  bytes,
+  flag,
+  isRecord,
+  listOf,
+  objectOf,
+  oneOf,
+  optional,
+  optionsOf,
+  satisfying,
+  type Check,
+} from './checks.js';
+import type { CallLimits } from './retry-loop.js';
+import { warnOfIgnored } from './warning-service.js';
+
+export { bytes, text } from './checks.js';
+
+/** For fields in which `null` also means that there is no value. */
+const nullable =
+  (check: Check): Check =>
+  (value, name) => {
+    if (value !== undefined && value !== null) check(value, name);
+  };
+
+/** Also accepts digits, because other clients of etcd return such numbers as strings. */
+function isInt64(value: unknown): boolean {
+  if (typeof value === 'number') return Number.isSafeInteger(value);
+  if (typeof value === 'string') return /^(-?\d+|0x[\da-f]+)$/i.test(value) && isInt64(BigInt(value));
+  return typeof value === 'bigint' && BigInt.asIntN(64, value) === value;
+}
+
+export const integer = satisfying('a whole number', isInt64);
+export const leaseId = satisfying('the id of a lease, a decimal string such as lease.id', isInt64);
+export const optionalBytes = optional(bytes);
+
+export const unused = optional((_value, name) => warnOfIgnored(name, 'pass undefined'));
+
+export const signal = satisfying(
+  'an AbortSignal',
+  (value) => isRecord(value) && typeof value['addEventListener'] === 'function',
+);
+
+/** A time that is computed from a deadline can be negative. */
+const timeoutMs = satisfying(
+  'a number of milliseconds',
+  (value) => typeof value === 'number' && !Number.isNaN(value),
+);
+
+export const limitFields = { timeoutMs, signal };
+export const limits = optionsOf(limitFields);
+export const putOptions = optionsOf({ ...limitFields, leaseId });
+export const listOptions = optionsOf({
+  ...limitFields,
+  revision: integer,
+  keysOnly: flag,
+  pageSize: integer,
+});
+export const watchOptions = optionsOf({ signal, fromRevision: integer });
+export const electOptions = optionsOf({ ...limitFields, ttlSeconds: integer });
+export const lockOptions = optionsOf({ ...limitFields, ttlSeconds: integer, value: bytes });
+
+const range = oneOf(
+  {
+    prefix: objectOf({ prefix: bytes, from: nullable(bytes) }),
+    from: objectOf({ from: bytes, to: bytes }),
+  },
+  'a string, { prefix } or { from, to }',
+);
+
+export const keys: Check = (value, name) => {
+  if (typeof value !== 'string') range(value, name);
+};
+
+const binaryKey = nullable(bytes);
+
+const condition = oneOf({
+  exists: objectOf({ key: bytes, binaryKey, exists: flag }),
+  value: objectOf({ key: bytes, binaryKey, value: bytes }),
+  revision: objectOf({ key: bytes, binaryKey, revision: integer }),
+});
+
+const step = oneOf({
+  put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: nullable(leaseId) }),
+  delete: objectOf({ delete: keys, binaryKey }),
+  get: objectOf({ get: keys }),
+});
+
+export const transaction = objectOf({
+  if: nullable(listOf(condition)),
+  then: listOf(step),
+  else: nullable(listOf(step)),
+});
+
+/** Returns a call that checks its argument and its limits first. */
+export const before =
+  <Request, Reply>(
+    call: (request: Request, limits?: CallLimits) => Promise<Reply>,
+    check: Check,
+    name: string,
+  ): typeof call =>
+  async (request, given) => {
+    check(request, name);
+    limits(given, 'limits');
+    return call(request, given);
+  };

@@ -1,0 +1,119 @@
+import { expect } from 'chai';
+import { readFileSync } from 'node:fs';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Clerk, ClerkError } from '../../src/index.js';
+import { forClient, forLoopback, TestAuthority } from '../support/certificates.js';
+import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { rejection, thrown } from '../support/rejection.js';
+
+/** A value that only a caller without TypeScript can pass. */
+const js = (value: unknown) => value as never;
+
+async function warningsOf(action: () => Promise<unknown>): Promise<string[]> {
+  const messages: string[] = [];
+  const listener = ({ message }: Error) => messages.push(message.split(';')[0]!);
+  process.on('warning', listener);
+  await action();
+  await nextTurn();
+  process.off('warning', listener);
+  return messages;
+}
+
+describe('the arguments of a clerk', () => {
+  const authority = new TestAuthority();
+  let cluster: LocalCluster;
+  let clerk: Clerk;
+  before(async () => {
+    cluster = await startLocalCluster(1);
+    clerk = new Clerk({ endpoints: cluster.endpoints });
+  });
+  after(async () => {
+    await clerk.close();
+    await cluster.close();
+    await authority.remove();
+  });
+
+  const wrongCalls: [string, (closed: Clerk) => Promise<unknown>][] = [
+    ['keys.prefix', (closed) => closed.delete(js({ prefix: undefined }))],
+    ['keys', (closed) => closed.delete(js({}))],
+    ['keys.to', (closed) => closed.watch(js({ from: 'a' }))],
+    ['options.fromRevision', (closed) => closed.watch('k', { fromRevision: 1.5 })],
+    ['options.pageSize', async (closed) => closed.list('k', { pageSize: NaN }).next()],
+    ['transaction.if[0]', (closed) => closed.transaction({ if: [js({ key: 'k', equals: 'v' })], then: [] })],
+    ['transaction.then', (closed) => closed.transaction(js({}))],
+    ['transaction.else[0].value', (closed) => closed.transaction({ then: [], else: [js({ put: 'k' })] })],
+    ['expected', (closed) => closed.compareAndSet('k', js(null), 'v')],
+    ['options.leaseId', (closed) => closed.put('k', 'v', { leaseId: js({ id: '1' }) })],
+    ['limits.timeoutMs', (closed) => closed.get('k', { timeoutMs: js('100') })],
+    ['limits.signal', (closed) => closed.append('k', 'v', { signal: js(new AbortController()) })],
+    ['ttlSeconds', (closed) => closed.lease(0.5)],
+    ['id', (closed) => closed.leases.revoke('9'.repeat(20))],
+    ['name', (closed) => closed.lock(js(undefined))],
+    ['value', (closed) => closed.elect('e', js(7))],
+  ];
+  for (const [name, call] of wrongCalls) {
+    it(`names a wrong ${name} before any attempt`, async () => {
+      const closed = new Clerk({ endpoints: cluster.endpoints });
+      await closed.close();
+      const error = await rejection(call(closed), ClerkError);
+      expect(error).to.include({ kind: 'invalid', outcome: 'not-executed' });
+      expect(error.message).to.include(`${name} must be`);
+    });
+  }
+
+  it('names a wrong option of the constructor, and never shows a key', () => {
+    const { ca } = authority;
+    const { cert } = authority.issue('one', forClient).identity;
+    const key = readFileSync(authority.issue('other', forClient).identity.key, 'utf8');
+    const [address] = cluster.endpoints;
+    const cases: [object, RegExp][] = [
+      [{ tls: { ca: `${ca}.missing` } }, /^tls.ca: cannot be read: ENOENT/],
+      [{ tls: { ca, cert, key } }, /^tls.key: does not match the certificate in tls.cert$/],
+      [{ tls: true }, /^options.tls must be/],
+      [{ endpoints: address }, /^options.endpoints must be an array/],
+      [{ attemptTimeoutMs: NaN }, /^options.attemptTimeoutMs must be/],
+      [{ endpoints: [`https://${address}`] }, /requires the option tls/],
+      [{ endpoints: [`http://${address}`], tls: { ca } }, /is not encrypted/],
+    ];
+    for (const [options, message] of cases)
+      expect(
+        thrown(() => new Clerk({ endpoints: cluster.endpoints, ...options }), RangeError).message,
+      ).to.match(message);
+  });
+
+  it('warns once of each option that it ignores', async () => {
+    const warnings = await warningsOf(async () => {
+      await clerk.put('k', 'v', js({ leaseID: '1' }));
+      await clerk.put('k', 'v', js({ leaseID: '1' }));
+      await clerk.get('k', js(5000));
+      await new Clerk(js({ endpoints: cluster.endpoints, timeout: 1 })).close();
+    });
+    expect(warnings).to.deep.equal(
+      ['options.leaseID', 'limits', 'options.timeout'].map((name) => `the clerk ignores ${name}`),
+    );
+  });
+
+  it('puts text and bytes with a lease', async () => {
+    const lease = await clerk.lease(600);
+    await clerk.put('leased/text', 'v', { leaseId: lease.id });
+    await clerk.put('leased/bytes', Uint8Array.of(0xff), { leaseId: lease.id });
+    expect((await clerk.leases.find(lease.id)).keys).to.have.members(['leased/text', 'leased/bytes']);
+    await lease.end();
+  });
+
+  it('accepts a URL with http', async () => {
+    const other = new Clerk({ endpoints: [`http://${cluster.endpoints[0]}/`] });
+    await other.put('k', 'v').finally(() => other.close());
+  });
+
+  it('accepts PEM text and a URL with https', async () => {
+    const secure = await startLocalCluster(1, { tls: authority.issue('server', forLoopback).identity });
+    try {
+      const tls = { ca: readFileSync(authority.ca, 'utf8') };
+      const other = new Clerk({ endpoints: [`https://${secure.endpoints[0]}`], tls });
+      await other.put('k', 'v').finally(() => other.close());
+    } finally {
+      await secure.close();
+    }
+  });
+});
