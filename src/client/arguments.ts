@@ -9,12 +9,14 @@ import {
   optional,
   optionsOf,
   satisfying,
+  text,
+  wholeNumberFrom,
   type Check,
 } from './checks.js';
 import type { CallLimits } from './retry-loop.js';
 import { warnOfIgnored } from './warning-service.js';
 
-export { bytes, text } from './checks.js';
+export { bytes, callback, text } from './checks.js';
 
 /** For fields in which `null` also means that there is no value. */
 const nullable =
@@ -50,12 +52,21 @@ const timeoutMs = satisfying(
 export const limitFields = { timeoutMs, signal };
 export const limits = optionsOf(limitFields);
 export const putOptions = optionsOf({ ...limitFields, leaseId });
+const readFields = { ...limitFields, revision: integer, serializable: flag };
+export const readOptions = optionsOf(readFields);
 export const listOptions = optionsOf({
-  ...limitFields,
-  revision: integer,
+  ...readFields,
   keysOnly: flag,
   pageSize: integer,
+  limit: wholeNumberFrom(0),
+  reverse: flag,
 });
+export const signalOptions = optionsOf({ signal });
+export const keyList = listOf(text);
+export const prefix = satisfying(
+  'a string of valid Unicode',
+  (value) => typeof value === 'string' && value.isWellFormed(),
+);
 export const watchOptions = optionsOf({ signal, fromRevision: integer });
 export const electOptions = optionsOf({ ...limitFields, ttlSeconds: integer });
 export const lockOptions = optionsOf({ ...limitFields, ttlSeconds: integer, value: bytes });
@@ -74,10 +85,15 @@ export const keys: Check = (value, name) => {
 
 const binaryKey = nullable(bytes);
 
+const operators: readonly unknown[] = ['=', '!=', '<', '>'];
+const operator = optional(satisfying(`one of ${operators.join(' ')}`, (value) => operators.includes(value)));
+
 const condition = oneOf({
   exists: objectOf({ key: bytes, binaryKey, exists: flag }),
-  value: objectOf({ key: bytes, binaryKey, value: bytes }),
-  revision: objectOf({ key: bytes, binaryKey, revision: integer }),
+  value: objectOf({ key: bytes, binaryKey, operator, value: bytes }),
+  revision: objectOf({ key: bytes, binaryKey, operator, revision: integer }),
+  createRevision: objectOf({ key: bytes, binaryKey, operator, createRevision: integer }),
+  version: objectOf({ key: bytes, binaryKey, operator, version: integer }),
 });
 
 const step = oneOf({

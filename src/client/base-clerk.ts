@@ -31,7 +31,7 @@ export class BaseClerk {
   }
 
   /** All calls of a clerk share one loop, so that they all slow down when the cluster is overloaded. */
-  protected get retryLoop(): RetryLoop {
+  get retryLoop(): RetryLoop {
     return this.#home.retryLoop;
   }
 
@@ -41,14 +41,7 @@ export class BaseClerk {
     return result.kind === 'get' ? result.value : unexpected(result);
   }
 
-  /**
-   * Returns the value of a key, or undefined if the key is missing.
-   * @throws ClerkError
-   * @example
-   * ```ts
-   * const color = (await clerk.find('color', { timeoutMs: 2000 })) ?? 'blue';
-   * ```
-   */
+  /** Returns the value of a key, or undefined if the key is missing. @throws ClerkError */
   async find(key: string, limits?: CallLimits): Promise<string | undefined> {
     const result = await this.#execute({ kind: 'get', key }, limits);
     if (result.kind !== 'get') return unexpected(result);
@@ -86,7 +79,7 @@ export class BaseClerk {
   }
 
   /** The caller must have checked `limits`. */
-  protected execute(operation: Operation, limits: CallLimits = {}): Promise<Result> {
+  execute(operation: Operation, limits: CallLimits = {}): Promise<Result> {
     checkOperation(operation);
     const [deadlineMs, signal] = [this.#deadline(limits), limits.signal && shareable(limits.signal)];
     if (this.#routes !== undefined) return this.#routes.execute(operation, deadlineMs, signal);

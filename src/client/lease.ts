@@ -32,7 +32,10 @@ export class Lease {
     options: LeaseOptions,
   ) {
     this.#options = options;
-    options.closing.addEventListener('abort', () => this.#ended.abort());
+    const onClosing = () => this.#ended.abort();
+    options.closing.addEventListener('abort', onClosing);
+    this.ended.addEventListener('abort', () => options.closing.removeEventListener('abort', onClosing));
+    if (options.closing.aborted) onClosing();
     void this.#keepAlive();
   }
 
@@ -49,6 +52,11 @@ export class Lease {
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
+  }
+
+  /** Ends the lease, unless it has ended already. @throws ClerkError */
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (!this.ended.aborted) await this.end();
   }
 
   async #keepAlive(): Promise<void> {

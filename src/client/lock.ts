@@ -4,7 +4,8 @@ import { ClerkError } from './errors.js';
 import type { Lease } from './lease.js';
 import type { CallLimits } from './retry-loop.js';
 import type { StoreClient } from './store-client.js';
-import type { Bytes, Entry } from './store.js';
+import type { Bytes, Entry, StorePosition } from './store.js';
+import { isHistoryLost } from './watched-cluster.js';
 
 export interface LockOptions extends CallLimits {
   /** Time after which the store frees the lock of a process that has ended without releasing it. Default: 10 seconds. */
@@ -13,7 +14,12 @@ export interface LockOptions extends CallLimits {
   readonly value?: Bytes;
 }
 
-const prefixOf = (name: string) => ({ prefix: `${name}/` });
+/** Every key below the name of a lock counts as a request for it. */
+export const requestsOf = (name: string) => ({ prefix: `${name}/` });
+
+/** Most locks are released within this time, and then cost no watch. */
+const watchDelayMs = 100;
+const watchRetryMs = 1000;
 
 /** A lock that this process has. Clients of etcd that use the same name take turns with it. */
 export class Lock {
@@ -31,7 +37,7 @@ export class Lock {
     return this.entry.revision;
   }
 
-  /** Aborts when the lock is lost. */
+  /** Aborts when the lock is released or lost: its lease has ended, or its key was deleted. */
   get lost(): AbortSignal {
     return this.lease.ended;
   }
@@ -47,63 +53,146 @@ export class Lock {
   release(): Promise<void> {
     return this.lease.end();
   }
+
+  /** Releases the lock, unless it is released or lost already. @throws ClerkError */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.lease[Symbol.asyncDispose]();
+  }
 }
+
+/** The key with which a process stands in line for a lock. */
+type Request = Pick<Entry, 'key' | 'revision'>;
 
 /** Waits for a lock, in the order in which it was requested. The recipe is that of etcd. @throws ClerkError */
 export async function acquireLock(
   store: StoreClient,
   clock: Clock,
   name: string,
-  { ttlSeconds = 10, value = '', timeoutMs = Infinity, signal }: LockOptions = {},
+  options: LockOptions = {},
 ): Promise<Lock> {
-  const deadlineMs = clock.now() + timeoutMs;
-  const limits = { clock, deadlineMs, signal };
+  const contender = new Contender(store, clock, name, options, 'waits');
   for (;;) {
-    const leftMs = Math.max(0, deadlineMs - clock.now());
-    const lease = await store.lease(ttlSeconds, { timeoutMs: leftMs, ...(signal && { signal }) });
-    const waiting = new AbortController();
-    try {
-      const turn = async () => {
-        const key = `${name}/${BigInt(lease.id).toString(16)}`;
-        const put = { put: key, value, leaseId: lease.id };
-        const { revision } = await store.transact({ then: [put] });
-        const isFirst = await untilFirst(store, name, revision, waiting.signal);
-        // After an outage, the key can outlast a lease that this client no longer renews.
-        if (isFirst && !lease.ended.aborted) return new Lock(store, lease, { key, revision });
-        await lease.end().catch(() => undefined);
-        return undefined;
-      };
-      const lock = await withDeadline(turn(), limits, notAcquired);
-      if (lock !== undefined) return lock;
-    } catch (error) {
-      await lease.end().catch(() => undefined);
-      throw error;
-    } finally {
-      waiting.abort();
-    }
+    const lock = await contender.request();
+    if (lock !== undefined) return lock;
   }
 }
 
-/**
- * Resolves when no request for the lock is left before the one of a revision. Returns false if that one is gone as well: its lease has
- * ended meanwhile, and another process can have the lock.
- */
-async function untilFirst(
+/** Returns undefined if another process has the lock or has requested it before. @throws ClerkError */
+export async function tryLock(
   store: StoreClient,
   name: string,
-  revision: number,
-  signal: AbortSignal,
-): Promise<boolean> {
-  const query = { keys: prefixOf(name), limit: 0, revision: undefined, keysOnly: true };
+  options: LockOptions = {},
+): Promise<Lock | undefined> {
+  const timeoutMs = options.timeoutMs ?? store.options.timeoutMs;
+  const contender = new Contender(store, store.options.clock, name, { ...options, timeoutMs }, 'gives-up');
   for (;;) {
-    const page = await store.query(query, { signal });
-    const line = page.entries
-      .filter((entry) => entry.createRevision <= revision)
-      .sort((one, other) => other.createRevision - one.createRevision);
-    const [own, before] = line;
-    if (own?.createRevision !== revision) return false;
-    if (before === undefined) return true;
-    await untilDeleted(store, before.key, page.revision + 1, signal);
+    const lock = await contender.request();
+    if (lock !== undefined || contender.holder !== undefined) return lock;
+  }
+}
+
+class Contender {
+  /** The key that had the lock when the line was last read, unless that was the contender's own. */
+  holder: string | undefined;
+  readonly #deadlineMs: number;
+
+  constructor(
+    private readonly store: StoreClient,
+    private readonly clock: Clock,
+    private readonly name: string,
+    private readonly options: LockOptions,
+    private readonly ifTaken: 'waits' | 'gives-up',
+  ) {
+    this.#deadlineMs = clock.now() + (options.timeoutMs ?? Infinity);
+  }
+
+  /** Stands in line once, with a new lease. Returns undefined if the request was lost or given up. */
+  async request(): Promise<Lock | undefined> {
+    const { store, clock } = this;
+    const { ttlSeconds = 10, signal } = this.options;
+    const deadlineMs = this.#deadlineMs;
+    const timeoutMs = Math.max(0, deadlineMs - clock.now());
+    const lease = await store.lease(ttlSeconds, { timeoutMs, ...(signal && { signal }) });
+    const waiting = new AbortController();
+    let lock: Lock | undefined;
+    try {
+      const turn = this.#turn(lease, waiting.signal);
+      lock = await withDeadline(turn, { clock, deadlineMs, signal }, (kind) => this.#notAcquired(kind));
+      return lock;
+    } finally {
+      waiting.abort();
+      if (lock === undefined) await lease.end().catch(() => undefined);
+    }
+  }
+
+  async #turn(lease: Lease, signal: AbortSignal): Promise<Lock | undefined> {
+    const request = await this.#enqueue(lease);
+    if (request === undefined) return undefined;
+    const isFirst = await this.#untilFirst(request, signal);
+    // After an outage, the key can outlast a lease that this client no longer renews.
+    const isHeld = isFirst && !lease.ended.aborted;
+    if (!isHeld) return undefined;
+    void endLeaseWithKey(this.store, lease, request);
+    return new Lock(this.store, lease, request);
+  }
+
+  async #enqueue(lease: Lease): Promise<Request | undefined> {
+    const key = `${this.name}/${BigInt(lease.id).toString(16)}`;
+    const put = { put: key, value: this.options.value ?? '', leaseId: lease.id };
+    const { revision } = await this.store.transact({ then: [put] });
+    return { key, revision };
+  }
+
+  /**
+   * Resolves when no earlier request is left. Returns false if the contender gives up, or if its own request is gone as well: its lease
+   * has ended meanwhile, and another process can have the lock.
+   */
+  async #untilFirst({ key, revision }: Request, signal: AbortSignal): Promise<boolean> {
+    const query = { keys: requestsOf(this.name), limit: 0, revision: undefined, keysOnly: true };
+    for (;;) {
+      const page = await this.store.query(query, { signal });
+      const line = page.entries
+        .filter((entry) => entry.createRevision <= revision)
+        .sort((one, other) => other.createRevision - one.createRevision);
+      const [own, before] = line;
+      if (own?.key !== key || own.createRevision !== revision) return false;
+      this.holder = before && line.at(-1)?.key;
+      if (before === undefined || this.ifTaken === 'gives-up') return before === undefined;
+      await untilDeleted(this.store, before.key, page, signal);
+    }
+  }
+
+  #notAcquired(kind: 'aborted' | 'timed-out'): ClerkError {
+    const message =
+      kind === 'aborted'
+        ? 'the wait for the lock was aborted'
+        : `timed out waiting for the lock${this.#obstacle()}`;
+    return new ClerkError({ kind, message, outcome: 'not-executed', failures: [] });
+  }
+
+  #obstacle(): string {
+    if (this.holder === undefined) return '';
+    const { prefix } = requestsOf(this.name);
+    const isRequest = /^[\da-f]+$/.test(this.holder.slice(prefix.length));
+    const advice = isRequest ? '' : `; every key below ${JSON.stringify(prefix)} counts as a request for it`;
+    return `, which the key ${JSON.stringify(this.holder)} holds${advice}`;
+  }
+}
+
+/** Ends the lease of a held lock when its key is gone, because the next process in line then has the lock. */
+async function endLeaseWithKey(store: StoreClient, lease: Lease, { key, revision }: Request): Promise<void> {
+  const { ended } = lease;
+  const { clock } = store.options;
+  await clock.sleep(watchDelayMs, ended);
+  while (!ended.aborted) {
+    try {
+      const page = await store.position(key, ended);
+      const isPresent = page.entries[0]?.createRevision === revision;
+      if (!isPresent || (await untilDeleted(store, key, page, ended)) === 'deleted') await lease.end();
+    } catch {
+      // While the key cannot be watched, the renewals of the lease decide whether the lock is lost.
+      await clock.sleep(watchRetryMs, ended);
+    }
   }
 }
 
@@ -111,34 +200,16 @@ async function untilFirst(
 async function untilDeleted(
   store: StoreClient,
   key: string,
-  fromRevision: number,
+  start: StorePosition,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<'deleted' | 'unknown'> {
   try {
-    for await (const change of await store.watch(key, { fromRevision, signal }))
-      if (change.kind === 'delete') return;
+    for await (const { changes } of store.watchOneStream(key, start, signal))
+      if (changes.some(({ kind }) => kind === 'delete')) return 'deleted';
   } catch (error) {
-    const reason = error instanceof ClerkError ? error.reason : undefined;
-    if (reason !== 'REVISION_COMPACTED' && reason !== 'WRONG_CLUSTER') throw error;
+    if (!isHistoryLost(error)) throw error;
   }
-}
-
-const notAcquired = (reason: 'aborted' | 'timed-out'): ClerkError =>
-  new ClerkError({
-    kind: reason,
-    message: reason === 'aborted' ? 'the wait for the lock was aborted' : 'timed out waiting for the lock',
-    outcome: 'not-executed',
-    failures: [],
-  });
-
-/** Returns the entry of the process that has a lock; undefined if none has. @throws ClerkError */
-export async function holderOf(
-  store: StoreClient,
-  name: string,
-  limits?: CallLimits,
-): Promise<Entry | undefined> {
-  let first: Entry | undefined;
-  for await (const entry of store.list(prefixOf(name), limits))
-    if (first === undefined || entry.createRevision < first.createRevision) first = entry;
-  return first;
+  // A replica that ends each stream at once must not cause a busy loop.
+  await store.options.clock.sleep(watchDelayMs, signal);
+  return 'unknown';
 }

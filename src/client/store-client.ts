@@ -6,6 +6,7 @@ import type { Clock } from '../runtime/clock.js';
 import type { Random } from '../runtime/random.js';
 import type { EndpointSelector, ReplicaConnection } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';
+import { KeyPrefix } from './key-prefix.js';
 import { Lease } from './lease.js';
 import { sessionExpired, type CallLimits, type RetryLoop } from './retry-loop.js';
 import { retryDecision } from './retry-policy.js';
@@ -18,9 +19,10 @@ import type {
   Page,
   Query,
   StoreConnection,
+  StorePosition,
   Transaction,
   TransactionResult,
-  WatchStreamOptions,
+  WatchedChanges,
 } from './store.js';
 import { WatchedCluster } from './watched-cluster.js';
 
@@ -35,9 +37,18 @@ export interface StoreClientOptions {
   readonly closing: CancelSignal;
 }
 
-export interface ListOptions extends CallLimits {
-  /** Default: the present one. All pages are of one revision. */
+export interface ReadOptions extends CallLimits {
+  /** Reads the store as it was at this revision. Default: the present one. */
   readonly revision?: number;
+  /** Reads the state of one replica, which needs no majority but can lack recent writes. */
+  readonly serializable?: boolean;
+}
+
+export interface ListOptions extends ReadOptions {
+  /** Largest number of entries in all. Default: no limit. */
+  readonly limit?: number;
+  /** Begins with the last key. */
+  readonly reverse?: boolean;
   /** Leaves out the values. */
   readonly keysOnly?: boolean;
   /** Largest number of entries in a request. Default: 1,000. */
@@ -51,6 +62,16 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
+interface StreamOptions {
+  readonly fromRevision: number;
+  /** Undefined if the first stream determines the cluster. */
+  readonly start: StorePosition | undefined;
+  readonly signal: AbortSignal | undefined;
+  /** Whether the watch continues on another stream after one that had opened. */
+  readonly resumes: boolean;
+  readonly onOpen?: (() => Promise<void>) | undefined;
+}
+
 const notOffered = (): CallError =>
   new CallError({
     code: 'UNIMPLEMENTED',
@@ -61,9 +82,23 @@ const notOffered = (): CallError =>
 /** The calls of a clerk to the versioned store. Each write runs at most once, even if several attempts were sent (R8). */
 export class StoreClient {
   readonly #options: StoreClientOptions;
+  readonly #prefix: KeyPrefix | undefined;
 
-  constructor(options: StoreClientOptions) {
+  /** @param prefix of the namespace, to which all keys in arguments and results are relative */
+  constructor(
+    options: StoreClientOptions,
+    readonly prefix = '',
+  ) {
     this.#options = options;
+    this.#prefix = prefix === '' ? undefined : new KeyPrefix(prefix);
+  }
+
+  get options(): StoreClientOptions {
+    return this.#options;
+  }
+
+  namespace(prefix: string): StoreClient {
+    return new StoreClient(this.#options, this.prefix + prefix);
   }
 
   /** Calls for leases that nothing renews by itself. They reject with `ClerkError`. */
@@ -76,18 +111,45 @@ export class StoreClient {
       grant: call(({ grantLease }) => grantLease),
       revoke: call(({ revokeLease }) => revokeLease),
       renew: call(({ renewLease }) => renewLease),
-      find: call(({ findLease }) => findLease),
+      find: call(({ findLease }) => async (id: string, options) => {
+        const status = await findLease(id, options);
+        return this.#prefix?.lease(status) ?? status;
+      }),
       list: call(({ listLeases }) => listLeases),
     };
   }
 
   /** @throws ClerkError */
-  transact(transaction: Transaction, limits?: CallLimits): Promise<TransactionResult> {
-    return this.#call((store, options) => store.transact(transaction, options), limits);
+  async transact(transaction: Transaction, limits?: CallLimits): Promise<TransactionResult> {
+    const sent = this.#prefix?.transaction(transaction) ?? transaction;
+    const result = await this.#call((store, options) => store.transact(sent, options), limits);
+    return this.#prefix?.result(result) ?? result;
   }
 
-  query(query: Query, limits?: CallLimits): Promise<Page> {
-    return this.#call((store, options) => store.query(query, options), limits);
+  async query(query: Query, limits?: CallLimits): Promise<Page> {
+    const sent = this.#prefix?.query(query) ?? query;
+    const page = await this.#call((store, options) => store.query(sent, options), limits);
+    return this.#prefix?.page(page) ?? page;
+  }
+
+  async entry(key: string, options: ReadOptions = {}): Promise<Entry | undefined> {
+    const { revision, serializable = false } = options;
+    const page = await this.query({ keys: key, limit: 0, revision, serializable, keysOnly: false }, options);
+    return page.entries[0];
+  }
+
+  async count(keys: Keys, options: ReadOptions = {}): Promise<number> {
+    const { revision, serializable = false } = options;
+    const page = await this.query(
+      { keys, limit: 0, revision, serializable, keysOnly: true, countOnly: true },
+      options,
+    );
+    return page.count;
+  }
+
+  /** Reads the present revision, with the first of the keys. */
+  position(keys: Keys, signal: AbortSignal | undefined): Promise<Page> {
+    return this.query({ keys, limit: 1, revision: undefined, keysOnly: true }, signal && { signal });
   }
 
   async compareAndSet(
@@ -102,21 +164,26 @@ export class StoreClient {
   }
 
   async *list(keys: Keys, options: ListOptions = {}): AsyncGenerator<Entry> {
-    const { keysOnly = false, pageSize = 1000, ...limits } = options;
-    let { revision } = options;
+    const { keysOnly = false, reverse = false, pageSize = 1000, ...limits } = options;
+    let { revision, serializable = false, limit: remaining = Infinity } = options;
     let after: Bytes | undefined;
-    for (let limit = pageSize; ;) {
+    for (let limit = pageSize; remaining > 0;) {
+      // The store takes a page size of 0 as unlimited.
+      if (remaining < (limit > 0 ? limit : Infinity)) limit = remaining;
       let page: Page;
       try {
-        page = await this.query({ keys, after, limit, revision, keysOnly }, limits);
+        page = await this.query({ keys, after, limit, revision, keysOnly, reverse, serializable }, limits);
       } catch (error) {
-        if (limit <= 1 || !isResponseTooLarge(error)) throw error;
-        limit = Math.ceil(limit / 4);
+        // After a failover, only a linearizable read makes the replica catch up with the revision of the first page.
+        if (serializable && after !== undefined && isInFuture(error)) serializable = false;
+        else if (limit > 1 && isResponseTooLarge(error)) limit = Math.ceil(limit / 4);
+        else throw error;
         continue;
       }
       yield* page.entries;
       const last = page.entries.at(-1);
       if (!page.hasMore || last === undefined || typeof keys === 'string') return;
+      remaining -= page.entries.length;
       revision ??= page.revision;
       after = last.binaryKey ?? last.key;
       if (limit < pageSize && bytesIn(page) < smallPageBytes) limit = Math.min(2 * limit, pageSize);
@@ -125,12 +192,26 @@ export class StoreClient {
 
   /** Resolves when the watch will see every change that follows. */
   async watch(keys: Keys, { fromRevision, signal }: WatchOptions = {}): Promise<AsyncGenerator<Change>> {
-    const query: Query = { keys, limit: 1, revision: undefined, keysOnly: true };
-    const read = () => this.query(query, signal && { signal });
     if (fromRevision !== undefined)
-      return this.#changes(keys, fromRevision, new WatchedCluster(undefined, read), signal);
-    const start = await read();
-    return this.#changes(keys, start.revision + 1, new WatchedCluster(start, read), signal);
+      return eachChange(this.#changes(keys, { fromRevision, start: undefined, signal, resumes: true }));
+    const start = await this.position(keys, signal);
+    return eachChange(
+      this.#changes(keys, { fromRevision: start.revision + 1, start, signal, resumes: true }),
+    );
+  }
+
+  /**
+   * Yields the changes after a position, in whole revisions, until the first stream that opens has ended. The cluster may have been
+   * restored by then, so the caller reads the keys again.
+   * @param onOpen completes before the first change
+   */
+  watchOneStream(
+    keys: Keys,
+    start: StorePosition,
+    signal: AbortSignal,
+    onOpen?: () => Promise<void>,
+  ): AsyncGenerator<WatchedChanges> {
+    return this.#changes(keys, { fromRevision: start.revision + 1, start, signal, resumes: false, onOpen });
   }
 
   async lease(ttlSeconds: number, limits?: CallLimits): Promise<Lease> {
@@ -161,31 +242,36 @@ export class StoreClient {
   }
 
   /** Goes on at another replica when a stream ends, without a gap and without a change twice. */
-  async *#changes(
-    keys: Keys,
-    from: number,
-    cluster: WatchedCluster,
-    signal: AbortSignal | undefined,
-  ): AsyncGenerator<Change> {
+  async *#changes(keys: Keys, options: StreamOptions): AsyncGenerator<WatchedChanges> {
+    const { start, signal, resumes } = options;
+    const sent = this.#prefix?.keys(keys) ?? keys;
+    const cluster = new WatchedCluster(start, () => this.position(keys, signal));
     const { clock, closing, selector } = this.#options;
     const ended = signal === undefined ? undefined : anySignal(shareable(signal), closing);
     const either = ended?.signal ?? closing;
     const cursor = selector.startCall();
-    const options: WatchStreamOptions = { signal: either, onOpen: (replica) => cluster.admit(replica) };
-    let fromRevision = from;
+    let { fromRevision } = options;
+    let mayOpen = true;
+    const isOver = () => either.aborted || !mayOpen;
+    const onOpen = async (replica: StorePosition) => {
+      await cluster.admit(replica);
+      mayOpen = resumes;
+      await options.onOpen?.();
+    };
     try {
-      while (!either.aborted) {
+      while (!isOver()) {
         const { store } = await cursor.connection();
         try {
           if (store === undefined) throw notOffered();
-          for await (const { changes, revision } of store.watch({ keys, fromRevision }, options)) {
+          for await (const watched of store.watch({ keys: sent, fromRevision }, { signal: either, onOpen })) {
             cursor.onAnswer();
-            cluster.advance(revision);
-            fromRevision = revision + 1;
-            yield* changes;
+            cluster.advance(watched.revision);
+            fromRevision = watched.revision + 1;
+            yield this.#prefix?.changes(watched) ?? watched;
           }
         } catch (cause) {
           if (isAborted(either)) return;
+          if (cause instanceof ClerkError) throw cause;
           const error = toCallError(cause);
           const decision = retryDecision(error);
           if (!('executed' in decision)) throw refused(error, selector);
@@ -197,6 +283,13 @@ export class StoreClient {
     }
   }
 }
+
+async function* eachChange(stream: AsyncIterable<WatchedChanges>): AsyncGenerator<Change> {
+  for await (const { changes } of stream) yield* changes;
+}
+
+const isInFuture = (error: unknown): boolean =>
+  error instanceof ClerkError && error.reason === 'REVISION_IN_FUTURE';
 
 const refused = ({ message, reason }: CallError, { failures }: EndpointSelector): ClerkError =>
   new ClerkError({ kind: 'refused', message, outcome: 'not-executed', reason, failures: failures.all });

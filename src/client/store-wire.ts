@@ -54,7 +54,9 @@ function endOfPrefix(prefix: string): Buffer {
 
 function rangeOf(keys: Keys): { readonly key: Buffer; readonly rangeEnd: Buffer } {
   if (typeof keys === 'string') return { key: Buffer.from(keys), rangeEnd: noBytes };
-  const start = Buffer.from('prefix' in keys ? (keys.from ?? keys.prefix) : keys.from);
+  const from = Buffer.from(keys.from ?? '');
+  const lowest = 'prefix' in keys ? Buffer.from(keys.prefix) : noBytes;
+  const start = from.compare(lowest) < 0 ? lowest : from;
   const rangeEnd = 'prefix' in keys ? endOfPrefix(keys.prefix) : Buffer.from(keys.to);
   return { key: start.length === 0 ? zero : start, rangeEnd };
 }
@@ -72,12 +74,27 @@ const entryOf = ({ key, value, lease, modRevision, createRevision, version }: Ke
     version: Number(version),
   });
 
-export const queryToWire = ({ keys, after, limit, revision = 0, keysOnly }: Query): RangeRequest => ({
-  ...rangeOf(keys),
-  ...(after !== undefined && { key: Buffer.concat([bytesOf(after), zero]) }),
-  ...{ limit: BigInt(limit), revision: BigInt(revision), keysOnly },
-  ...{ sortOrder: SortOrder.NONE, sortTarget: SortTarget.KEY, serializable: false, countOnly: false },
-  ...{ minModRevision: 0n, maxModRevision: 0n, minCreateRevision: 0n, maxCreateRevision: 0n },
+function remainingRange({ keys, after, reverse }: Query): ReturnType<typeof rangeOf> {
+  const range = rangeOf(keys);
+  if (after === undefined) return range;
+  return reverse
+    ? { ...range, rangeEnd: bytesOf(after) }
+    : { ...range, key: Buffer.concat([bytesOf(after), zero]) };
+}
+
+export const queryToWire = (query: Query): RangeRequest => ({
+  ...remainingRange(query),
+  limit: BigInt(query.limit),
+  revision: BigInt(query.revision ?? 0),
+  keysOnly: query.keysOnly,
+  countOnly: query.countOnly ?? false,
+  serializable: query.serializable ?? false,
+  sortOrder: query.reverse ? SortOrder.DESCEND : SortOrder.NONE,
+  sortTarget: SortTarget.KEY,
+  minModRevision: 0n,
+  maxModRevision: 0n,
+  minCreateRevision: 0n,
+  maxCreateRevision: 0n,
 });
 
 export const positionFromWire = (header: RangeResponse['header']): StorePosition => ({
@@ -85,28 +102,41 @@ export const positionFromWire = (header: RangeResponse['header']): StorePosition
   revision: Number(header?.revision ?? 0),
 });
 
-export const pageFromWire = ({ header, kvs, more }: RangeResponse): Page => ({
+export const pageFromWire = ({ header, kvs, more, count }: RangeResponse): Page => ({
   entries: kvs.map(entryOf),
   hasMore: more,
+  count: Number(count),
   ...positionFromWire(header),
 });
 
+const compareResults = {
+  '=': CompareResult.EQUAL,
+  '!=': CompareResult.NOT_EQUAL,
+  '<': CompareResult.LESS,
+  '>': CompareResult.GREATER,
+};
+
 function conditionToWire(condition: Condition): Compare {
-  const common = {
-    key: bytesOf(condition.binaryKey ?? condition.key),
-    rangeEnd: noBytes,
-    result: CompareResult.EQUAL,
-  };
+  const range = { key: bytesOf(condition.binaryKey ?? condition.key), rangeEnd: noBytes };
   if ('exists' in condition) {
     const result = condition.exists ? CompareResult.GREATER : CompareResult.EQUAL;
-    return { ...common, result, target: CompareTarget.VERSION, targetUnion: { $case: 'version', value: 0n } };
+    return { ...range, result, target: CompareTarget.VERSION, targetUnion: { $case: 'version', value: 0n } };
   }
+  const common = { ...range, result: compareResults[condition.operator ?? '='] };
   if ('value' in condition) {
     const value = bytesOf(condition.value);
     return { ...common, target: CompareTarget.VALUE, targetUnion: { $case: 'value', value } };
   }
-  const value = BigInt(condition.revision);
-  return { ...common, target: CompareTarget.MOD, targetUnion: { $case: 'modRevision', value } };
+  if ('revision' in condition) {
+    const value = BigInt(condition.revision);
+    return { ...common, target: CompareTarget.MOD, targetUnion: { $case: 'modRevision', value } };
+  }
+  if ('createRevision' in condition) {
+    const value = BigInt(condition.createRevision);
+    return { ...common, target: CompareTarget.CREATE, targetUnion: { $case: 'createRevision', value } };
+  }
+  const value = BigInt(condition.version);
+  return { ...common, target: CompareTarget.VERSION, targetUnion: { $case: 'version', value } };
 }
 
 function stepToWire(step: Step): RequestOp {
@@ -190,7 +220,9 @@ export function changesFromWire(response: WatchResponse): WatchedChanges | undef
   if (response.canceled) throw cancelledWatch(response);
   const { created, events, header } = response;
   if (created) return undefined;
-  return { changes: events.map(changeFromWire), revision: Number(header?.revision ?? 0) };
+  // etcd sends a backlog in parts, and the header of each part has the present revision of the store.
+  const revision = events.at(-1)?.kv?.modRevision ?? header?.revision ?? 0;
+  return { changes: events.map(changeFromWire), revision: Number(revision) };
 }
 
 const leaseNotFound = (): CallError =>

@@ -11,7 +11,7 @@ export type Keys =
   | { readonly prefix: string; readonly from?: string }
   | { readonly from: string; readonly to: string };
 
-interface EntryFields {
+export interface EntryFields {
   readonly key: string;
   readonly binaryKey?: Uint8Array;
   readonly leaseId?: string;
@@ -59,16 +59,21 @@ export class Entry implements EntryFields {
   }
 }
 
-/** What must hold for a key. */
+export type Operator = '=' | '!=' | '<' | '>';
+
+/** What must hold for a key. The numbers of a missing key are 0, and no comparison of its value holds. */
 export type Condition = {
   readonly key: string;
   /** Replaces `key`, for a key that is not UTF-8. */
   readonly binaryKey?: Uint8Array;
 } & (
   | { readonly exists: boolean }
-  | { readonly value: Bytes }
-  /** The key has not changed since this revision. */
-  | { readonly revision: number }
+  /** Values are ordered by their bytes. */
+  | { readonly value: Bytes; readonly operator?: Operator }
+  /** With the default operator `=`: the key has not changed since this revision. */
+  | { readonly revision: number; readonly operator?: Operator }
+  | { readonly createRevision: number; readonly operator?: Operator }
+  | { readonly version: number; readonly operator?: Operator }
 );
 
 export type Step =
@@ -117,12 +122,15 @@ export type Change =
 
 export interface Query {
   readonly keys: Keys;
-  /** Omits the keys of the range up to and including this one. */
+  /** Omits the keys of the range up to and including this one, in the order of the query. */
   readonly after?: Bytes | undefined;
   readonly limit: number;
   /** Undefined: the present one. */
   readonly revision: number | undefined;
   readonly keysOnly: boolean;
+  readonly countOnly?: boolean;
+  readonly reverse?: boolean;
+  readonly serializable?: boolean;
 }
 
 /** A revision of one cluster. */
@@ -135,6 +143,8 @@ export interface StorePosition {
 export interface Page extends StorePosition {
   readonly entries: readonly Entry[];
   readonly hasMore: boolean;
+  /** The number of keys in the range, regardless of the limit. */
+  readonly count: number;
 }
 
 export interface Watch {

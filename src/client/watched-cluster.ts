@@ -58,3 +58,10 @@ const clusterChanged = (): CallError =>
     message:
       'the cluster has changed since the watch began, for instance by a restore; read the keys again and start a new watch',
   });
+
+/** Whether a read or a watch has failed because the cluster does not have its revision. Reading the present keys again succeeds. */
+export const isHistoryLost = (error: unknown): boolean =>
+  error instanceof ClerkError &&
+  (error.reason === 'REVISION_COMPACTED' ||
+    error.reason === 'REVISION_IN_FUTURE' ||
+    error.reason === 'WRONG_CLUSTER');

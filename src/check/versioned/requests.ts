@@ -18,13 +18,18 @@ export function rangeOf(keys: Keys): KeyRange {
   return { key: binary(keys.from ?? keys.prefix), end: withPrefix(binary(keys.prefix)).end };
 }
 
+const relations = { '=': 'equal', '!=': 'not-equal', '<': 'less', '>': 'greater' } as const;
+
 function compareOf(condition: Condition): Compare {
   const range = rangeOf(condition.key);
   if ('exists' in condition)
     return { range, relation: condition.exists ? 'greater' : 'equal', target: 'version', operand: 0 };
-  return 'value' in condition
-    ? { range, relation: 'equal', target: 'value', operand: binary(condition.value) }
-    : { range, relation: 'equal', target: 'mod', operand: condition.revision };
+  const relation = relations[condition.operator ?? '='];
+  if ('value' in condition) return { range, relation, target: 'value', operand: binary(condition.value) };
+  if ('revision' in condition) return { range, relation, target: 'mod', operand: condition.revision };
+  return 'createRevision' in condition
+    ? { range, relation, target: 'create', operand: condition.createRevision }
+    : { range, relation, target: 'version', operand: condition.version };
 }
 
 function operationOf(step: Step): TransactionOperation {

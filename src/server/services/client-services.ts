@@ -35,6 +35,7 @@ export interface RunningReplica {
   status(): ReplicaStatus;
   /** Ends requests in flight, then releases the address. */
   close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** Time for requests in flight to end when the server closes. */
@@ -55,6 +56,7 @@ export const runningReplica = (
   },
   status: () => replica.status(),
   close,
+  [Symbol.asyncDispose]: close,
 });
 
 /** Logs requests that cannot be decoded and handlers that fail. */

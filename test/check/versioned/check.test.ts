@@ -52,7 +52,7 @@ const correct: StoreHistory = {
     {
       ...{ client: 'a', calledAt: 60 },
       query: { keys: 'x', limit: 0, revision: 3, keysOnly: false },
-      answer: { at: 65, reply: { entries: [one], hasMore: false, revision: 6 } },
+      answer: { at: 65, reply: { entries: [one], hasMore: false, count: 1, revision: 6 } },
     },
   ],
   watches: [
