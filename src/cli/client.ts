@@ -118,6 +118,7 @@ function causeText(error: ClerkError, call: FailedCall, endpoints: readonly Endp
     case 'session-ended':
       return `${call.command} lost its session`;
     case 'timed-out':
+      if (error.reason === 'OUTCOME_UNKNOWN') return `etcd did not confirm the ${call.command}`;
       return `${call.command} timed out after ${formatDuration(call.timeoutMs)} (${failuresText(endpoints, call)})`;
   }
 }

@@ -6,9 +6,22 @@ import type { ReplicaConnection } from './endpoint-selector.js';
 import type { StoreConnection } from './store.js';
 
 /** Sent without a cluster id, so that a replica refuses it and names its cluster. */
-const probe: Request = { kind: 'operation', operation: { kind: 'get', key: '' }, session: undefined };
+export const probe: Request = { kind: 'operation', operation: { kind: 'get', key: '' }, session: undefined };
 /** Time between two probes of an endpoint that does not answer. */
 const probeIntervalMs = 1000;
+
+/** Lists the fields, because the options can be a large object, and each operation needs a copy. */
+const forCluster = (clusterId: string, options: CallOptions): CallOptions => ({
+  clusterId,
+  timeoutMs: options.timeoutMs,
+  longestTimeoutMs: options.longestTimeoutMs,
+  signal: options.signal,
+  onLeader: options.onLeader,
+  onHeld: options.onHeld,
+  isFailover: options.isFailover,
+  mayHaveExecuted: options.mayHaveExecuted,
+  ...(options.requestId !== undefined && { requestId: options.requestId }),
+});
 
 /**
  * Restricts a clerk to the cluster of the first replica that answers, because its endpoints may belong to two clusters by
@@ -75,11 +88,8 @@ export class ClusterBinding {
     options: CallOptions,
   ): Promise<Received> {
     const cluster = this.#cluster;
-    const { timeoutMs, signal, onLeader, onHeld, requestId } = options;
-    const restricted: CallOptions = {
-      ...{ timeoutMs, signal, onLeader, onHeld, clusterId: cluster.id },
-      ...(requestId !== undefined && { requestId }),
-    };
+    const { timeoutMs } = options;
+    const restricted = forCluster(cluster.id, options);
     return call(request, restricted).catch((error: unknown) => {
       if (!(error instanceof CallError) || error.clusterId === undefined) throw error;
       if (error.clusterId === cluster.id) throw error;

@@ -1,10 +1,9 @@
-import { KVServiceService as definition } from '../../gen/synod/kv/v1/kv.js';
+import type { Client } from '@grpc/grpc-js';
+import { HealthService } from '../../gen/grpc/health/v1/health.js';
 import { ViewServiceService as viewDefinition } from '../../gen/synod/view/v1/view.js';
-import { clientId, type Request, type Result } from '../state/operation.js';
 import { backgroundClock, realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { formatAddress, parseAddress } from '../rpc/address.js';
-import type { CallOptions } from '../rpc/call.js';
 import { openQuietChannel, streamTo, unaryCall } from '../rpc/channel.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { Listeners } from '../runtime/events.js';
@@ -13,14 +12,17 @@ import { parseTraceparent, sendTraceparent } from '../rpc/traceparent.js';
 import { withoutScheme, type ClerkOptions } from './clerk-options.js';
 import { ClusterBinding } from './cluster-binding.js';
 import type { EndpointSelector, ReplicaConnection, ViewServiceConnection } from './endpoint-selector.js';
+import { Dispatcher } from './dispatcher.js';
+import { etcdServer, isConnected, requireLeader } from './etcd-service.js';
+import { ProductSwitch, type EtcdServer, type SynodServer } from './product-switch.js';
 import { Pipeline } from './pipeline.js';
 import { pipelineMethod } from './pipeline-service.js';
 import { MemberFollower } from './member-follower.js';
 import { PrimarySelector } from './primary-selector.js';
 import { RoundRobinSelector } from './round-robin-selector.js';
 import { locateOver } from './shard-service.js';
-import { memberListCall, storeConnection } from './store-service.js';
-import { WatchChannel } from './watch-service.js';
+import { memberListCall, storeOver, transportOver } from './store-service.js';
+import { executeOver } from './unary-service.js';
 
 type ConnectionOptions = ClientCredentials &
   Pick<ClerkOptions, 'traceparent'> & {
@@ -88,48 +90,53 @@ function connectToViewService(endpoint: string, { tls }: ClientCredentials): Vie
 
 function connectToReplica(
   endpoint: string,
-  { traceparent, isIndirect = false, ...credentials }: ConnectionOptions,
+  options: ConnectionOptions,
   onMembers: (hash: number) => void,
 ): ReplicaConnection {
-  const address = parseAddress(withoutScheme(endpoint, credentials));
-  const interceptors = traceparent && [sendTraceparent(traceparent)];
-  const channel = openClientChannel(address, credentials, interceptors);
-  const forWatches = new WatchChannel(channel, () =>
-    openClientChannel(address, credentials, interceptors, openQuietChannel),
-  );
-  const openSession = unaryCall(channel, definition.openSession);
-  const closeSession = unaryCall(channel, definition.closeSession);
-  const newPipeline = () =>
-    new Pipeline(
-      (clusterId) => streamTo(channel, pipelineMethod, clusterId, !isIndirect),
-      realClock,
-      onMembers,
+  const address = parseAddress(withoutScheme(endpoint, options));
+  const interceptors = options.traceparent ? [sendTraceparent(options.traceparent)] : [];
+  const channel = openClientChannel(address, options, interceptors);
+  // Frequent pings reveal a dead replica within a second, but etcd closes the connection of a client that sends them.
+  const openEtcd = (): EtcdServer =>
+    etcdServer(
+      openClientChannel(address, options, [...interceptors, requireLeader], openQuietChannel),
+      options.user !== undefined,
     );
-  const shared = newPipeline();
-  // A stream has one traceparent, so a sampled operation gets a stream of its own.
-  const pipeline = () => (parseTraceparent(traceparent?.())?.isSampled ? newPipeline() : shared);
-  const execute = (request: Request, options: CallOptions): Promise<Result> => {
-    switch (request.kind) {
-      case 'operation':
-        return pipeline().execute(request.operation, request.session, options);
-      case 'open-session':
-        return openSession({}, options).then((opened) => ({
-          kind: 'session-opened',
-          clientId: clientId(opened.clientId),
-        }));
-      case 'close-session':
-        return closeSession({ clientId: request.clientId }, options).then(() => ({ kind: 'session-closed' }));
-    }
-  };
+  const { execute, store, listMembers, close } = new ProductSwitch(
+    synodServer(channel, options, onMembers),
+    openEtcd,
+    realClock,
+  );
+  const locate = locateOver(transportOver(channel));
+  return { address: formatAddress(address), execute, store, locate, listMembers, close };
+}
+
+function synodServer(
+  channel: Client,
+  { traceparent, isIndirect = false }: ConnectionOptions,
+  onMembers: (hash: number) => void,
+): SynodServer {
+  const transport = transportOver(channel);
+  const unary = executeOver(transport, {
+    unary: (method) => unaryCall(channel, method, { isDirect: !isIndirect, onMembers }),
+  });
+  const pipeline = new Pipeline(
+    (clusterId) => streamTo(channel, pipelineMethod, clusterId, !isIndirect),
+    realClock,
+    onMembers,
+  );
+  const dispatcher = new Dispatcher(unary, pipeline, realClock);
+  const check = transport.unary(HealthService.check);
   return {
-    address: formatAddress(address),
-    execute,
-    store: storeConnection(channel, forWatches),
-    locate: locateOver({ unary: (method) => unaryCall(channel, method) }),
-    listMembers: memberListCall(channel),
-    close: () => {
-      forWatches.close();
-      channel.close();
-    },
+    // A stream has one traceparent, so a sampled operation needs a call of its own.
+    execute: (request, options) =>
+      parseTraceparent(traceparent?.())?.isSampled
+        ? unary(request, options)
+        : dispatcher.execute(request, options),
+    store: storeOver(transport),
+    listMembers: memberListCall(transport),
+    checkHealth: (_request, options) => check({ service: 'synod.kv.v1.KVService' }, options),
+    isConnected: () => isConnected(channel),
+    close: () => channel.close(),
   };
 }

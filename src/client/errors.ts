@@ -6,7 +6,7 @@ export type ClerkErrorKind =
   | 'invalid'
   /** The store refused the request; see `reason`. */
   | 'refused'
-  /** The deadline of the call passed. */
+  /** The deadline of the call passed. With the reason `OUTCOME_UNKNOWN`: etcd did not confirm a write, which cannot be retried. */
   | 'timed-out'
   /** The caller's signal aborted, or the clerk was closed. */
   | 'aborted'

@@ -4,6 +4,7 @@ import type { OperationFrame, TaggedOperation } from '../state/pipeline-frame.js
 
 export interface UnsentOperation {
   readonly tag: number;
+  readonly timeoutMs?: number;
   readonly operation: Operation;
   readonly session: Session | undefined;
 }
@@ -50,7 +51,7 @@ export function framesOf(unsent: readonly UnsentOperation[]): OperationFrame[] {
     hasWrite = false;
     bytes = 0;
   };
-  for (const { tag, operation, session } of unsent) {
+  for (const { tag, timeoutMs = 0, operation, session } of unsent) {
     const size = maximumBytes(operation);
     const isWrite = operation.kind !== 'get';
     if (
@@ -65,7 +66,7 @@ export function framesOf(unsent: readonly UnsentOperation[]): OperationFrame[] {
       if (writer === undefined || (session?.acknowledgedThrough ?? 0) > writer.acknowledgedThrough)
         writer = session;
     }
-    operations.push({ tag, sequence: session?.sequence ?? 0, operation });
+    operations.push({ tag, sequence: session?.sequence ?? 0, timeoutMs, operation });
     bytes += size;
   }
   complete();

@@ -30,6 +30,11 @@ export class Pipeline {
     this.#onMembers = onMembers;
   }
 
+  /** Whether a caller waits for an operation. */
+  get isBusy(): boolean {
+    return this.#stream?.isOpen === true;
+  }
+
   /** Rejects with `CallError`. */
   execute(operation: Operation, session: Session | undefined, options: CallOptions): Promise<Result> {
     return new Promise((resolve, reject) => {
@@ -52,6 +57,8 @@ export class Pipeline {
 /** An operation without an outcome. */
 class PendingOperation {
   tag = 0;
+  /** The time that is left when it is sent. */
+  timeoutMs = 0;
   isAbandoned = false;
   /** The listener on its own signal; undefined if the stream listens for it. */
   cancel: (() => void) | undefined;
@@ -167,6 +174,8 @@ class OperationStream {
     const unsent = this.#unsent;
     this.#unsent = [];
     for (const operation of unsent) if (operation.isAbandoned) this.#release(operation);
+    const nowMs = this.#clock.now();
+    for (const operation of unsent) operation.timeoutMs = timeoutOnWire(operation.deadlineMs - nowMs);
     const groups = groupBySession(unsent.filter(({ isAbandoned }) => !isAbandoned));
     for (const frame of groups.flatMap(framesOf)) this.#stream.send(frame);
   }
@@ -226,6 +235,10 @@ class OperationStream {
     this.#signal?.removeEventListener('abort', this.#cancelAll);
   }
 }
+
+/** 0 means no limit. */
+const timeoutOnWire = (leftMs: number): number =>
+  leftMs < Number.MAX_SAFE_INTEGER ? Math.max(1, Math.ceil(leftMs)) : 0;
 
 const cancelled = (): CallError => failure('CANCELLED', 'the call was cancelled');
 const timedOut = ({ options }: PendingOperation): CallError =>

@@ -5,7 +5,13 @@ import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import type { EndpointCursor, EndpointSelector, ReplicaConnection } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';
-import { retryDecision, type Executed, type FinalFailure, type RetryableFailure } from './retry-policy.js';
+import {
+  canFollowExecution,
+  retryDecision,
+  type Executed,
+  type FinalFailure,
+  type RetryableFailure,
+} from './retry-policy.js';
 
 export interface CallLimits {
   /** Milliseconds for the whole call, including all retries. Default: that of the clerk. Infinity: no limit. */
@@ -26,6 +32,8 @@ export interface RetryLoopOptions extends Pick<CallOptions, 'onHeld'> {
 
 /** Longest timeout of an attempt, as a multiple of the configured one. */
 const longestAttempt = 8;
+/** By default, etcd gives up on a write after 7 s. */
+const etcdTimeoutMs = 8000;
 
 /**
  * Timeout of the next attempt, shared by all calls of a clerk. It doubles after an attempt without an answer: if an overloaded
@@ -41,6 +49,11 @@ class AttemptTimeout {
 
   get ms(): number {
     return this.#multiple * this.shortestMs;
+  }
+
+  /** Short attempts speed up a failover, and must not turn the slow writes of etcd into unknown outcomes. */
+  get longestMs(): number {
+    return Math.max(etcdTimeoutMs, longestAttempt * this.shortestMs);
   }
 
   /** Many calls can have the same timeout, which doubles once. */
@@ -64,6 +77,9 @@ class Call<Reply> implements CallOptions {
   address = '';
   sentMs = 0;
   timeoutMs = 0;
+  longestTimeoutMs = 0;
+  isFailover = false;
+  mayHaveExecuted = false;
   leader: string | undefined;
   readonly onLeader = (address: string): void => {
     this.leader = address;
@@ -128,7 +144,10 @@ export class RetryLoop {
   #attempt<Reply>(call: Call<Reply>, connection: ReplicaConnection): Promise<Reply> {
     call.address = connection.address;
     call.sentMs = this.#options.clock.now();
-    call.timeoutMs = Math.max(1, Math.min(this.#attemptTimeout.ms, call.deadlineMs - call.sentMs));
+    const leftMs = call.deadlineMs - call.sentMs;
+    call.timeoutMs = Math.max(1, Math.min(this.#attemptTimeout.ms, leftMs));
+    call.longestTimeoutMs = Math.max(1, Math.min(this.#attemptTimeout.longestMs, leftMs));
+    call.mayHaveExecuted = call.executed === 'unknown';
     return call.attempt(connection, call);
   }
 
@@ -158,6 +177,7 @@ export class RetryLoop {
       // Reported before the limits are checked, so that the next call does not start at the failed replica.
       const wait = cursor.onFailure(decision);
       call.executed = worse(call.executed, decision);
+      call.isFailover = decision.kind !== 'wait';
       if (isAborted(signal)) throw this.incompleteCallError('aborted', call.executed);
       if (clock.now() >= deadlineMs) throw this.incompleteCallError('timed-out', call.executed);
       const waitMs = wait instanceof Promise ? await this.#inTime(wait, call) : wait;
@@ -210,15 +230,24 @@ export class RetryLoop {
     error: CallError,
     { executed, signal }: Call<unknown>,
   ): ClerkError | typeof sessionExpired {
+    const { reason, message } = error;
+    if (reason === 'OUTCOME_UNKNOWN') {
+      const kind = isAborted(signal) ? 'aborted' : 'timed-out';
+      const failures = this.#options.selector.failures.all;
+      return new ClerkError({ kind, message, outcome: 'unknown', reason, failures });
+    }
     if (isAborted(signal)) return this.incompleteCallError('aborted', executed);
     if (decision.kind === 'session-expired') {
       return executed === 'no' ? sessionExpired : this.incompleteCallError('session-ended', 'unknown');
     }
     return new ClerkError({
       kind: 'refused',
-      message: error.message,
-      outcome: executed === 'no' || decision.kind === 'recorded' ? 'not-executed' : 'unknown',
-      reason: error.reason,
+      message,
+      outcome:
+        (executed === 'no' && !canFollowExecution(error)) || decision.kind === 'recorded'
+          ? 'not-executed'
+          : 'unknown',
+      reason,
       failures: this.#options.selector.failures.all,
     });
   }

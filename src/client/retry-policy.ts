@@ -43,6 +43,7 @@ export function retryDecision({ code, reason, retryAfterMs, leader }: CallError)
         : { kind: 'other-replica', address: leader, executed };
     }
     case 'DEADLINE_EXCEEDED':
+      return { kind: 'next-replica', executed: reason === 'NOT_PROPOSED' ? 'no' : 'unknown' };
     case 'CANCELLED':
     case 'INTERNAL':
       return { kind: 'next-replica', executed: 'unknown' };
@@ -57,6 +58,11 @@ export function retryDecision({ code, reason, retryAfterMs, leader }: CallError)
       return { kind: 'final' };
   }
 }
+
+/** Whether the request may have run despite a final error: its response was too large, or it took etcd over its quota. */
+export const canFollowExecution = ({ code, reason, message }: CallError): boolean =>
+  (code === 'UNKNOWN' && reason === 'QUOTA_EXCEEDED') ||
+  message.startsWith('Received message larger than max');
 
 const firstBackoffMs = 20;
 const backoffLimitMs = 200;

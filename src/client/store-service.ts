@@ -4,6 +4,8 @@ import {
   KVService as keyValues,
   LeaseService as leases,
   WatchService as watches,
+  type WatchRequest,
+  type WatchResponse,
 } from '../../gen/etcdserverpb/rpc.js';
 import type { Call, CallOptions } from '../rpc/call.js';
 import { CallError } from '../rpc/call-error.js';
@@ -20,7 +22,6 @@ import {
   transactionToWire,
   watchToWire,
 } from './store-wire.js';
-import type { WatchChannel } from './watch-service.js';
 
 /** Header of clients of etcd: a replica ends the stream if it has no leader, and would therefore be silent. */
 const requiresLeader = new Metadata();
@@ -37,24 +38,28 @@ export interface StoreTransport {
   ): AsyncIterable<Response>;
 }
 
-/** The versioned store of the replica at the other end of a channel. */
-export const storeConnection = (channel: Client, forWatches?: WatchChannel): StoreConnection =>
-  storeOver({
-    unary: (method) => unaryCall(channel, method),
-    async *stream(method, request, { signal, timeoutMs }) {
-      const chosen = forWatches && method.path === watches.watch.path ? await forWatches.get() : channel;
-      yield* duplexCall(chosen, method, [request], requiresLeader, signal, timeoutMs);
-    },
-  });
+export const transportOver = (channel: Client): StoreTransport => ({
+  unary: (method) => unaryCall(channel, method),
+  stream: (method, request, { signal, timeoutMs }) =>
+    duplexCall(channel, method, [request], requiresLeader, signal, timeoutMs),
+});
+
+export type OpenWatch = (
+  request: WatchRequest,
+  signal: CallOptions['signal'],
+) => AsyncIterable<WatchResponse>;
 
 /** The versioned store of a replica, through its etcd API. */
-export function storeOver(transport: StoreTransport): StoreConnection {
+export function storeOver(
+  transport: StoreTransport,
+  openWatch: OpenWatch = (request, signal) => transport.stream(watches.watch, request, { signal }),
+): StoreConnection {
   const call = <Request, Reply>(method: MethodDefinition<Request, Reply>) => transport.unary(method);
   const [range, txn] = [call(keyValues.range), call(keyValues.txn)];
   const [grant, revoke] = [call(leases.leaseGrant), call(leases.leaseRevoke)];
   const [timeToLive, list] = [call(leases.leaseTimeToLive), call(leases.leaseLeases)];
   const watch: StoreConnection['watch'] = async function* (request, { signal, onOpen }) {
-    for await (const response of transport.stream(watches.watch, watchToWire(request), { signal })) {
+    for await (const response of openWatch(watchToWire(request), signal)) {
       const changes = changesFromWire(response);
       if (changes === undefined) await onOpen?.(positionFromWire(response.header));
       else yield changes;
@@ -88,8 +93,8 @@ async function renewLease(transport: StoreTransport, id: string, options: CallOp
 }
 
 /** Asks a replica for the addresses of all members; see `ReplicaConnection.listMembers`. */
-export function memberListCall(channel: Client): Call<void, readonly (string | undefined)[]> {
-  const memberList = unaryCall(channel, clusters.memberList);
+export function memberListCall(transport: StoreTransport): Call<void, readonly (string | undefined)[]> {
+  const memberList = transport.unary(clusters.memberList);
   return async (_request, options) => {
     const { members } = await memberList({ linearizable: true }, options);
     return members.map(({ clientURLs: [url] }) => url?.replace(/^https?:\/\//, ''));

@@ -57,7 +57,7 @@ export class RequestQueue {
   /** The memory of long requests, whether they wait here, for the log, for a leader or for another group. */
   readonly longRequests: MemoryShares;
   readonly #lists: Lane;
-  readonly #clock: Clock;
+  readonly clock: Clock;
 
   constructor(options: RequestQueueOptions) {
     const { clock, spareHeapBytes = Infinity, hasLeader, leader = () => undefined } = options;
@@ -65,7 +65,7 @@ export class RequestQueue {
     // Without a leader, the places can be taken for seconds by writes that wait for their outcome.
     const expire = (): Error | undefined => (hasLeader?.() === false ? noLeader : undefined);
     const shared = { clock, memory, reserveCost, expire };
-    this.#clock = clock;
+    this.clock = clock;
     this.writes = new Lane({ ...shared, capacity: new Window(leastWritesCost, leader), pushesBack: true });
     this.reads = new Lane({ ...shared, capacity: new Window(leastReadsCost, leader) });
     this.renewals = new Lane({
@@ -81,7 +81,7 @@ export class RequestQueue {
   }
 
   listTurn(origin: Origin): ListTurn {
-    return new ListTurn(this.#lists, this.#clock, origin);
+    return new ListTurn(this.#lists, this.clock, origin);
   }
 
   /** The clients whose requests wait now. */

@@ -67,6 +67,8 @@ export interface CallErrorDetails {
   readonly leader?: string;
   /** Trailer `synod-cluster-bin`: the cluster of a replica that refused a request for another one. */
   readonly clusterId?: string;
+  /** Trailer `synod-held-prefix-bin`: the prefix whose write rate has rejected the call, as a binary string. */
+  readonly heldPrefix?: string;
 }
 
 /** The error of a failed call, in servers and in clients. */
@@ -76,6 +78,7 @@ export class CallError extends RequestFailure {
   readonly retryAfterMs: number | undefined;
   readonly leader: string | undefined;
   readonly clusterId: string | undefined;
+  readonly heldPrefix: string | undefined;
 
   constructor(details: CallErrorDetails) {
     super(details.message);
@@ -85,6 +88,7 @@ export class CallError extends RequestFailure {
     this.retryAfterMs = details.retryAfterMs;
     this.leader = details.leader;
     this.clusterId = details.clusterId;
+    this.heldPrefix = details.heldPrefix;
   }
 }
 

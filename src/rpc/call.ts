@@ -12,6 +12,12 @@ export interface CallOptions {
   readonly clusterId?: string;
   /** Names a write, so that copies of the call do not run. */
   readonly requestId?: string;
+  /** Whether the previous attempt has failed, other than by a request to slow down. */
+  readonly isFailover?: boolean | undefined;
+  /** Whether the outcome of an earlier attempt is unknown. */
+  readonly mayHaveExecuted?: boolean | undefined;
+  /** Replaces `timeoutMs` for a write that cannot be sent again after a timeout. */
+  readonly longestTimeoutMs?: number | undefined;
 }
 
 /** A unary remote method. Rejects with `CallError`. */

@@ -17,7 +17,7 @@ import type { CancelSignal } from '../runtime/cancellation.js';
 import { connectionLimits, CredentialsWithinLimits, type OnSocket } from './connect.js';
 import type { DirectChannel } from './direct/channel.js';
 import { channelTarget } from './host-resolver.js';
-import { clusterMetadata, fromServiceError, leaderOf } from './status.js';
+import { clusterMetadata, fromServiceError, heldPrefixOf, leaderOf, membersOf } from './status.js';
 import { directKey, requestIdKey } from './metadata.js';
 
 /** The header `grpc-timeout` has at most eight digits, and its largest unit is the hour. */
@@ -96,14 +96,28 @@ export const openQuietChannel = (
     interceptors: [...interceptors],
   });
 
+function routingMetadata(clusterId: string | undefined, isDirect: boolean): Metadata {
+  const metadata = clusterMetadata(clusterId);
+  if (isDirect) metadata.set(directKey, 'true');
+  return metadata;
+}
+
+interface UnaryOptions {
+  /** See `directKey`. */
+  readonly isDirect?: boolean;
+  /** Receives the hash of the members' addresses after each call that has `onLeader`. */
+  readonly onMembers?: (hash: number) => void;
+}
+
 export function unaryCall<Request, Reply>(
   channel: Client,
   method: Pick<MethodDefinition<Request, Reply>, 'path' | 'requestSerialize' | 'responseDeserialize'>,
+  { isDirect = false, onMembers }: UnaryOptions = {},
 ): Call<Request, Reply> {
   /** Shared by consecutive calls for one cluster. */
-  let metadata = new Metadata();
+  let metadata = routingMetadata(undefined, isDirect);
   let metadataFor: string | undefined;
-  return (request, { timeoutMs, signal, clusterId, requestId, onLeader }) =>
+  return (request, { timeoutMs, signal, clusterId, requestId, onLeader, onHeld }) =>
     new Promise((resolve, reject) => {
       if (signal?.aborted) {
         reject(
@@ -117,7 +131,8 @@ export function unaryCall<Request, Reply>(
         if (error !== null) reject(fromServiceError(error));
         else if (reply !== undefined) resolve(reply);
       };
-      if (clusterId !== metadataFor) [metadata, metadataFor] = [clusterMetadata(clusterId), clusterId];
+      if (clusterId !== metadataFor)
+        [metadata, metadataFor] = [routingMetadata(clusterId, isDirect), clusterId];
       const call = channel.makeUnaryRequest(
         method.path,
         method.requestSerialize,
@@ -132,6 +147,9 @@ export function unaryCall<Request, Reply>(
       call.on('status', ({ metadata }: StatusObject) => {
         const leader = leaderOf(metadata);
         if (leader !== undefined) onLeader(leader);
+        onMembers?.(membersOf(metadata));
+        const heldPrefix = heldPrefixOf(metadata);
+        if (heldPrefix !== undefined) onHeld?.(heldPrefix);
       });
     });
 }
@@ -201,8 +219,7 @@ export function streamTo<Sent, Received>(
 ): OpenDuplex<Sent, Received> {
   return ({ onMessage, onEnd }) => {
     const { path, requestSerialize, responseDeserialize } = method;
-    const metadata = clusterMetadata(clusterId);
-    if (isDirect) metadata.set(directKey, 'true');
+    const metadata = routingMetadata(clusterId, isDirect);
     const stream = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
     let isOpen = true;
     const close = (error: Error | undefined) => {

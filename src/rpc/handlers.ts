@@ -11,7 +11,7 @@ import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
 import { clientCancelled, toCallError, type CallError } from './call-error.js';
 import { checkedDecoder, MalformedRequest } from './decoding.js';
 import type { Server } from './server.js';
-import { leaderTrailers, toCallStatus } from './status.js';
+import { routingTrailers, toCallStatus } from './status.js';
 
 /** What a server uses of a generated method. */
 export type ServedMethod<Request, Reply> = Pick<
@@ -34,6 +34,8 @@ export interface HandlerHooks {
   readonly toEncodingError?: ((error: unknown) => unknown) | undefined;
   /** The address of the leader if that is another replica. Sent with each reply of a unary method. */
   readonly leader?: (() => string | undefined) | undefined;
+  /** The hash of the members' addresses, which is sent wherever `leader` is. */
+  readonly members?: () => number;
   /** The largest request. Default: the limit of the server. */
   readonly receiveLimitBytes?: number | undefined;
 }
@@ -93,7 +95,7 @@ export function mountUnary<Reply>(
     const respond = (reply: Reply): void =>
       call.whenTaken(() => {
         try {
-          call.reply(serialize(reply), hooks.leader && leaderTrailers(hooks.leader()));
+          call.reply(serialize(reply), hooks.leader && routingTrailers(hooks.leader(), hooks.members?.()));
         } catch (error) {
           fail(hooks.toEncodingError?.(error) ?? error);
         }

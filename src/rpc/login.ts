@@ -7,7 +7,7 @@ import {
   type Interceptor,
   type StatusObject,
 } from '@grpc/grpc-js';
-import { AuthService } from '../../gen/etcdserverpb/rpc.js';
+import { AuthService, type WatchResponse } from '../../gen/etcdserverpb/rpc.js';
 import { toCallError } from './call-error.js';
 import { unaryCall } from './channel.js';
 import { loginKey } from './metadata.js';
@@ -62,8 +62,16 @@ export function passwordLogin(channel: () => Client, name: string, password: str
         details: ended.details.replace(/^Getting metadata from plugin failed with error: /, ''),
       });
     };
+    // etcd rejects the token of a watch in a response, and keeps the stream open.
+    const onReceiveMessage = (
+      message: Partial<WatchResponse> | null,
+      next: (message: unknown) => void,
+    ): void => {
+      if (needsLogin(message?.cancelReason ?? '')) forget();
+      next(message);
+    };
     return new InterceptingCall(nextCall({ ...options, credentials: withToken }), {
-      start: (metadata, _listener, next) => next(metadata, { onReceiveStatus }),
+      start: (metadata, _listener, next) => next(metadata, { onReceiveMessage, onReceiveStatus }),
     });
   };
 }

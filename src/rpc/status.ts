@@ -67,6 +67,8 @@ const errorInfoType = 'type.googleapis.com/google.rpc.ErrorInfo';
 const detailsKey = 'grpc-status-details-bin';
 const retryKey = 'synod-retry-after-ms';
 const leaderKey = 'synod-leader';
+const membersKey = 'synod-members';
+const heldPrefixKey = 'synod-held-prefix-bin';
 
 const textOf = (metadata: Metadata, key: string): string | undefined => {
   const [value] = metadata.get(key);
@@ -100,20 +102,41 @@ export function toCallStatus(error: CallError): CallStatus {
   if (error.retryAfterMs !== undefined) metadata.push([retryKey, String(error.retryAfterMs)]);
   if (error.leader !== undefined) metadata.push([leaderKey, error.leader]);
   if (error.clusterId !== undefined) metadata.push([clusterKey, Buffer.from(error.clusterId, 'utf8')]);
+  if (error.heldPrefix !== undefined) metadata.push([heldPrefixKey, Buffer.from(error.heldPrefix, 'latin1')]);
   return { code: status[error.code], message: error.message, metadata };
 }
 
-let latestLeader: { readonly address: string; readonly trailers: readonly MetadataEntry[] } | undefined;
+let latest:
+  | {
+      readonly leader: string | undefined;
+      readonly members: number;
+      readonly trailers: readonly MetadataEntry[];
+    }
+  | undefined;
 
 /**
- * The trailers of a reply: the address of the leader, if another replica leads. They are the same object until the leader changes,
- * so that the server encodes them once.
+ * The trailers of a reply: the address of the leader, if another replica leads, and the hash of the members' addresses. They are the
+ * same object until either changes, so that the server encodes them once.
  */
-export function leaderTrailers(leader: string | undefined): readonly MetadataEntry[] | undefined {
-  if (leader === undefined) return undefined;
-  if (latestLeader?.address !== leader) latestLeader = { address: leader, trailers: [[leaderKey, leader]] };
-  return latestLeader.trailers;
+export function routingTrailers(
+  leader: string | undefined,
+  members = 0,
+): readonly MetadataEntry[] | undefined {
+  if (leader === undefined && members === 0) return undefined;
+  if (latest?.members === members && latest.leader === leader) return latest.trailers;
+  const trailers: MetadataEntry[] = [];
+  if (leader !== undefined) trailers.push([leaderKey, leader]);
+  if (members !== 0) trailers.push([membersKey, String(members)]);
+  latest = { leader, members, trailers };
+  return trailers;
 }
+
+/** The hash of the members' addresses in the trailers of a reply; 0 if they have none. */
+export const membersOf = (trailers: Metadata): number => Number(textOf(trailers, membersKey) ?? 0);
+
+/** The prefix whose write rate has rejected a call, as a binary string. */
+export const heldPrefixOf = (trailers: Metadata): string | undefined =>
+  trailers.get(heldPrefixKey)[0]?.toString('latin1');
 
 /** The address of the leader in the trailers of a reply or an error. */
 export const leaderOf = (trailers: Metadata): string | undefined => textOf(trailers, leaderKey);

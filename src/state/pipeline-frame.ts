@@ -15,6 +15,8 @@ export interface TaggedOperation<Content = Operation> {
   readonly tag: number;
   /** Sequence of a write within the session; 0 without a session. */
   readonly sequence: number;
+  /** Time after which the client no longer waits for the result. Default, or 0: no limit. */
+  readonly timeoutMs?: number;
   readonly operation: Content;
 }
 

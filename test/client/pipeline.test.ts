@@ -79,10 +79,10 @@ describe('the pipeline of a clerk', () => {
         clientId: 1,
         acknowledgedThrough: 2,
         operations: [
-          { tag: 1, sequence: 0, operation: get('a') },
-          { tag: 2, sequence: 3, operation: put },
-          { tag: 3, sequence: 0, operation: get('b') },
-          { tag: 4, sequence: 4, operation: put },
+          { tag: 1, sequence: 0, timeoutMs, operation: get('a') },
+          { tag: 2, sequence: 3, timeoutMs, operation: put },
+          { tag: 3, sequence: 0, timeoutMs, operation: get('b') },
+          { tag: 4, sequence: 4, timeoutMs, operation: put },
         ],
       },
     ]);

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { WatchResponse, WatchService } from '../../gen/etcdserverpb/rpc.js';
-import { storeConnection } from '../../src/client/store-service.js';
+import { storeOver, transportOver } from '../../src/client/store-service.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { rejection } from '../support/rejection.js';
 import { serve } from '../support/served.js';
@@ -17,7 +17,7 @@ describe('the connection to a versioned store', () => {
       }),
     );
     const { signal } = new AbortController();
-    const watch = storeConnection(server.channel).watch({ keys: 'k', fromRevision: 1 }, { signal });
+    const watch = storeOver(transportOver(server.channel)).watch({ keys: 'k', fromRevision: 1 }, { signal });
     const next = watch[Symbol.asyncIterator]().next();
     expect(await rejection(next, CallError)).to.include({ code: 'UNAVAILABLE' });
     await server.close();
@@ -39,7 +39,7 @@ describe('the connection to a versioned store', () => {
       })),
     );
     const ending = new AbortController();
-    const watch = storeConnection(server.channel).watch({ keys: 'k', fromRevision: 1 }, ending);
+    const watch = storeOver(transportOver(server.channel)).watch({ keys: 'k', fromRevision: 1 }, ending);
     const next = await watch[Symbol.asyncIterator]().next();
     expect(next).to.deep.equal({ done: false, value: { changes: [], revision: 9 } });
     ending.abort();

@@ -33,7 +33,7 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
 const operationFrame: fc.Arbitrary<OperationFrame> = fc.record({
   clientId: number.map((id) => (id === 0 ? undefined : clientId(id))),
   acknowledgedThrough: number,
-  operations: fc.array(fc.record({ tag: number, sequence: number, operation })),
+  operations: fc.array(fc.record({ tag: number, sequence: number, timeoutMs: number, operation })),
 });
 const results: fc.Arbitrary<Result | CallError> = fc.oneof(
   fc.constantFrom<Result[]>({ kind: 'put' }, { kind: 'append' }),
@@ -60,7 +60,8 @@ const kindOf = (operation: Operation): OperationMessage['kind'] => {
 const messageOf = (frame: OperationFrame): PipelineRequest => ({
   clientId: frame.clientId ?? 0,
   acknowledgedThrough: frame.acknowledgedThrough,
-  operations: frame.operations.map(({ tag, sequence, operation }) => ({
+  operations: frame.operations.map(({ tag, sequence, timeoutMs, operation }) => ({
+    timeoutMs: timeoutMs === 0 ? undefined : timeoutMs,
     tag,
     sequence,
     kind: kindOf(operation),

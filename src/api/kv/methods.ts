@@ -19,6 +19,7 @@ import type { Call } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { textTask, type TaskRunner } from '../call/task.js';
 import { duplex, unary, type Method } from '../method.js';
+import { SharedDeadline } from './deadlines.js';
 import { pipelineMethod } from './pipeline-wire.js';
 import { PipelineServer, releaseResult, type OperationObserver } from './pipeline.js';
 
@@ -65,7 +66,7 @@ const writeOf = (kind: WriteOperation['kind'], { key, value, session }: PutReque
 
 /** The methods of `synod.kv.v1.KVService`. */
 export function keyValueMethods(
-  replica: Pick<ServiceBackend, 'leaderAddress' | 'membersHash'>,
+  replica: Pick<ServiceBackend, 'leaderAddress' | 'membersHash' | 'queue'>,
   tasks: TaskRunner,
   observer?: OperationObserver,
 ): Method[] {
@@ -115,9 +116,15 @@ export function keyValueMethods(
       (send, call) => {
         const onHeld = (prefix: string): void => stream.reportHeld(prefix);
         const paced = { ...call, inflow: call.flow, onHeld };
+        let timed: Call = paced;
+        const within = (deadline: SharedDeadline): Call => {
+          if (timed.deadline !== deadline) timed = { ...paced, signal: deadline.signal, deadline };
+          return timed;
+        };
         const stream = new PipelineServer({
           ...{ send, observer },
-          execute: (request) => execute(tasks, request, paced),
+          execute: (request, deadline) => execute(tasks, request, deadline ? within(deadline) : paced),
+          startDeadline: (timeoutMs) => new SharedDeadline(timeoutMs, call.signal, replica.queue.clock),
           leader: () => replica.leaderAddress,
           members: () => replica.membersHash,
         });

@@ -58,6 +58,7 @@ const fromWire = (frame: PipelineRequest): ReceivedFrame => ({
   operations: frame.operations.map((message) => ({
     tag: message.tag,
     sequence: message.sequence,
+    timeoutMs: message.timeoutMs ?? 0,
     operation: operationFromWire(message),
   })),
 });

@@ -14,6 +14,7 @@ import type {
 import type { KeyValueRequest } from '../../state/codec/wire.js';
 import { CallError, toCallError } from '../../rpc/call-error.js';
 import { invalidArgument } from '../../replica/call-errors.js';
+import { deadlineExceeded, type SharedDeadline } from './deadlines.js';
 
 /** Maximum number of operations in flight on one stream. Each further operation is refused. */
 const streamLimitOperations = 4096;
@@ -38,7 +39,8 @@ export interface OperationObserver {
 
 export interface PipelineServerOptions {
   readonly observer?: OperationObserver | undefined;
-  readonly execute: (request: KeyValueRequest) => Promise<Result>;
+  readonly execute: (request: KeyValueRequest, deadline: SharedDeadline | undefined) => Promise<Result>;
+  readonly startDeadline: (timeoutMs: number) => SharedDeadline;
   readonly send: (frame: ResultFrame) => void;
   /** The address of the leader, if that is another server. */
   readonly leader: () => string | undefined;
@@ -89,6 +91,8 @@ export class PipelineServer {
   readonly #heldPrefixes: string[] = [];
   #ready: TaggedResult[] = [];
   #readyUnits = 0;
+  /** The latest deadline in the frame that is being received. */
+  #deadline: SharedDeadline | undefined;
   #onIdle: () => void = () => undefined;
 
   constructor(options: PipelineServerOptions) {
@@ -98,6 +102,7 @@ export class PipelineServer {
   /** @throws CallError if the frame is too large */
   receive(frame: ReceivedFrame): void {
     checkFrame(frame);
+    this.#deadline = undefined;
     for (const operation of frame.operations) this.#begin(frame, operation);
   }
 
@@ -116,7 +121,10 @@ export class PipelineServer {
     this.#flush();
   }
 
-  #begin(frame: ReceivedFrame, { tag, sequence, operation }: TaggedOperation<ReceivedOperation>): void {
+  #begin(
+    frame: ReceivedFrame,
+    { tag, sequence, timeoutMs = 0, operation }: TaggedOperation<ReceivedOperation>,
+  ): void {
     if (this.#inFlight.has(tag)) {
       this.#refuse(
         tag,
@@ -131,7 +139,9 @@ export class PipelineServer {
       this.#inFlight.add(tag);
       const { kind } = operation;
       const startMs = this.#options.observer?.onStart(kind) ?? 0;
+      const deadline = timeoutMs === 0 ? undefined : this.#joinDeadline(timeoutMs);
       const end = (outcome: Result | Error) => {
+        deadline?.remove();
         this.#options.observer?.onEnd(kind, outcome, startMs);
         this.#inFlight.delete(tag);
         this.#answer(tag, outcome);
@@ -143,9 +153,18 @@ export class PipelineServer {
           'fields' in operation
             ? { kind: 'write', write: operation, session }
             : { kind: 'operation', operation, session },
+          deadline,
         )
-        .then(end, (error: unknown) => end(toCallError(error)));
+        .then(end, (error: unknown) =>
+          end(deadline?.hasExpired === true ? deadlineExceeded : toCallError(error)),
+        );
     }
+  }
+
+  #joinDeadline(timeoutMs: number): SharedDeadline {
+    if (this.#deadline?.timeoutMs !== timeoutMs) this.#deadline = this.#options.startDeadline(timeoutMs);
+    this.#deadline.add();
+    return this.#deadline;
   }
 
   #refuse(tag: number, operation: ReceivedOperation, error: CallError): void {

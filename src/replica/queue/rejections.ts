@@ -18,6 +18,7 @@ export const rateExceeded = (prefix: string): CallError =>
     reason: 'QUEUE_FULL',
     message: `${rateText} for ${describePrefix(prefix)}; this attempt was not executed`,
     retryAfterMs: lateMs,
+    heldPrefix: prefix,
   });
 
 /** It reads the text, because the error can come from another group, and released clients know no reason for it. */

@@ -111,6 +111,7 @@ export async function serveClientServices(
     ...handlerHooks(logger),
     access,
     leader: () => replica.leaderAddress,
+    members: () => replica.membersHash,
     interceptFor: tracing?.interceptFor,
   });
   const { status, page } = statusAndPage({ ...pageSetting, server, replica, access, table, calls });

@@ -44,12 +44,13 @@ export class ApiTransport {
   remote<Request, Response>(
     name: string,
     handle: (request: Request, context: MethodContext) => Promise<Response>,
+    fixed: Headers = {},
   ): Call<Request, Response> {
     const call = remoteCall<{ readonly request: Request; readonly headers: Headers }, Response>({
       ...{ ...this.ends, name, mayDuplicate: false },
       handle: ({ request, headers }, signal) => handle(request, this.#context(headers, signal)),
     });
-    return (request, options) => call({ request, headers: headersOf(options) }, options);
+    return (request, options) => call({ request, headers: { ...headersOf(options), ...fixed } }, options);
   }
 
   /** Returns a function that opens streams. @param isWatch whether the client waits without a timeout, and can be slow */

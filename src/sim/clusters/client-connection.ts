@@ -1,6 +1,7 @@
 import { KVServiceService as keyValues } from '../../../gen/synod/kv/v1/kv.js';
 import type { MethodContext } from '../../api/call/context.js';
 import type { MethodTable } from '../../api/table.js';
+import { Dispatcher } from '../../client/dispatcher.js';
 import type { ReplicaConnection } from '../../client/endpoint-selector.js';
 import { pipelineMethod } from '../../client/pipeline-service.js';
 import { Pipeline } from '../../client/pipeline.js';
@@ -29,15 +30,19 @@ async function execute(table: MethodTable, request: Request, context: MethodCont
   return { kind };
 }
 
-function connection(ends: ClientEnds, prefersEtcd: boolean): ReplicaConnection {
+function connection(ends: ClientEnds, prefersEtcd: boolean, headers = {}): ReplicaConnection {
   const transport = new ApiTransport(ends);
-  const call = transport.remote('execute', async (request: Request, context) => {
-    const { table, replica } = ends.api();
-    const ofEtcd =
-      prefersEtcd && replica.view().isAvailable ? executeWithEtcd(table, request, context) : undefined;
-    const result = await (ofEtcd ?? execute(table, request, context));
-    return { result, leader: replica.leaderAddress };
-  });
+  const call = transport.remote(
+    'execute',
+    async (request: Request, context) => {
+      const { table, replica } = ends.api();
+      const ofEtcd =
+        prefersEtcd && replica.view().isAvailable ? executeWithEtcd(table, request, context) : undefined;
+      const result = await (ofEtcd ?? execute(table, request, context));
+      return { result, leader: replica.leaderAddress };
+    },
+    headers,
+  );
   return {
     address: ends.to,
     execute: async (request, options) => {
@@ -56,7 +61,7 @@ export const clientConnection = (ends: ClientEnds): ReplicaConnection => connect
 /** As `clientConnection`, for a client that puts and gets through the etcd API wherever it is offered. */
 export const etcdClientConnection = (ends: ClientEnds): ReplicaConnection => connection(ends, true);
 
-/** The connection of a clerk, which sends its operations over Pipeline streams. */
+/** The connection of a clerk, which sends concurrent operations over Pipeline streams. */
 export const clerkConnection = (ends: ClientEnds): ReplicaConnection => pipelineConnection(ends, undefined);
 
 /** As `clerkConnection`, for a clerk that finds the groups of its keys by itself. */
@@ -72,11 +77,11 @@ function pipelineConnection(ends: ClientEnds, direct: 'true' | undefined): Repli
     (clusterId) => transport.duplex(pipelineMethod, { ...headersOf({ clusterId }), [directKey]: direct }),
     ends.caller.clock,
   );
+  const forKeys = connection(ends, false, { [directKey]: direct });
+  const dispatcher = new Dispatcher(forKeys.execute, pipeline, ends.caller.clock);
   return {
     ...unary,
     execute: (request, options) =>
-      request.kind === 'operation'
-        ? pipeline.execute(request.operation, request.session, options)
-        : unary.execute(request, options),
+      (request.kind === 'operation' ? dispatcher : unary).execute(request, options),
   };
 }

@@ -20,6 +20,7 @@ const frameTags = tagsOf('synod.kv.v1.PipelineRequest', {
 const operationTags = tagsOf('synod.kv.v1.Operation', {
   tag: 1,
   sequence: 2,
+  timeoutMs: 7,
   get: 3,
   put: 4,
   append: 5,
@@ -44,11 +45,12 @@ export const resultTags = tagsOf('synod.kv.v1.OperationResult', {
 export const encodeOperationFrame = Writer.encoder((writer, frame: OperationFrame) => {
   writer.number(frameTags.clientId, frame.clientId ?? 0);
   writer.number(frameTags.acknowledgedThrough, frame.acknowledgedThrough);
-  for (const { tag, sequence, operation } of frame.operations) {
+  for (const { tag, sequence, timeoutMs = 0, operation } of frame.operations) {
     writer
       .begin(frameTags.operations)
       .number(operationTags.tag, tag)
-      .number(operationTags.sequence, sequence);
+      .number(operationTags.sequence, sequence)
+      .number(operationTags.timeoutMs, timeoutMs);
     writer.begin(operationTags[operation.kind]);
     if (operation.kind === 'get') writer.text(getTags.key, operation.key);
     else writeArguments(writer, operation);
@@ -59,9 +61,10 @@ export const encodeOperationFrame = Writer.encoder((writer, frame: OperationFram
 function readOperation(reader: Reader): TaggedOperation<ReceivedOperation> {
   const tag = reader.number(operationTags.tag);
   const sequence = reader.number(operationTags.sequence);
+  const timeoutMs = reader.number(operationTags.timeoutMs);
   const kind = enterWrite(reader, operationTags);
   const operation = kind === undefined ? reader.message(operationTags.get, readGet) : readWrite(reader, kind);
-  return { tag, sequence, operation };
+  return { tag, sequence, timeoutMs, operation };
 }
 
 /**

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { memberListCall } from '../../../src/client/store-service.js';
+import { memberListCall, transportOver } from '../../../src/client/store-service.js';
 import { startReplica, type RunningReplica } from '../../../src/index.js';
 import { parseAddress } from '../../../src/rpc/address.js';
 import { CallError } from '../../../src/rpc/call-error.js';
@@ -31,7 +31,7 @@ describe('the members of a cluster without a majority', () => {
     ]);
     client.close();
     const channel = openChannel(parseAddress(replica.address));
-    const list = memberListCall(channel);
+    const list = memberListCall(transportOver(channel));
     expect(await rejection(list(undefined, { timeoutMs: 500 }), CallError))
       .to.have.property('code')
       .that.matches(/^(UNAVAILABLE|DEADLINE_EXCEEDED)$/);

@@ -16,7 +16,7 @@ import { startOtlpReceiver, type ReceivedSpan } from './otlp-receiver.js';
 const callerId = '1234567890abcdef';
 const header = (digit: string, flags = '01') => `00-${digit.repeat(32)}-${callerId}-${flags}`;
 const context = new AsyncLocalStorage<string>();
-const pipeline = 'synod.kv.v1.KVService/Pipeline';
+const service = 'synod.kv.v1.KVService';
 
 describe('traces', () => {
   let receiver: Awaited<ReturnType<typeof startOtlpReceiver>>;
@@ -68,9 +68,9 @@ describe('traces', () => {
         clerk.putHash('no', 'parent'),
       ]);
       await context.run(header('e'), () => clerk.delete('secret'));
-      await received(`${pipeline}.Put(queue agree apply)`, 'a');
-      await received(`${pipeline}.Append(queue agree apply)`, 'b');
-      await received(`${pipeline}.Get(read)`, 'c');
+      await received(`${service}/Put(queue agree apply)`, 'a');
+      await received(`${service}/Append(queue agree apply)`, 'b');
+      await received(`${service}/Get(read)`, 'c');
       await received('etcdserverpb.KV/Txn(queue agree apply)', 'e');
       expect(
         receiver.spans.filter(({ bytes }) => /secret|PutHash/.test(bytes.toString('latin1'))),
@@ -93,7 +93,7 @@ describe('traces', () => {
     const address = `127.0.0.1:${(await freePorts(1))[0]}`;
     keep(await startPrimaryBackup({ address, peerListen: '127.0.0.1:0', viewService, tracing: tracing(1) }));
     await clerkOf([address]).put('a', 'b');
-    await received(`${pipeline}.Put(queue agree apply)`);
+    await received(`${service}/Put(queue agree apply)`);
   });
 
   it('are dropped with a warning if the receiver refuses them', async () => {

@@ -114,6 +114,12 @@ export interface Operation {
   tag: number;
   /** Sequence of a write within the session; 0 for a read. */
   sequence: number;
+  /**
+   * Milliseconds from the arrival of the frame; no limit if absent or 0. As with the
+   * deadline of a unary call, the operation then fails with DEADLINE_EXCEEDED, and is
+   * dropped unless it was already proposed.
+   */
+  timeoutMs?: number | undefined;
   kind:
     | { $case: "get"; value: GetOperation }
     | { $case: "put"; value: PutOperation }
@@ -894,7 +900,7 @@ export const PipelineRequest: MessageFns<PipelineRequest> = {
 };
 
 function createBaseOperation(): Operation {
-  return { tag: 0, sequence: 0, kind: undefined };
+  return { tag: 0, sequence: 0, timeoutMs: undefined, kind: undefined };
 }
 
 export const Operation: MessageFns<Operation> = {
@@ -904,6 +910,9 @@ export const Operation: MessageFns<Operation> = {
     }
     if (message.sequence !== 0) {
       writer.uint32(16).uint64(message.sequence);
+    }
+    if (message.timeoutMs !== undefined) {
+      writer.uint32(56).uint64(message.timeoutMs);
     }
     switch (message.kind?.$case) {
       case "get":
@@ -949,6 +958,14 @@ export const Operation: MessageFns<Operation> = {
             }
 
             message.sequence = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.timeoutMs = longToNumber(reader.uint64());
             continue;
           }
           case 3: {

@@ -1,0 +1,109 @@
+import { connectivityState, InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
+import {
+  ClusterService,
+  WatchService,
+  type WatchRequest,
+  type WatchResponse,
+} from '../../gen/etcdserverpb/rpc.js';
+import type { Event } from '../../gen/mvccpb/kv.js';
+import { realClock } from '../nodejs/clock.js';
+import type { CallError } from '../rpc/call-error.js';
+import { needsLogin } from '../rpc/login.js';
+import { errorMessage } from '../runtime/errors.js';
+import { fromEtcdError, notExecuted } from './etcd-errors.js';
+import { EtcdOperations } from './etcd-operations.js';
+import type { EtcdServer } from './product-switch.js';
+import {
+  memberListCall,
+  storeOver,
+  transportOver,
+  type OpenWatch,
+  type StoreTransport,
+} from './store-service.js';
+
+/** A member without a leader then rejects a write, which can be retried, instead of holding it until its outcome is unknown. */
+export const requireLeader: Interceptor = (options, nextCall) =>
+  new InterceptingCall(nextCall(options), {
+    start: (metadata, listener, next) => {
+      // Calls share their metadata.
+      const own = metadata.clone();
+      own.set('hasleader', 'true');
+      next(own, listener);
+    },
+  });
+
+export const isConnected = (channel: Client): boolean =>
+  channel.getChannel().getConnectivityState(false) === connectivityState.READY;
+
+const translating = (
+  transport: StoreTransport,
+  translate: (cause: unknown) => CallError,
+): StoreTransport => ({
+  unary(method) {
+    const call = transport.unary(method);
+    return (request, options) =>
+      call(request, options).catch((cause: unknown) => Promise.reject(translate(cause)));
+  },
+  async *stream(method, request, options) {
+    try {
+      yield* transport.stream(method, request, options);
+    } catch (cause) {
+      throw translate(cause);
+    }
+  },
+});
+
+/** etcd sends up to 1,000 revisions in one response, which can exceed the limit of a message. */
+function inFragments(request: WatchRequest): WatchRequest {
+  const { requestUnion } = request;
+  if (requestUnion?.$case !== 'createRequest') return request;
+  return { requestUnion: { ...requestUnion, value: { ...requestUnion.value, fragment: true } } };
+}
+
+/**
+ * Returns responses that end with a whole revision, and have it in their header. etcd puts its present revision there even while a watch
+ * catches up, so a watch that resumed from it would miss changes.
+ */
+async function* inWholeRevisions(responses: AsyncIterable<WatchResponse>): AsyncGenerator<WatchResponse> {
+  let incomplete: Event[] = [];
+  for await (const response of responses) {
+    const { header, fragment } = response;
+    if (response.events.length === 0) {
+      yield response;
+      continue;
+    }
+    const events = incomplete.concat(response.events);
+    const last = events.at(-1)?.kv?.modRevision;
+    incomplete = fragment ? events.splice(events.findIndex(({ kv }) => kv?.modRevision === last)) : [];
+    const revision = events.at(-1)?.kv?.modRevision;
+    if (revision !== undefined) yield { ...response, events, header: header && { ...header, revision } };
+  }
+}
+
+/** @param logsIn whether the channel gets a new token after one was rejected */
+export function etcdServer(channel: Client, logsIn: boolean): EtcdServer {
+  const transport = translating(transportOver(channel), (cause) => {
+    const message = errorMessage(cause);
+    return logsIn && needsLogin(message) ? notExecuted(message) : fromEtcdError(cause);
+  });
+  const openWatch: OpenWatch = async function* (request, signal) {
+    const responses = transport.stream(WatchService.watch, inFragments(request), { signal });
+    for await (const response of inWholeRevisions(responses)) {
+      if (logsIn && needsLogin(response.cancelReason)) throw notExecuted(response.cancelReason);
+      yield response;
+    }
+  };
+  const { execute, store } = new EtcdOperations(storeOver(transport, openWatch), realClock);
+  const memberList = transport.unary(ClusterService.memberList);
+  return {
+    execute,
+    store,
+    listMembers: memberListCall(transport),
+    clusterId: async (_request, options) => {
+      const { header } = await memberList({ linearizable: false }, options);
+      return `etcd-${(header?.clusterId ?? 0n).toString(16)}`;
+    },
+    isConnected: () => isConnected(channel),
+    close: () => channel.close(),
+  };
+}
