@@ -4,6 +4,26 @@ const engine = 'omnipaxos';
 
 export const stateFileMutants: readonly Mutant[] = [
   {
+    name: 'committed-key-not-in-filter',
+    rule: 'R13: the filter of keys has every key that a commit adds',
+    engine,
+    detectedBy: 'replica/state-file/random',
+    edits: [{ file: 'state/mvcc/disk/key-index.js', find: 'this.#filter.add(key);', replace: ';' }],
+  },
+  {
+    name: 'incomplete-filter-believed',
+    rule: 'R13: the filter of keys excludes none that it has not reached',
+    engine,
+    detectedBy: 'replica/state-file/summarized-keys',
+    edits: [
+      {
+        file: 'state/mvcc/disk/key-filter.js',
+        find: 'key >= this.#nextKey',
+        replace: 'this.#words.length === 0',
+      },
+    ],
+  },
+  {
     name: 'stale-lookup-reused',
     rule: 'R13: a commit ends the reuse of the last lookup',
     engine,

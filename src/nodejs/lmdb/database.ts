@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { crc32 } from 'node:zlib';
 import shortCrc32 from 'crc-32';
 import type * as Lmdb from 'lmdb';
-import { writeBinaryString } from '../../runtime/bytes.js';
+import { readBinaryString, writeBinaryString } from '../../runtime/bytes.js';
 import { errorMessage } from '../../runtime/errors.js';
 
 /** The declarations of the library leave out that this method takes a transaction. */
@@ -29,7 +29,7 @@ export function loadProblem(): string | undefined {
 const keyEncoder = {
   writeKey: (key: unknown, target: Buffer, start: number): number =>
     typeof key === 'string' ? writeBinaryString(target, key, start) : start,
-  readKey: (source: Buffer, start: number, end: number): string => source.toString('latin1', start, end),
+  readKey: readBinaryString,
 };
 
 /** With an encoder, a range passes on the buffer of the library instead of copying each value. */

@@ -50,6 +50,23 @@ async function rowsReadBy(pair: PairedStates, work: () => unknown) {
 }
 
 describe('the index of a state file', () => {
+  it('learns which keys are missing, and finds all others meanwhile', async () => {
+    const pair = await filled(600);
+    const missing = Array.from({ length: 1000 }, (_, at) => `${keyOf(at)} missing`);
+    // The filter takes several commits to fill, and is then outgrown.
+    let keyCount = 600;
+    for (const added of [20, 20, 20, 100, 100, 7000, ...Array.from({ length: 30 }, () => 50)]) {
+      putKeys(pair, keyCount, keyCount + added);
+      keyCount += added;
+      await pair.keeper.commit();
+      const keys = Array.from({ length: keyCount }, (_, at) => keyOf(at));
+      expect(keys.filter((key) => pair.store.get(key) === undefined)).to.deep.equal([]);
+      for (const key of missing) pair.store.get(key);
+    }
+    const rows = await rowsReadBy(pair, () => missing.map((key) => pair.store.get(key)));
+    expect(rows['k'] ?? 0).to.be.below(20);
+  });
+
   it('serves sizes and deletions without a record', async () => {
     const pair = await filled(1000);
     const rows = await rowsReadBy(pair, async () => {

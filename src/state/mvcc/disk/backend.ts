@@ -223,7 +223,8 @@ export class StoreBackend {
    */
   prefetch(key: string, needsValue = true): Promise<void> | undefined {
     const stored = this.#stored;
-    if (stored?.table.isCold !== true || this.#newest.has(key)) return undefined;
+    if (stored?.table.isCold !== true || this.#newest.has(key) || stored.index.excludes(key))
+      return undefined;
     // The read that follows reports any failure.
     return stored.prefetch(key, needsValue).catch(() => undefined);
   }

@@ -86,6 +86,7 @@ export class StoreCommit {
   *encode(): Generator<number> {
     const { batch, content } = this;
     const upkeepLimit = content.chunks.reduce((sum, { changes }) => sum + changes.length, this.upkeepLimit);
+    yield* this.stored.index.extendFilter(content.totals.keyCount, this.upkeepLimit);
     yield* this.#spans?.split(upkeepLimit) ?? [];
     yield* this.#sweep(upkeepLimit);
     for (const erasure of content.purgeable) yield* this.#purge.run(erasure);

@@ -1,6 +1,7 @@
 import { pagesOf, type Table, type TableBatch } from '../../../runtime/table.js';
 import { compareKeys } from '../key-range.js';
 import { hashBytes, isTombstone, type Version } from '../version.js';
+import { KeyFilter } from './key-filter.js';
 import { highest, KeyGroups } from './key-groups.js';
 import { addressOf, after, placeBytes, sections, writePlace, type Place } from './layout.js';
 import type { StoredVersion, VersionSource } from './record.js';
@@ -52,6 +53,8 @@ const entryOf = (key: string, row: Buffer): IndexEntry =>
 /** The keys of a state file in their order. */
 export class KeyIndex {
   readonly #groups: KeyGroups<IndexRow>;
+  /** Says nothing about long keys. */
+  readonly #filter = new KeyFilter();
 
   constructor(private readonly source: VersionSource & { readonly table: Table }) {
     this.#groups = new KeyGroups(source, this.#decodeRow);
@@ -59,8 +62,25 @@ export class KeyIndex {
 
   get(key: string): IndexRow | undefined {
     if (key.length > startBytes) return this.#findLong(key, hashOf(key));
+    if (this.#filter.excludes(key)) return undefined;
     const row = this.source.table.get(sections.keys + key);
+    if (row === undefined) this.#filter.countMiss();
     return row && this.#decode(key, row);
+  }
+
+  /** Whether `get` finds without a read that the key is missing. */
+  excludes(key: string): boolean {
+    return key.length <= startBytes && this.#filter.excludes(key);
+  }
+
+  /** See `KeyFilter.extend`. Must precede the first `put` of a commit. */
+  extendFilter(keyCount: number, limitRows: number): Generator<number> {
+    return this.#filter.extend((first) => this.#rowNames(first), keyCount, limitRows);
+  }
+
+  *#rowNames(first: string): Generator<string> {
+    const end = after(sections.keys);
+    for (const page of pagesOf(this.source, sections.keys + first, end, (name) => name.slice(1))) yield* page;
   }
 
   /** See `Table.seemsToHave`. */
@@ -104,6 +124,7 @@ export class KeyIndex {
   put(batch: TableBatch, version: Version, number: number, isSummarized: boolean): void {
     const { key, modRevision } = version;
     const tail = key.slice(startBytes);
+    if (tail === '') this.#filter.add(key);
     if (isSummarized && tail === '' && !isTombstone(version)) {
       putSummary(batch, sections.keys + key, version, number);
       return;
