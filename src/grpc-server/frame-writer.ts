@@ -1,3 +1,4 @@
+import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import {
   frameFlag,
@@ -11,7 +12,8 @@ import {
 import { emptyTableUpdate } from './hpack.js';
 
 const firstSlabBytes = 4096;
-const maxSlabBytes = 65_536;
+/** A part of a long response has a little more than 64 KiB, and should need one write. */
+const maxSlabBytes = 80 * 1024;
 
 /** No more DATA is passed to a socket that holds this much: the client or the network is slower than the server. */
 const congestionBytes = 262_144;
@@ -115,6 +117,8 @@ export class FrameWriter {
     const mayCongest = this.isCongested || this.socket.writableLength + bytes.length > congestionBytes / 2;
     this.socket.write(bytes, mayCongest ? this.onWritten : undefined);
     if (this.socket.writableLength > congestionBytes) this.isCongested = true;
+    // The kernel usually copies the bytes at once, which frees the buffer. Other streams can pass them on without a copy.
+    if (this.socket.writableLength === 0 && this.socket instanceof Socket) this.rewind();
   }
 
   /** Calls back when the socket has the frames written so far. */
@@ -143,11 +147,15 @@ export class FrameWriter {
     this.onDrain();
   };
 
-  /** The old buffer belongs to the socket. Busy connections get larger ones. */
+  /** Busy connections get larger buffers. */
   private replaceBuffer(length: number): void {
     this.flush();
     const size = Math.min(maxSlabBytes, Math.max(2 * this.buffer.length, length));
-    this.buffer = Buffer.allocUnsafeSlow(size);
+    if (this.reserved > 0 || size > this.buffer.length) this.buffer = Buffer.allocUnsafeSlow(size);
+    this.rewind();
+  }
+
+  private rewind(): void {
     this.flushed = 0;
     this.reserved = 0;
   }
