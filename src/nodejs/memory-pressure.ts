@@ -1,11 +1,12 @@
 /**
  * V8 begins a collection after 64 MiB of new buffers, regardless of the size of the heap. glibc then keeps their memory, separately for
- * each thread, so the peaks of all threads add up. A process that is short of memory therefore collects sooner, and returns what is free.
+ * each thread, so the peaks of all threads add up. A process that is short of memory, or idle, therefore collects sooner, and returns
+ * what is free.
  */
 import type * as Koffi from 'koffi';
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 const statusPath = '/proc/self/status';
@@ -14,6 +15,10 @@ const checkIntervalMs = 50;
 const growthLimitBytes = 24 * 2 ** 20;
 /** Keeps this work within a quarter of the time. */
 const pauseFactor = 3;
+/** The share of the time that the event loop of an idle process works. */
+const idleUtilization = 0.1;
+/** Collecting a larger heap at once would delay heartbeats. */
+const idleHeapLimitBytes = 256 * 2 ** 20;
 
 function collector(): () => void {
   setFlagsFromString('--expose-gc');
@@ -38,6 +43,16 @@ function trimmer(): () => void {
   }
 }
 
+let collect: (() => void) | undefined;
+let trim: (() => void) | undefined;
+
+function freeMemory(): void {
+  collect ??= collector();
+  trim ??= trimmer();
+  collect();
+  trim();
+}
+
 function anonymousBytes(): number | undefined {
   try {
     return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync(statusPath, 'latin1'))?.[1] ?? 0);
@@ -50,20 +65,33 @@ function anonymousBytes(): number | undefined {
 /** Frees what it can whenever the anonymous memory grows beyond the threshold. Does nothing on systems other than Linux. */
 export function freeMemoryAbove(thresholdBytes: number): void {
   if (!existsSync(statusPath)) return;
-  let collect: (() => void) | undefined;
-  let trim: (() => void) | undefined;
   let lowestBytes = 0;
   let nextMs = 0;
+  const stepBytes = Math.min(growthLimitBytes, thresholdBytes / 8);
   setInterval(() => {
     const bytes = anonymousBytes() ?? lowestBytes;
     lowestBytes = Math.min(lowestBytes, bytes);
     const startMs = performance.now();
-    if (bytes < Math.max(thresholdBytes, lowestBytes + growthLimitBytes) || startMs < nextMs) return;
-    collect ??= collector();
-    trim ??= trimmer();
-    collect();
-    trim();
+    if (bytes < Math.max(thresholdBytes, lowestBytes + stepBytes) || startMs < nextMs) return;
+    freeMemory();
     lowestBytes = anonymousBytes() ?? bytes;
     nextMs = performance.now() + pauseFactor * (performance.now() - startMs);
   }, checkIntervalMs).unref();
+}
+
+/** Frees what a load has left behind, after a period with hardly any work. Does nothing on systems other than Linux. */
+export function freeMemoryWhenIdle(periodMs: number): void {
+  if (!existsSync(statusPath)) return;
+  let lowestBytes = anonymousBytes() ?? 0;
+  let before = performance.eventLoopUtilization();
+  setInterval(() => {
+    const isIdle = performance.eventLoopUtilization(before).utilization < idleUtilization;
+    before = performance.eventLoopUtilization();
+    const bytes = anonymousBytes() ?? lowestBytes;
+    lowestBytes = Math.min(lowestBytes, bytes);
+    if (!isIdle || bytes < lowestBytes + growthLimitBytes) return;
+    if (getHeapStatistics().used_heap_size > idleHeapLimitBytes) return;
+    freeMemory();
+    lowestBytes = anonymousBytes() ?? bytes;
+  }, periodMs).unref();
 }

@@ -1,12 +1,19 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { freeMemoryAbove } from './memory-pressure.js';
+import { freeMemoryAbove, freeMemoryWhenIdle } from './memory-pressure.js';
 
 /** Of the usable heap. This makes 70 % of the memory of a container. */
 const pressureFactor = 1.4;
 /** The program and its fixed buffers can take this much, however small the heap is. */
 const leastPressureBytes = 192 * 2 ** 20;
+const idlePeriodMs = 15_000;
+
+/** In a smaller container, the kernel can kill a replica under ordinary writes. */
+export const leastMemoryBytes = 256 * 2 ** 20;
+
+/** The memory of the machine or container. */
+export const memoryLimitBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Infinity);
 
 /** V8 reports its limit with the young generation, which holds no lasting data and can be larger than a small old one. */
 function oldSpaceFlagBytes(): number {
@@ -17,8 +24,9 @@ function oldSpaceFlagBytes(): number {
 
 /** The heap that this process can fill. Half of the machine or container is left to buffers and to the garbage collector. */
 export function usableHeapBytes(): number {
-  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
-  return Math.floor(Math.min(getHeapStatistics().heap_size_limit, oldSpaceFlagBytes(), memoryBytes / 2));
+  return Math.floor(
+    Math.min(getHeapStatistics().heap_size_limit, oldSpaceFlagBytes(), memoryLimitBytes() / 2),
+  );
 }
 
 /** The addresses that `ulimit -v` leaves for mapped files, after a reserve for the heap and for buffers. */
@@ -42,7 +50,9 @@ export function spareAddressBytes(): number {
  */
 export function spaceOutCollections(): void {
   const isSmall = usableHeapBytes() < 2 ** 29;
-  if (isSmall) freeMemoryAbove(Math.max(leastPressureBytes, pressureFactor * usableHeapBytes()));
+  const pressureBytes = Math.max(leastPressureBytes, pressureFactor * usableHeapBytes());
+  if (isSmall) freeMemoryAbove(Math.min(pressureBytes, (pressureFactor * memoryLimitBytes()) / 2));
+  freeMemoryWhenIdle(idlePeriodMs);
   if (!process.execArgv.some((flag) => /^--heap.growing.percent/.test(flag)))
     setFlagsFromString(`--heap-growing-percent=${isSmall ? 100 : 300}`);
 }

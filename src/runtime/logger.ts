@@ -14,6 +14,7 @@ export type LogEvent =
   | 'state-file-unsupported'
   | 'state-scrubbed'
   | 'address-space-low'
+  | 'memory-low'
   | 'files-beside-member'
   | 'files-moved'
   | 'files-not-moved'

@@ -1,10 +1,11 @@
 import { compactByPolicy } from '../api/etcd/auto-compaction.js';
 import { realClock } from '../nodejs/clock.js';
-import { usableHeapBytes } from '../nodejs/memory.js';
+import { leastMemoryBytes, memoryLimitBytes, usableHeapBytes } from '../nodejs/memory.js';
 import { realRandom } from '../nodejs/random.js';
 import type { Replica } from '../replica/replica.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { formatAddress } from '../rpc/address.js';
+import type { Logger } from '../runtime/logger.js';
 import { reachableAddress } from './addresses.js';
 import { Backups } from './backups.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
@@ -58,6 +59,7 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
     await backingUp;
   };
   try {
+    warnOfLowMemory(logger);
     const diskBytes = await checkStateFiles(storage, config.quotaBytes, logger);
     const engine = engineNamed(storage.engine);
     const opened = await engine.openReplica(settingsOf(config, node, { ...storage, diskBytes }), (peer) =>
@@ -146,3 +148,13 @@ const settingsOf = (
   ...(trace && { trace }),
   onFailure,
 });
+
+function warnOfLowMemory(logger: Logger): void {
+  const memoryBytes = memoryLimitBytes();
+  if (memoryBytes >= leastMemoryBytes) return;
+  logger.warn(
+    'memory-low',
+    `a replica needs at least ${leastMemoryBytes / 2 ** 20} MiB of memory, and can be killed with less; raise the limit of its container`,
+    { memoryBytes, neededBytes: leastMemoryBytes },
+  );
+}
