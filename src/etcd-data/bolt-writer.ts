@@ -1,3 +1,4 @@
+import { dataViewOf } from '../runtime/bytes.js';
 import {
   bucketHeadBytes,
   elementBytes,
@@ -7,15 +8,27 @@ import {
   metaChecksum,
   pageHeadBytes,
   pageKinds,
-  type Entry,
 } from './bolt-format.js';
 
 export const pageBytes = 4096;
 const metaPages = 2;
 /** bbolt reads a page with fewer elements, but cannot rebalance a branch that has one. */
 const leastElements = 2;
+/** A page takes further elements, and overflows, while a larger share of it is empty. Two values of 4 KiB would leave a third empty. */
+const emptyShareLimit = 1 / 16;
 
-interface Element extends Entry {
+/** A value that is read only when its page is encoded. The layout of the file needs no more than its length. */
+export interface LazyValue {
+  readonly length: number;
+  copyTo(target: Buffer, offset: number): void;
+}
+
+export interface NewEntry {
+  readonly key: Buffer;
+  readonly value: Uint8Array | LazyValue;
+}
+
+interface Element extends NewEntry {
   /** In a branch. */
   readonly child?: number;
   readonly isBucket?: boolean;
@@ -30,13 +43,19 @@ export interface Page {
 
 const sizeOf = ({ key, value }: Element): number => elementBytes + key.length + value.length;
 
+function endsBefore(next: Element, usedBytes: number): boolean {
+  const spanBytes = Math.ceil(usedBytes / pageBytes) * pageBytes;
+  const emptyBytes = spanBytes - usedBytes;
+  return sizeOf(next) > emptyBytes && emptyBytes <= emptyShareLimit * spanBytes;
+}
+
 /** Fills pages in order. An empty list gets an empty page. */
 function* grouped(elements: Iterable<Element>): Generator<Element[]> {
   let full: Element[] = [];
   let open: Element[] = [];
   let bytes = pageHeadBytes;
   for (const element of elements) {
-    if (open.length >= leastElements && bytes + sizeOf(element) > Math.ceil(bytes / pageBytes) * pageBytes) {
+    if (open.length >= leastElements && endsBefore(element, bytes)) {
       if (full.length > 0) yield full;
       [full, open, bytes] = [open, [], pageHeadBytes];
     }
@@ -69,7 +88,7 @@ function* treePages(elements: Iterable<Element>, firstId: number): Generator<Pag
 }
 
 /** Yields all pages after the meta pages. The last one is the root. @param buckets each with its entries in the order of their keys */
-export function* pagesOf(buckets: Readonly<Record<string, Iterable<Entry>>>): Generator<Page> {
+export function* pagesOf(buckets: Readonly<Record<string, Iterable<NewEntry>>>): Generator<Page> {
   const heads: Element[] = [];
   let nextId = metaPages;
   for (const name of Object.keys(buckets).sort()) {
@@ -82,35 +101,53 @@ export function* pagesOf(buckets: Readonly<Record<string, Iterable<Entry>>>): Ge
   yield* treePages(heads, nextId);
 }
 
-function withHead({ id, span, elements }: Page, kind: number): Buffer {
-  const bytes = Buffer.alloc(span * pageBytes);
-  bytes.writeBigUInt64LE(BigInt(id));
+function writeHead(bytes: Buffer, { id, span, elements }: Page, kind: number): void {
+  bytes.writeUInt32LE(id);
   bytes.writeUInt16LE(kind, 8);
   bytes.writeUInt16LE(elements.length, 10);
   bytes.writeUInt32LE(span - 1, 12);
-  return bytes;
 }
 
-export function encodePage(page: Page): Buffer {
+/** @param bytes must be zeros */
+function writePage(bytes: Buffer, page: Page): void {
   const { elements } = page;
-  const bytes = withHead(page, elements[0]?.child === undefined ? pageKinds.leaf : pageKinds.branch);
+  const view = dataViewOf(bytes);
+  writeHead(bytes, page, elements[0]?.child === undefined ? pageKinds.leaf : pageKinds.branch);
+  let start = pageHeadBytes;
   let position = pageHeadBytes + elements.length * elementBytes;
-  for (const [index, { key, value, child, isBucket = false }] of elements.entries()) {
-    const start = pageHeadBytes + index * elementBytes;
+  for (const { key, value, child, isBucket = false } of elements) {
     const words =
       child === undefined
         ? [Number(isBucket), position - start, key.length, value.length]
-        : [position - start, key.length, child];
-    for (const [place, word] of words.entries()) bytes.writeUInt32LE(word, start + 4 * place);
+        : [position - start, key.length, child, 0];
+    for (const word of words) {
+      view.setUint32(start, word, true);
+      start += 4;
+    }
     bytes.set(key, position);
-    bytes.set(value, position + key.length);
-    position += key.length + value.length;
+    position += key.length;
+    if ('copyTo' in value) value.copyTo(bytes, position);
+    else bytes.set(value, position);
+    position += value.length;
+  }
+}
+
+/** Encodes consecutive pages. */
+export function encodePages(pages: readonly Page[]): Buffer {
+  const bytes = Buffer.alloc(pages.reduce((sum, { span }) => sum + span * pageBytes, 0));
+  let offset = 0;
+  for (const page of pages) {
+    writePage(bytes.subarray(offset), page);
+    offset += page.span * pageBytes;
   }
   return bytes;
 }
 
-/** Where `encodePage` puts the value of each entry, as an offset in the file. */
-export function* valueOffsetsIn({ id, elements }: Page): Generator<readonly [entry: Entry, offset: number]> {
+/** Where `encodePages` puts the value of each entry, as an offset in the file. */
+export function* valueOffsetsIn({
+  id,
+  elements,
+}: Page): Generator<readonly [entry: NewEntry, offset: number]> {
   let offset = id * pageBytes + pageHeadBytes + elements.length * elementBytes;
   for (const element of elements) {
     yield [element, offset + element.key.length];
@@ -121,7 +158,8 @@ export function* valueOffsetsIn({ id, elements }: Page): Generator<readonly [ent
 /** The pages with which the file begins. As in etcd, no free list is stored. */
 export const encodeMetaPages = (root: Page): Buffer[] =>
   Array.from({ length: metaPages }, (_, id) => {
-    const bytes = withHead({ id, span: 1, elements: [] }, pageKinds.meta);
+    const bytes = Buffer.alloc(pageBytes);
+    writeHead(bytes, { id, span: 1, elements: [] }, pageKinds.meta);
     bytes.writeUInt32LE(magic, metaAt.magic);
     bytes.writeUInt32LE(formatVersion, metaAt.version);
     bytes.writeUInt32LE(pageBytes, metaAt.pageBytes);

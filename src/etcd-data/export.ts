@@ -1,23 +1,27 @@
+/**
+ * Encodes a state in etcd's format, as a stream. The file begins with the position of its last page, so a first pass lays out the pages from
+ * the sizes of the entries. The second one copies each value into its page. Both follow the revisions, as the rows of a state file do.
+ */
+
 import { createHash } from 'node:crypto';
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import sortedBTree from 'sorted-btree';
 import { Role, User } from '../../gen/authpb/auth.js';
 import { fromBinaryString } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
-import { tagsOf, Writer } from '../runtime/protobuf.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration } from '../state/administration.js';
 import { byName, type Auth } from '../state/auth/auth.js';
 import type { Lease } from '../state/mvcc/leases.js';
 import { emptyStore, type StoreView } from '../state/mvcc/store.js';
-import { isTombstone, type Version } from '../state/mvcc/version.js';
 import { Sessions } from '../state/sessions.js';
 import { createSnapshot, type StateView } from '../state/snapshot/writer.js';
 import { VersionedTexts } from '../state/versioned-texts.js';
 import type { Entry } from './bolt-format.js';
-import { encodeMetaPages, encodePage, pageBytes, pagesOf, type Page } from './bolt-writer.js';
+import { encodeMetaPages, encodePages, pageBytes, pagesOf, type NewEntry, type Page } from './bolt-writer.js';
 import { keptVersions } from './kept-versions.js';
-import { compactionMarks, ownBucket, permissionToEtcd, revisionKeyBytes } from './messages.js';
+import { keyEntries, revisionKey } from './key-entries.js';
+import { compactionMarks, ownBucket, permissionToEtcd } from './messages.js';
 
 /** Other work runs after each part. */
 const partBytes = 256 * 1024;
@@ -26,43 +30,6 @@ function bigEndian(value: number | string): Buffer {
   const bytes = Buffer.alloc(8);
   bytes.writeBigInt64BE(BigInt(value));
   return bytes;
-}
-
-export function revisionKey(revision: number, index = 0, isDeletion = false): Buffer {
-  const key = Buffer.alloc(revisionKeyBytes + Number(isDeletion), 't');
-  key.writeBigUInt64BE(BigInt(revision));
-  key.write('_', 8);
-  key.writeBigUInt64BE(BigInt(index), 9);
-  return key;
-}
-
-const tags = tagsOf('mvccpb.KeyValue', {
-  key: 1,
-  createRevision: 2,
-  modRevision: 3,
-  version: 4,
-  value: 5,
-  lease: 6,
-});
-
-/** Of a deletion, etcd stores only the key. */
-export const encodeVersion = Writer.encoder((writer, version: Version) => {
-  writer.binaryString(tags.key, version.key);
-  if (isTombstone(version)) return;
-  writer.number(tags.createRevision, version.createRevision).number(tags.modRevision, version.modRevision);
-  writer
-    .number(tags.version, version.version)
-    .binaryString(tags.value, version.value)
-    .optionalNumber(tags.lease, version.lease);
-});
-
-function* keyEntries(versions: Iterable<Version>): Generator<Entry> {
-  let [revision, index] = [0, 0];
-  for (const version of versions) {
-    index = version.modRevision === revision ? index + 1 : 0;
-    revision = version.modRevision;
-    yield { key: revisionKey(revision, index, isTombstone(version)), value: encodeVersion(version) };
-  }
 }
 
 /** Entries are encoded on demand, because their buffers would take several times the memory of the leases. */
@@ -148,7 +115,7 @@ function storeOf({ store, administration }: StateView): StoreView {
  */
 export async function* boltFile(
   state: StateView,
-  keys: () => Iterable<Entry>,
+  keys: (needsValues: boolean) => Iterable<NewEntry>,
   slices: TimeSlices,
   onPage?: (page: Page) => void,
 ): AsyncGenerator<FilePart> {
@@ -161,21 +128,25 @@ export async function* boltFile(
     meta:
       compactRevision === 0 ? [] : compactionMarks.map((mark) => named(mark, revisionKey(compactRevision))),
   };
-  const parts = (): AsyncGenerator<Page[]> =>
-    inParts(pagesOf({ ...small, key: keys(), [ownBucket]: ownEntries(state, store) }), slices);
-  // The file begins with the position of its last page, so a first pass only measures.
+  const pages = (needsValues: boolean): Iterable<Page> =>
+    pagesOf({ ...small, key: keys(needsValues), [ownBucket]: ownEntries(state, store) });
   let root: Page = { id: 0, span: 0, elements: [] };
-  for await (const pages of parts()) for (root of pages) onPage?.(root);
+  for (root of pages(false)) {
+    onPage?.(root);
+    if (slices.isOver(root.span * pageBytes)) await slices.pause();
+  }
   let remainingBytes = (root.id + root.span) * pageBytes;
-  function* divided(pages: readonly Buffer[]): Generator<FilePart> {
-    const joined = Buffer.concat(pages);
+  function* divided(joined: Buffer): Generator<FilePart> {
     for (let start = 0; start < joined.length; start += 2 * partBytes) {
       const bytes = joined.subarray(start, start + 2 * partBytes);
       yield { bytes, remainingBytes: (remainingBytes -= bytes.length) };
     }
   }
-  yield* divided(encodeMetaPages(root));
-  for await (const pages of parts()) yield* divided(pages.map(encodePage));
+  yield* divided(Buffer.concat(encodeMetaPages(root)));
+  for await (const part of inParts(pages(true), slices)) {
+    await store.ahead.takeLoad();
+    yield* divided(encodePages(part));
+  }
 }
 
 /** Encodes a state as the snapshot file of etcd 3.4 and later. */
@@ -195,8 +166,11 @@ export async function* etcdFile(state: StateView, clock: Clock): AsyncGenerator<
 
 async function* hashedFile(state: StateView, clock: Clock): AsyncGenerator<FilePart> {
   const [slices, hash] = [new TimeSlices(clock), createHash('sha256')];
-  const versions = await keptVersions(storeOf(state), slices);
-  for await (const part of boltFile(state, () => keyEntries(versions()), slices)) {
+  const store = storeOf(state);
+  const versions = await keptVersions(store, slices);
+  const keys = (needsValues: boolean): Iterable<NewEntry> =>
+    keyEntries(needsValues ? store.reader.withValues(versions(), store.ahead) : versions());
+  for await (const part of boltFile(state, keys, slices)) {
     hash.update(part.bytes);
     yield part;
   }

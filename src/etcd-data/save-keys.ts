@@ -7,12 +7,12 @@ import { createHash } from 'node:crypto';
 import type { Clock } from '../runtime/clock.js';
 import type { OpenFile } from '../runtime/files.js';
 import { TimeSlices } from '../runtime/time-slices.js';
-import { valueBytesOf } from '../state/mvcc/version.js';
 import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { Entry } from './bolt-format.js';
 import { valueOffsetsIn, type Page } from './bolt-writer.js';
-import { boltFile, encodeVersion, revisionKey } from './export.js';
+import { boltFile } from './export.js';
 import { readable, writeVerified } from './file.js';
+import { encodedBytesOf, encodeVersion, revisionKey } from './key-entries.js';
 import { RevisionOrder } from './revision-order.js';
 import { verifySaved, type EtcdOutput } from './save.js';
 
@@ -83,7 +83,7 @@ export async function saveKeysAsEtcd(
       onActivity?.();
       order.add(version.modRevision, revisions.length);
       revisions.push(version.modRevision);
-      sizes.push(encodeVersion({ ...version, value: '\0'.repeat(valueBytesOf(version)) }).length);
+      sizes.push(encodedBytesOf(version));
     }
   const [state, slices] = [keys.rest(), new TimeSlices(clock)];
   const offsets = new Float64Array(sizes.length);

@@ -299,6 +299,20 @@ export class Writer {
     };
   }
 
+  /** Returns a function that encodes a message at an offset of a buffer, which must have room for it. */
+  static inPlaceEncoder<A>(
+    write: Write<A, void, void>,
+  ): (message: A, target: Buffer, offset: number) => void {
+    return (message, target, offset) => {
+      const writer = takeWriter();
+      write(writer, message);
+      writer.restart(target);
+      writer.#position = offset;
+      write(writer, message);
+      Writer.release(writer);
+    };
+  }
+
   /** Returns a function that computes the encoded size of a message. */
   static sizer<A, B = void, C = void>(write: Write<A, B, C>): (first: A, second: B, third: C) => number {
     return (first, second, third) => {

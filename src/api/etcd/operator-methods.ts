@@ -12,7 +12,9 @@ import { confirmRights } from '../call/permissions.js';
 import { responseStream, unary, type Method } from '../method.js';
 import { ClusterApi, type MemberSettings } from './cluster.js';
 import { alarmAction, MaintenanceApi, type AlarmCaller } from './maintenance.js';
-import { etcdSnapshot } from './snapshot.js';
+import { encodeSnapshotResponse, etcdSnapshot } from './snapshot.js';
+
+const snapshotCodec = { ...maintenanceService.snapshot, responseSerialize: encodeSnapshotResponse };
 
 /** The methods of the etcd API that use no keys. */
 export function operatorMethods(
@@ -44,7 +46,7 @@ export function operatorMethods(
       maintenance.moveLeader(request, signal),
     ),
     unary(maintenanceService.downgrade, localAdmin, (request) => maintenance.downgrade(request)),
-    responseStream(maintenanceService.snapshot, localAdmin, async function* (_request, call) {
+    responseStream(snapshotCodec, localAdmin, async function* (_request, call) {
       try {
         yield* backups.run(etcdSnapshot(replica, call.signal, clock), call);
       } catch (error) {

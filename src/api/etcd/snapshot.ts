@@ -4,8 +4,10 @@ import { etcdFile } from '../../etcd-data/export.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { TransferChunk } from '../../replica/snapshots/transfer.js';
 import { LogError } from '../../replicated-log/errors.js';
+import { bufferOf } from '../../runtime/bytes.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
+import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { StateView } from '../../state/snapshot/writer.js';
 import { SnapshotEncoder } from '../../storage/snapshots/encoder.js';
 import { hashPadding } from '../../storage/snapshots/format.js';
@@ -17,6 +19,14 @@ type Source = Pick<ServiceBackend, 'save' | 'stateToSave' | 'localStateToSave'>;
 /** Outlasts an election, and ends before the 5 s that scripts often give etcdctl. */
 const barrierLimitMs = 3000;
 const retryMs = 100;
+
+const tags = tagsOf('etcdserverpb.SnapshotResponse', { remainingBytes: 2, blob: 3, version: 4 });
+
+/** Generated code would copy the bytes twice. */
+export const encodeSnapshotResponse = Writer.encoder((writer, response: SnapshotResponse) => {
+  writer.number(tags.remainingBytes, Number(response.remainingBytes));
+  writer.bytes(tags.blob, response.blob).text(tags.version, response.version);
+});
 
 /** The state in etcd's format. Before state version 4 it has no revisions, and is sent in Synod's format. */
 export async function* etcdSnapshot(
@@ -90,6 +100,6 @@ const responseWith = (blob: Uint8Array): SnapshotResponse => ({
   header: undefined,
   // Unknown, because the state is encoded while it is sent.
   remainingBytes: 0n,
-  blob: Buffer.from(blob),
+  blob: bufferOf(blob),
   version: apiVersion,
 });

@@ -292,6 +292,14 @@ export class VersionReader {
     );
   }
 
+  /** Passes on some versions, and reads their values ahead. */
+  withValues(versions: Iterable<Version>, ahead: ReadAhead): Iterable<Version> {
+    if (this.stored === undefined) return versions;
+    return ahead.over(versions, this.stored, (version) =>
+      version instanceof StoredVersion ? version : undefined,
+    );
+  }
+
   /** The version that each of the changes has superseded. */
   *superseded(changes: Iterable<Version>, ahead: ReadAhead): Steps<Version> {
     const loaded =
